@@ -20,9 +20,7 @@ use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use crate::io::executor;
 use crate::metrics::{Gauge, ShardMetrics, Stage};
-use crate::model::limits::{
-    FETCH_OVERHEAD_BYTES, READ_PIECES_MAX, REPLY_GRANT_BYTES_MIN, REPLY_PARTITION_BYTES_MIN,
-};
+use crate::model::limits::REPLY_GRANT_BYTES_MIN;
 use crate::model::{LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition};
 use crate::protocol::fetch_response::{
     self, FetchResponse, FetchedPartition, FetchedTopic, Segment,
@@ -32,6 +30,17 @@ use crate::shard::command::{
     AwaitItem, Command, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
 };
 use crate::shard::long_poll::LongPoll;
+
+/// What one partition of a fetch counts as at the least if it has brought any record.
+const REPLY_PARTITION_BYTES_MIN: usize = 64 * 1024;
+
+/// Pieces of memory in the answer to one fetch. At the limit it ends there, after a whole batch, and the client asks again. A
+/// piece of a few bytes holds on to a whole page, so this also bounds what small batches pin.
+const READ_PIECES_MAX: usize = 16 * 1024;
+
+/// What a fetch response may take besides `max_bytes` of records: clients (librdkafka) leave so much room for everything else in it. What
+/// the heads of many partitions take beyond it is taken off the records.
+const FETCH_OVERHEAD_BYTES: usize = 512;
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;

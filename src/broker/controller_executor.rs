@@ -9,12 +9,15 @@ use crate::io::clock::{Clock, Monotonic};
 use crate::io::mesh::ForeignReceiver;
 use crate::io::planted::Planted;
 use crate::io::{blocking, executor};
-use crate::model::limits::{FOLLOW_METADATA_MS, FOLLOW_METADATA_TELL_MS};
+use crate::model::limits::FOLLOW_METADATA_MS;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{Command, Message, UnopenedPartition};
 use crate::shard::metadata::MetadataChange;
 
 use super::shard_lanes::ShardLanes;
+
+/// How long the controller waits for a shard before it says in the log that it does, each time.
+const FOLLOW_METADATA_TELL_MS: u64 = 5_000;
 
 /// Runs until every sender of commands is gone.
 pub async fn run(

@@ -11,9 +11,10 @@
 use crate::config::BrokerConfig;
 use crate::io::descriptors::{self, OpenDescriptors};
 use crate::metrics::BudgetPart;
-use crate::model::limits::{
-    ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR, CONNECTION_DESCRIPTORS_PERCENT_MAX,
-};
+use crate::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR};
+
+/// The part of the descriptors that are to be divided that client connections may have at most, in percent; segment files have the rest.
+const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
 
 /// For the whole process: the lock, the controller's executor, the metadata log with its snapshot and directory, the admin listener with its runtime, figures of the
 /// process, signals, a log file, and a few that libraries open for a moment.

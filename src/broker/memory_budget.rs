@@ -15,12 +15,20 @@ use crate::config::BrokerConfig;
 use crate::io::memory_limit::MemoryLimit;
 use crate::metrics::BudgetPart;
 use crate::model::limits::{
-    CHUNK_POOL_FREE_BYTES_MAX, GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD,
-    INFLATED_BATCH_BYTES_MAX, READ_BLOCKS_BYTES_MAX_PER_SHARD, READ_MEMORY_BYTES_PER_EXECUTOR,
-    RECV_BUF_BYTES_MIN, RECV_POOL_BYTES_PER_SHARD, REPLY_BYTES_PER_SHARD_MAX,
+    GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD, INFLATED_BATCH_BYTES_MAX,
+    READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN, REPLY_BYTES_PER_SHARD_MAX,
     REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
 };
 use crate::shard::memory_share::MemoryShare;
+
+/// Free chunks that one shard keeps at hand; more goes back to the allocator.
+const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Memory of one shard for blocks read from disk; over it the oldest block is dropped.
+const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 64 * 1024 * 1024;
+
+/// Receive buffers that one shard keeps for reuse.
+const RECV_POOL_BYTES_PER_SHARD: usize = 64 * 1024 * 1024;
 
 const MIB: u64 = 1024 * 1024;
 

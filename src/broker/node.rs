@@ -15,7 +15,6 @@ use crate::io::mesh::{self, ForeignSender, foreign_lane};
 use crate::io::net::{self, BoundListener};
 use crate::metrics::MetricsRegistry;
 use crate::model::ShardId;
-use crate::model::limits::{CONTROLLER_COMMANDS_MAX, FOREIGN_MESSAGES_MAX};
 use crate::shard::cache_budget::CacheBudget;
 use crate::shard::command::Message;
 use crate::shard::log_dir::LogDir;
@@ -29,6 +28,12 @@ use super::recovery::{self, Progress, RecoveredAll};
 use super::shard_executor::{self, PartitionsAtStart, ShardSeat};
 use super::shard_lanes::ShardLanes;
 use super::{StartError, StopError, controller_executor, leftovers};
+
+/// Messages from threads that run no executor, waiting for a shard. At the limit the thread waits.
+const FOREIGN_MESSAGES_MAX: usize = 1024;
+
+/// Commands that wait for the controller. At the limit whoever has another one waits with it.
+const CONTROLLER_COMMANDS_MAX: usize = 1024;
 
 /// What a node is made from.
 pub struct NodeParts {

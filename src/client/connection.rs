@@ -9,11 +9,16 @@ use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 
-use crate::model::limits::{RESPONSE_BYTES_MAX, RESPONSE_ELEMENTS_MAX};
 use crate::protocol::shape;
 
 use super::error::{ClientError, ErrorCode};
 use super::response_shapes::spoken;
+
+/// What a client believes of the size of a response. The greeting of another protocol reads as one of a gigabyte; more is an error.
+const RESPONSE_BYTES_MAX: usize = 512 * 1024 * 1024;
+
+/// Structs, strings and unknown tagged fields in one response that a client decodes: those of a million partitions. More is an error.
+const RESPONSE_ELEMENTS_MAX: usize = 4_000_000;
 
 /// Who the client is and how long it waits.
 #[derive(Clone, Copy, Debug)]

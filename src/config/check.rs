@@ -1,5 +1,7 @@
 use super::setting::ValueType;
-use crate::model::limits::SETTING_VALUE_BYTES_MAX;
+
+/// The value of one setting, as written: what a string of the wire holds (a 16-bit length). Longer: INVALID_CONFIG.
+const SETTING_VALUE_BYTES_MAX: usize = i16::MAX as usize;
 
 /// What a value must satisfy beyond its type.
 #[derive(Clone, Copy, Debug)]

@@ -1,5 +1,7 @@
 use super::check::parse_list;
-use crate::model::limits::CORES_MAX;
+
+/// One more than the highest core number that the setting `cores` may name (the kernel's own bound of a CPU set).
+const CORES_MAX: usize = 1024;
 
 /// Which cores run shards.
 #[derive(Clone, Debug, PartialEq, Eq)]

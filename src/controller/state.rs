@@ -16,7 +16,9 @@ use super::{alter_configs, create_partitions, create_topics, delete_topics};
 use crate::config::{BrokerConfig, ConfigError};
 use crate::metadata::{MetadataImage, MetadataRecord, Topic};
 use crate::model::ProducerId;
-use crate::model::limits::PRODUCER_ID_BLOCK_COUNT;
+
+/// Producer ids that are set aside with one write of the metadata log (Kafka's number). A restart leaves the rest unused.
+const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
 
 /// Decides every change of the metadata, one after the other, and makes it durable before anybody hears of it. It blocks while
 /// it writes, so it runs where that harms nobody.

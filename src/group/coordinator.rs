@@ -16,10 +16,11 @@ use super::turn::Turn;
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use crate::io::clock::Monotonic;
 use crate::io::random::KeyedMap;
-use crate::model::limits::{
-    GROUP_BYTES_PER_PARTITION_MAX, GROUPS_PER_PARTITION_MAX, GROUPS_SWEPT_PER_TICK_MAX,
-};
+use crate::model::limits::{GROUP_BYTES_PER_PARTITION_MAX, GROUPS_PER_PARTITION_MAX};
 use crate::model::{TimestampMs, TopicName};
+
+/// Groups that are looked through at a time for offsets that have expired.
+const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 
 /// All groups of one partition of `__consumer_offsets`. `T` is where an answer goes; each one that came with a request is handed
 /// back with its answer exactly once.

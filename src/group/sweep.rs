@@ -2,7 +2,9 @@ use std::time::Duration;
 
 use super::id::GroupId;
 use crate::io::clock::Monotonic;
-use crate::model::limits::GROUP_SWEEP_WHEN_FULL_MS;
+
+/// How often full memory for groups is looked through for what has expired, whatever `offsets.retention.check.interval.ms` says.
+const GROUP_SWEEP_WHEN_FULL_MS: u64 = 10_000;
 
 /// The round through all groups that looks for what has expired: every so often, a few groups at a time, so that no round holds up
 /// a shard.

@@ -19,9 +19,13 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::model::limits::{
-    DIR_LOCK_RETRY_MS, DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS, DIR_LOCK_WAIT_FOR_LIVING_OWNER_MS,
-};
+use crate::model::limits::DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS;
+
+/// How long a start waits for a process that lives and holds the data directory, since it may just have been killed.
+const DIR_LOCK_WAIT_FOR_LIVING_OWNER_MS: u64 = 1_000;
+
+/// How often either looks again.
+const DIR_LOCK_RETRY_MS: u64 = 10;
 
 /// The file in the directory that is locked. It stays when the lock goes.
 const LOCK_FILE: &str = ".lock";

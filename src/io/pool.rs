@@ -11,7 +11,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crossbeam::queue::ArrayQueue;
 
-use crate::model::limits::POOL_RETURNS_MAX;
+/// Buffers of one pool on their way home from other cores. One more is freed instead of kept.
+const POOL_RETURNS_MAX: usize = 1024;
 
 /// One kind of memory a pool can hold.
 pub(super) trait Memory: Send + 'static {

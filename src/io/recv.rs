@@ -9,7 +9,10 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::pool::{Lease, Memory, Pool};
-use crate::model::limits::{RECV_BUF_BYTES_MAX, RECV_BUF_BYTES_MIN};
+use crate::model::limits::RECV_BUF_BYTES_MIN;
+
+/// ... up to this one. A larger request gets a buffer of exactly its size, which is not kept.
+const RECV_BUF_BYTES_MAX: usize = 8 * 1024 * 1024;
 
 struct HeapMemory(Box<[u8]>);
 

@@ -1,7 +1,9 @@
 use super::catalogue::Stage;
 use super::histogram::LatencyHistogram;
 use super::single_writer::SingleWriterU64;
-use crate::model::limits::ERROR_CODES_COUNTED_MAX;
+
+/// Error codes from -1 up that are counted each on its own; higher ones share the last slot.
+const ERROR_CODES_COUNTED_MAX: usize = 160;
 
 /// The first error code that is counted: Kafka's UNKNOWN_SERVER_ERROR.
 const ERROR_CODE_FIRST: i16 = -1;

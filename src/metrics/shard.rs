@@ -9,7 +9,9 @@ use super::directory::{DirectoryFigures, DirectorySpace};
 use super::histogram::LatencyHistogram;
 use super::single_writer::SingleWriterU64;
 use crate::model::ShardId;
-use crate::model::limits::API_KEYS_COUNTED_MAX;
+
+/// API keys from 0 up that are counted each on its own; higher and negative ones share the last slot.
+const API_KEYS_COUNTED_MAX: usize = 128;
 
 /// The figures of one shard, as any thread may read them.
 #[derive(Debug)]

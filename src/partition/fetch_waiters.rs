@@ -1,7 +1,9 @@
 //! Those who wait until a partition has more bytes to be seen: long polls.
 
 use crate::io::planted::Planted;
-use crate::model::limits::FETCH_WAITERS_SWEEP_COUNT;
+
+/// Fetches waiting on one partition from which those that have ended are swept out. Waiters are bounded by the connections.
+const FETCH_WAITERS_SWEEP_COUNT: usize = 64;
 
 /// A fetch that waits for bytes, of this partition and maybe of others.
 pub trait WaitsForBytes {

@@ -2,16 +2,24 @@
 
 use std::io::{self, Read};
 
-use crate::model::limits::{
-    INFLATE_BUFFER_BYTES, INFLATE_INPUT_WORK, INFLATE_READ_WORK_BYTES, INFLATE_SHORT_READS_MAX,
-    LZ4_READS_WITHOUT_OUTPUT_MAX,
-};
+use crate::model::limits::{INFLATE_BUFFER_BYTES, INFLATE_READ_WORK_BYTES};
 
 use super::compression::Codec;
 use super::inflate_bounds::InflateBounds;
 use super::members::{GzipMember, Members, ZstdFrame};
 use super::metered::{Allowance, Metered};
 use super::snappy::{SnappyError, SnappyReader};
+
+/// How many reads of inflated data may give less than `INFLATE_READ_WORK_BYTES` though there is room for more, and one further for as many
+/// bytes as that. More: CORRUPT_MESSAGE. No client makes such small parts, and opening them would cost thousands of times what they hold.
+const INFLATE_SHORT_READS_MAX: usize = 64;
+
+/// How many reads an lz4 decoder makes before it gives something: it takes block by block, and the largest block is 4 MiB. More:
+/// CORRUPT_MESSAGE.
+const LZ4_READS_WITHOUT_OUTPUT_MAX: usize = 1_024;
+
+/// What a byte that a decoder takes counts as at the least, in bytes that are inflated: a block that holds nothing costs some 30 ns.
+const INFLATE_INPUT_WORK: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InflateError {

@@ -2,12 +2,19 @@
 
 use std::io::{self, Read};
 
-use crate::model::limits::{
-    EMPTY_PARTS_MAX, GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX, ZSTD_INPUT_WITHOUT_OUTPUT_BYTES_MAX,
-    ZSTD_WINDOW_LOG_MAX,
-};
+use crate::model::limits::EMPTY_PARTS_MAX;
 
 use super::metered::{Allowance, Metered};
+
+/// What a gzip decoder takes before it gives something; the header of a member may be that long. More: CORRUPT_MESSAGE.
+const GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 68 * 1024;
+
+/// The same for zstd, whose largest block is 128 KiB.
+const ZSTD_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 160 * 1024;
+
+/// The window of a zstd frame, which is how far back its copies may reach: 128 MiB, as every client's decoder has it unless told otherwise, so
+/// that what is refused here no consumer could read. Larger: CORRUPT_MESSAGE. Of a window only what was inflated is held.
+const ZSTD_WINDOW_LOG_MAX: u32 = 27;
 
 /// The decoder of one member.
 pub(super) trait Member<'a>: Read + Sized {

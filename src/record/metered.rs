@@ -1,7 +1,9 @@
 use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 
-use crate::model::limits::INFLATE_INPUT_PIECE_BYTES;
+/// The piece of compressed data that a decoder takes at a time. Blocks that hold nothing are as small as 10 bits (gzip), 3 bytes (zstd) or
+/// 4 bytes (lz4), so a piece costs up to half a millisecond.
+const INFLATE_INPUT_PIECE_BYTES: usize = 16 * 1024;
 
 /// How much a decoder may take before it gives something: blocks may be empty, and what they cost does not show in what they inflate to.
 #[derive(Clone, Copy, Debug)]

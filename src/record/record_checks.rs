@@ -1,12 +1,14 @@
 //! What each record of a produced batch must satisfy, whether the batch is compressed or not.
 
 use crate::model::TimestampMs;
-use crate::model::limits::RECORD_ERRORS_MAX;
 
 use super::header::{RecordBatchHeader, TimestampType};
 use super::invalid_batch::InvalidBatch;
 use super::records::RecordProblem;
 use super::validate::ValidationRules;
+
+/// Records of one refused batch that the answer names; what else is wrong with it is not said.
+const RECORD_ERRORS_MAX: usize = 1_000;
 
 /// What is asked of a record beside that it is one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

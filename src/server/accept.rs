@@ -13,14 +13,21 @@ use crate::io::executor::{self, Task};
 use crate::io::net::Listener;
 use crate::io::recv::RecvPool;
 use crate::metrics::{Counter, Gauge};
-use crate::model::limits::{
-    ACCEPT_PAUSE_MS, REJECTION_LOG_INTERVAL_MS, REPLY_BYTES_PER_CONNECTION_MAX, SWEEP_MS,
-};
+use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
 use crate::server::in_flight::ShardQuota;
 use crate::server::roster::{Roster, SweepLimits};
 use crate::shard::runtime::Shard;
+
+/// How long a listener accepts nothing after the system was short of something for it.
+const ACCEPT_PAUSE_MS: u64 = 100;
+
+/// How often connections are looked over for those that take too long.
+const SWEEP_MS: u64 = 250;
+
+/// At most one line in this time tells of connections that were closed for what they sent.
+const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
 
 pub struct Server {
     state: Rc<State>,

@@ -16,7 +16,6 @@ use crate::io::executor;
 use crate::io::net::{Connection, NetError, Reader, Writer};
 use crate::io::recv::RecvPool;
 use crate::metrics::Gauge;
-use crate::model::limits::REPLIES_AFTER_END_MS;
 use crate::protocol::request::{Request, RequestError};
 use crate::server::admission::Admission;
 use crate::server::frame_receiver::{FrameReceiver, ReceiveError, Received};
@@ -24,6 +23,9 @@ use crate::server::in_flight::Unfinished;
 use crate::server::pace::Pace;
 use crate::server::response_order::{Completed, Dispatched, ResponseOrder};
 use crate::server::roster::{Entry, Presence, Sending};
+
+/// How long replies may still be sent on a connection whose client sends nothing more. What is then not answered never is.
+const REPLIES_AFTER_END_MS: u64 = 30_000;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]

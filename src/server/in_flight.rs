@@ -10,8 +10,13 @@ use futures_lite::future;
 use crate::io::event::Event;
 use crate::model::limits::{
     REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
-    REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX, REQUESTS_IN_FLIGHT_PER_SHARD_MAX,
 };
+
+/// Requests of one connection that were dispatched and not yet answered. At the limit the connection is not read.
+const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;
+
+/// Requests of all connections of a shard that were dispatched and not yet answered. At the limit a connection has one under way.
+const REQUESTS_IN_FLIGHT_PER_SHARD_MAX: usize = 64 * 1024;
 
 /// The quota that all connections of a shard share.
 #[derive(Clone)]

@@ -6,8 +6,11 @@
 //! first byte of a request, and then once for the rest of it: to hold it back, and to let it go again, is a system call each.
 
 use crate::io::net::LowWaterMark;
-use crate::model::limits::{WAKE_UP_BYTES_MAX, WAKE_UP_PART_BYTES_MIN};
+use crate::model::limits::WAKE_UP_BYTES_MAX;
 use crate::server::response_order::ResponseOrder;
+
+/// A part of what is under way that is smaller is not waited for: the connection is woken at the first byte.
+const WAKE_UP_PART_BYTES_MIN: usize = 1024;
 
 /// The part of what is under way that may arrive before the shard is woken: it bounds what the wait adds to a latency.
 const PART_UNDER_WAY: usize = 16;

@@ -10,7 +10,6 @@ use crate::io::disk::DiskError;
 use crate::io::os_error::Shortage;
 use crate::metrics::{Counter, Gauge, Stage};
 use crate::model::api_key::PRODUCE;
-use crate::model::limits::CHECKED_AT_ONCE_BYTES_MAX;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::replica::Outcome;
 use crate::record::validate::validate_within;
@@ -21,6 +20,10 @@ use crate::shard::hosted::HostedPartition;
 use crate::shard::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::shard::runtime::{Cached, Shard};
+
+/// What the checks of one produce request's batches cost at once, in bytes of a CRC: less than a millisecond. What costs more, or cannot be
+/// known before, as with compressed batches, is checked in steps; the batches of its partition that come after it wait for it.
+const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 /// One batch's place in its command, and what it will be answered.
 pub struct AppendToken {

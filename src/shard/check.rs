@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::config::{self, TopicConfig};
 use crate::io::executor;
-use crate::model::limits::{CHECK_FIRST_STEP_BYTES, CHECK_STEP_BYTES, OWN_BATCH_BYTES_MAX};
+use crate::model::limits::CHECK_STEP_BYTES;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::record::validate::Validation;
 use crate::record::{RecordValidation, TimestampType, ValidationRules};
@@ -14,6 +14,13 @@ use crate::shard::command::PartitionError;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::parked::{BatchSource, UncheckedBatch};
 use crate::shard::runtime::Shard;
+
+/// The first step of such a check, in bytes of a CRC or bytes that are inflated: less than a millisecond with the slowest codec.
+const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
+
+/// The largest batch that the broker writes for itself, which is what the metadata of one group, or the commits of one turn, may take. A
+/// larger group's member is refused with GROUP_MAX_SIZE_REACHED; commits beyond it go into the next batch.
+const OWN_BATCH_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// What is asked of a batch that the broker wrote: nothing but that it is one.
 const OWN_BATCHES: ValidationRules = ValidationRules {

@@ -15,11 +15,16 @@ use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
 use crate::io::{blocking, executor};
 use crate::model::Offset;
-use crate::model::limits::{CHECKPOINT_AWAITS_FLUSH_MS, CHECKPOINT_RETRY_MS};
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::runtime::Shard;
 use crate::storage::snapshot::Snapshot;
+
+/// How long a checkpoint that nobody waits for leaves the fdatasync to `flush.ms`. After that it asks for one.
+const CHECKPOINT_AWAITS_FLUSH_MS: u64 = 30_000;
+
+/// How long a checkpoint that nobody waits for, and that finds no room, waits before it is tried again.
+const CHECKPOINT_RETRY_MS: u64 = 1_000;
 
 /// Where the fdatasync comes from that a checkpoint needs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

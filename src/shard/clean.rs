@@ -13,7 +13,7 @@ use crate::io::os_error::Shortage;
 use crate::io::turns::Turn;
 use crate::io::{blocking, executor};
 use crate::metrics::{Counter, Gauge};
-use crate::model::limits::{CLEANED_BATCH_WINDOWS, CLEANING_RETRY_MS, SHORTAGE_RETRY_MS};
+use crate::model::limits::{CLEANED_BATCH_WINDOWS, SHORTAGE_RETRY_MS};
 use crate::model::{Offset, TimestampMs};
 use crate::shard::checkpoint::SyncBy;
 use crate::shard::command::PartitionError;
@@ -32,6 +32,9 @@ use crate::storage::directory::partition_files;
 use crate::storage::reading::retired_files::Retired;
 use crate::storage::segment::sealed_segment::SealedSegment;
 use crate::storage::segment::segment_name::CLEANED_SUFFIX;
+
+/// How long a log is left alone whose compaction failed.
+const CLEANING_RETRY_MS: u64 = 10_000;
 
 /// What the cleaner knows of a partition.
 #[derive(Default)]

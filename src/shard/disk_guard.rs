@@ -10,7 +10,8 @@
 //! Reads, deletions, retention and changes of metadata go on everywhere: they are how space comes back. The metadata log has a
 //! reserve of its own, see `METADATA_RESERVE_BYTES`.
 
-use crate::model::limits::DISK_GUARD_HYSTERESIS_RATIO;
+/// How far below a mark of the disk guard the used share must fall before what was refused is taken again.
+const DISK_GUARD_HYSTERESIS_RATIO: f64 = 0.01;
 
 /// Ordered from much to none.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -18,13 +18,18 @@ use crate::io::executor;
 use crate::metadata::MetadataDelta;
 use crate::metrics::{Counter, Gauge};
 use crate::model::internal_topic::OFFSETS_TOPIC;
-use crate::model::limits::{GROUP_TICK_MIN_MS, GROUPS_PER_SLICE};
 use crate::model::{TimestampMs, TopicName, TopicPartition};
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{AppendReply, GroupItem, GroupReply};
 use crate::shard::hosted::HostedPartition;
 use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::shard::runtime::Shard;
+
+/// The shortest wait of the timer of groups' deadlines.
+const GROUP_TICK_MIN_MS: u64 = 1;
+
+/// Groups that a change of all of them takes at a time; between these others may run.
+const GROUPS_PER_SLICE: usize = 100;
 
 /// All coordinators of a shard, and what wakes the tasks that work for them.
 #[derive(Default)]

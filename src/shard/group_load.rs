@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::group::{Coordinator, Replayed};
 use crate::io::executor;
 use crate::metrics::{Counter, Latency};
-use crate::model::limits::{GROUP_LOAD_RETRY_MS, READ_BLOCK_BYTES};
+use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{FilePosition, Offset};
 use crate::record::InflateBounds;
 use crate::record::header::RecordBatchHeader;
@@ -18,6 +18,9 @@ use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::{ReadError, read_batches};
+
+/// How long loading groups waits after a read that the disk failed.
+const GROUP_LOAD_RETRY_MS: u64 = 1_000;
 
 /// What loading one partition came to.
 #[derive(Clone, Copy, Default)]

@@ -8,12 +8,17 @@ use crate::group::{GroupWrite, GroupWriteId, WriteRefused};
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::model::TimestampMs;
-use crate::model::limits::{GROUP_BATCH_BYTES, RECORD_OVERHEAD_BYTES_MAX};
 use crate::record::InvalidBatch;
 use crate::record::encode::BatchBuilder;
 use crate::shard::command::PartitionError;
 use crate::shard::group_host::{HostedGroups, OwnAppend};
 use crate::shard::runtime::Shard;
+
+/// Commits and group metadata of one turn go into one batch up to this size; what is more begins another.
+const GROUP_BATCH_BYTES: usize = 256 * 1024;
+
+/// What a record takes beside its key and value at most: lengths, deltas, attributes, and no headers.
+const RECORD_OVERHEAD_BYTES_MAX: usize = 32;
 
 /// What one append takes.
 struct GroupBatch {

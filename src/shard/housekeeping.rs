@@ -9,10 +9,7 @@ use crate::io::fs;
 use crate::io::turns::Turn;
 use crate::io::{blocking, executor};
 use crate::metrics::Counter;
-use crate::model::limits::{
-    CHECKPOINTS_PER_TICK_MAX, DISK_BYTES_MS, GROUP_FIGURES_MS, HOUSEKEEPING_MS, IDLE_AFTER_MS,
-    SHORTAGE_LOG_INTERVAL_MS, SHORTAGE_RETRY_MS, UNCHECKPOINTED_BYTES_PER_SHARD_MAX,
-};
+use crate::model::limits::{GROUP_FIGURES_MS, HOUSEKEEPING_MS, SHORTAGE_RETRY_MS};
 use crate::shard::checkpoint::SyncBy;
 use crate::shard::command::PartitionError;
 use crate::shard::disk_guard::Room;
@@ -22,6 +19,22 @@ use crate::storage::directory::partition_files;
 use crate::storage::segment::sealed_segment::SealedSegment;
 use crate::storage::segment::sealed_segments::ToSeal;
 use crate::storage::segment::segment_name;
+
+/// A partition that was not appended to for this long gives back its prepared space, chunks and open files.
+const IDLE_AFTER_MS: u64 = 10_000;
+
+/// Checkpoints that one shard starts in one tick; the others wait for the next.
+const CHECKPOINTS_PER_TICK_MAX: usize = 8;
+
+/// Bytes of one shard's logs that no checkpoint covers, which is what a recovery reads. Above it the partition that has most of them
+/// is checkpointed, whatever its last checkpoint's age.
+const UNCHECKPOINTED_BYTES_PER_SHARD_MAX: u64 = 2 * 1024 * 1024 * 1024;
+
+/// At most one line in this time tells that descriptors are short.
+const SHORTAGE_LOG_INTERVAL_MS: u64 = 10_000;
+
+/// How often a shard adds up what its partitions take on disk.
+const DISK_BYTES_MS: u64 = 5_000;
 
 impl Shard {
     /// Runs as long as the shard does: a tick every `HOUSEKEEPING_MS`.

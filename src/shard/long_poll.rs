@@ -13,12 +13,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
 
 use crate::io::executor;
-use crate::model::limits::READ_ITEMS_PER_SLICE;
 use crate::partition::fetch_waiters::WaitsForBytes;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::AwaitItem;
 use crate::shard::read::counted_bytes;
 use crate::shard::runtime::Shard;
+
+/// Partitions of one request that are looked at before others may run, where the request is not a read.
+const READ_ITEMS_PER_SLICE: usize = 1024;
 
 /// Held by the fetch as long as it waits; owners hold it weakly, so that one that ended is forgotten.
 #[derive(Debug)]

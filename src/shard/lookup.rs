@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::io::executor;
-use crate::model::limits::MISLEADING_BATCHES_MAX;
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use crate::shard::call::ReplyTo;
 use crate::shard::checkpoint::SyncBy;
@@ -19,6 +18,10 @@ use crate::shard::runtime::Shard;
 use crate::storage::log::SegmentKey;
 use crate::storage::reading::newest_record::{NewestOf, newest_timestamp};
 use crate::storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
+
+/// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
+/// answered with none.
+const MISLEADING_BATCHES_MAX: usize = 8;
 
 /// Why a lookup gave no answer.
 enum LookUpError {

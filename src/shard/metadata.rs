@@ -12,13 +12,15 @@ use rustc_hash::FxHashSet;
 use crate::config::{BrokerConfig, ConfigError, TopicConfig};
 use crate::io::executor;
 use crate::metadata::{MetadataDelta, MetadataImage, TopicChange};
-use crate::model::limits::PENDING_PARTITIONS_RETRY_MS;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::UnopenedPartition;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::open_partition::{PartitionToOpen, log_settings};
 use crate::shard::runtime::Shard;
 use crate::storage::directory::partition_directory::WithoutId;
+
+/// How long after one attempt to open the partitions that could not be opened the next one follows.
+const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
 
 /// One change, and who waits until this shard has followed it.
 #[derive(Debug)]

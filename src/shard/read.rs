@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 use crate::io::executor;
 use crate::metrics::{Counter, Stage};
 use crate::model::api_key::FETCH;
-use crate::model::limits::{READ_BLOCK_BYTES, READ_STEPS_PER_ITEM};
+use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{FilePosition, LeaderEpoch};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
@@ -22,6 +22,9 @@ use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::{ReadError, read_batches};
+
+/// Steps that looking up one partition of a read counts as.
+const READ_STEPS_PER_ITEM: usize = 4;
 
 /// A read over several partitions, as far as it has got.
 struct Reading {

@@ -17,7 +17,6 @@ use crate::io::fs;
 use crate::io::os_error::Shortage;
 use crate::io::{blocking, dir, executor};
 use crate::metrics::{Counter, Deletion, Gauge};
-use crate::model::limits::{DELETION_RETRY_MS, GUARDED_RETENTION_MS};
 use crate::model::{FilePosition, Offset, TimestampMs};
 use crate::shard::checkpoint::SyncBy;
 use crate::shard::command::PartitionError;
@@ -31,6 +30,12 @@ use crate::storage::directory::partition_files;
 use crate::storage::reading::retired_files::Retired;
 use crate::storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
 use crate::storage::segment::sealed_segment::SealedSegment;
+
+/// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
+const GUARDED_RETENTION_MS: u64 = 5_000;
+
+/// How long a deletion that finds no room for its checkpoint waits before it tries again.
+const DELETION_RETRY_MS: u64 = 1_000;
 
 impl Shard {
     /// How long after one look for what is due the next one follows.

@@ -8,9 +8,12 @@ use std::time::Duration;
 
 use crate::io::fs::{self, File};
 use crate::io::{blocking, executor};
-use crate::model::limits::{REMOVAL_STEP_BYTES, REMOVAL_STEP_MS};
 use crate::shard::disk_guard::Room;
 use crate::shard::log_dir::LogDir;
+
+/// By how much a file that is removed is cut at a time, and how long the disk then rests: 200 MB/s for each file.
+const REMOVAL_STEP_BYTES: u64 = 1024 * 1024;
+const REMOVAL_STEP_MS: u64 = 5;
 
 /// Cuts a file that is about to be removed, until little is left of it. Whoever still reads it finds its end, and looks for the records
 /// elsewhere. Completes without having done anything where the file is small, missing, or has another name too, and early where

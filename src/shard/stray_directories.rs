@@ -10,11 +10,16 @@ use crate::io::clock::Monotonic;
 use crate::io::file_error::FileError;
 use crate::io::{blocking, executor};
 use crate::metadata::MetadataImage;
-use crate::model::limits::{STRAY_RETRY_MS, STRAYS_NAMED_MAX};
 use crate::shard::runtime::Shard;
 use crate::shard::slow_removal;
 use crate::storage::directory::partition_dir::RemovedDirName;
 use crate::storage::directory::partition_directory::Identity;
+
+/// How long a stray directory waits that could not be looked into.
+const STRAY_RETRY_MS: u64 = 10_000;
+
+/// Stray directories that the line about them names; of the others it says how many there are.
+const STRAYS_NAMED_MAX: usize = 8;
 
 /// Those that wait for their removal. A broker that ends before leaves them to its next start.
 #[derive(Debug, Default)]

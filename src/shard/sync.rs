@@ -14,13 +14,21 @@ use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
 use crate::io::{blocking, dir, executor};
 use crate::metrics::Counter;
-use crate::model::limits::{
-    FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX, SHORTAGE_RETRY_MS, SYNC_AHEAD_BYTES, SYNC_AHEAD_INTERVAL_MS,
-};
+use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::hosted::HostedPartition;
 use crate::shard::partition_list::PartitionList;
 use crate::shard::runtime::Shard;
 use crate::storage::log::SegmentKey;
+
+/// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
+const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
+
+/// Written bytes of one shard that no fdatasync covers, above which one is begun before `flush.ms` is over. A device keeps writes waiting
+/// while it empties its cache, for as long as there is something in it.
+const SYNC_AHEAD_BYTES: u64 = 256 * 1024;
+
+/// Between two syncs of a shard that are begun before `flush.ms` is over.
+const SYNC_AHEAD_INTERVAL_MS: u128 = 4;
 
 /// What ended a sync. Unless it was a shortage nobody knows what is on disk.
 #[derive(Debug, thiserror::Error)]

@@ -28,10 +28,11 @@
 use std::collections::VecDeque;
 
 use crate::io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
-use crate::model::limits::{
-    CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, PAGE_BYTES, WRITES_IN_FLIGHT_PER_PARTITION_MAX,
-};
+use crate::model::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, PAGE_BYTES};
 use crate::model::{FilePosition, Offset};
+
+/// How many writes one partition has in flight. At the limit the tail keeps filling chunks, and those writes merge.
+const WRITES_IN_FLIGHT_PER_PARTITION_MAX: usize = 4;
 
 /// A place in the log: the offset to come next, and where its batch starts or will start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

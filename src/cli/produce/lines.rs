@@ -3,7 +3,11 @@ use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-use crate::model::limits::{PRODUCE_LINE_BYTES_MAX, PRODUCE_LINES_AHEAD_MAX};
+use crate::model::limits::PRODUCE_LINES_AHEAD_MAX;
+
+/// The longest line that `corelog produce` takes; as much as a broker takes of a request (`socket.request.max.bytes`). Longer: it ends with an
+/// error that has the line's number.
+const PRODUCE_LINE_BYTES_MAX: usize = 100 * 1024 * 1024;
 
 /// Lines as they come, read on a thread of their own, so that a record does not wait for the line behind it.
 pub(super) struct Lines(Receiver<io::Result<Vec<u8>>>);

@@ -11,7 +11,11 @@ use crate::group::subscription::subscribed_topics;
 use crate::group::timers::{Alarm, TimerKey};
 use crate::group::turn::Turn;
 use crate::group::write::WriteRefused;
-use crate::model::limits::{GIVEN_MEMBER_IDS_PER_GROUP_MAX, NEW_MEMBER_JOIN_MS_MAX};
+use crate::model::limits::GIVEN_MEMBER_IDS_PER_GROUP_MAX;
+
+/// How long a new member may wait for its first rebalance, since nothing tells whether its client still lives. Then its join is refused
+/// with UNKNOWN_MEMBER_ID, and it may join again (Kafka's time).
+const NEW_MEMBER_JOIN_MS_MAX: u64 = 300_000;
 
 impl<T> Membership<T> {
     /// The request was checked for what has nothing to do with the group.

@@ -8,7 +8,8 @@ use std::task::Waker;
 use std::thread;
 use std::time::Duration;
 
-use crate::model::limits::PULSE_MS;
+/// How often executors are looked after whose tick has stopped.
+const PULSE_MS: u64 = 50;
 
 /// Periods without a tick after which the log says so: about a second.
 const PERIODS_UNTIL_WARNING: u64 = 1000u64.div_ceil(PULSE_MS).next_power_of_two();

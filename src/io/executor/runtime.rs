@@ -8,10 +8,16 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement, PoolPlacement};
 use super::task::Queues;
 use super::thread::{Core, ExecutorError};
 use super::{outside_work, tick, time};
-use crate::model::limits::{
-    BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR, RING_DEPTH, START_WITHIN_MS,
-    TOOL_PREEMPT_AFTER_MS,
-};
+use crate::model::limits::{BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR};
+
+/// The first turn of an executor, which puts its guards against sleeping for ever in place, is never preempted within this time.
+const START_WITHIN_MS: u64 = 60_000;
+
+/// The time slice of the one task of a tool or test. Its first turn is lost if it does not come within it.
+const TOOL_PREEMPT_AFTER_MS: u64 = 50;
+
+/// Entries of each io_uring submission queue. At the limit submissions wait for the next turn.
+const RING_DEPTH: usize = 256;
 
 /// An executor for the current thread, which is pinned as asked.
 pub(super) fn build(

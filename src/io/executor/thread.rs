@@ -8,9 +8,13 @@ use crossbeam::channel;
 use super::{abort, runtime, task};
 #[cfg(feature = "simulation")]
 use crate::io::simulation;
-use crate::model::limits::{
-    EXECUTOR_STACK_BYTES, READ_MEMORY_BYTES_OF_SMALL_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR,
-};
+use crate::model::limits::READ_MEMORY_BYTES_PER_EXECUTOR;
+
+/// The stack of an executor's thread; only what is touched takes memory.
+const EXECUTOR_STACK_BYTES: usize = 8 * 1024 * 1024;
+
+/// The same for an executor that reads no logs.
+const READ_MEMORY_BYTES_OF_SMALL_EXECUTOR: usize = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutorError {

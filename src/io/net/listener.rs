@@ -12,7 +12,10 @@ use super::Connection;
 use super::error::{NetError, io_error};
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, SimulatedAccepted, SimulatedListener};
-use crate::model::limits::{ACCEPT_BACKLOG, TCP_KEEPALIVE_AFTER_S};
+use crate::model::limits::TCP_KEEPALIVE_AFTER_S;
+
+/// Connections that one listener holds before they are accepted. Beyond it the kernel lets clients try again.
+const ACCEPT_BACKLOG: i32 = 1024;
 
 /// A listening socket that has yet to reach its executor.
 #[derive(Debug)]

@@ -6,13 +6,15 @@ use rustc_hash::FxHashMap;
 
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::model::limits::COMPRESS_STEP_BYTES;
 use crate::model::{Offset, ProducerId, TimestampMs};
 use crate::record::kept_records::KeptRecords;
 use crate::record::records::{RecordBody, RecordReader, RecordsError};
 use crate::record::{InflateBounds, RecordBatchHeader};
 use crate::storage::cleaner::offset_map::OffsetMap;
 use crate::storage::reading::record_steps::inflate_next;
+
+/// How much compaction compresses at a time: half a millisecond with the slowest codec.
+const COMPRESS_STEP_BYTES: usize = 32 * 1024;
 
 /// By what it is decided.
 pub struct BatchFilter<'a> {

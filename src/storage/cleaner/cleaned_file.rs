@@ -4,7 +4,7 @@ use std::path::Path;
 
 use crate::io::chunk::{ChunkPool, OpenChunk};
 use crate::io::disk::OpenMode;
-use crate::model::limits::{CHUNK_BYTES_MAX, CLEANED_SPACE_STEP_BYTES};
+use crate::model::limits::CHUNK_BYTES_MAX;
 use crate::model::{FilePosition, Offset};
 use crate::record::RecordBatchHeader;
 use crate::storage::cleaner::cleaning::CleaningError;
@@ -13,6 +13,9 @@ use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::log::SegmentKey;
 use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
+
+/// By how much the file of a cleaned segment grows at a time.
+const CLEANED_SPACE_STEP_BYTES: u64 = 4 * 1024 * 1024;
 
 /// A segment in the making. It is no part of the log before its swap.
 pub struct CleanedFile {

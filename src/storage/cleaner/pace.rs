@@ -3,10 +3,20 @@
 use std::time::Duration;
 
 use crate::io::clock::Monotonic;
-use crate::model::limits::{
-    CLEANING_BUSY_PERCENT_MAX, CLEANING_BUSY_PERCENT_MIN, CLEANING_ROUND_MS_MAX,
-    CLEANING_SERVING_BYTES_PER_SECOND_MIN, CLEANING_SERVING_MS,
-};
+
+/// What a shard's cleaner may read and write in a second while clients are served, at the least; `storage::cleaner::pace` raises it
+/// where that does not keep up.
+const CLEANING_SERVING_BYTES_PER_SECOND_MIN: f64 = 32e6;
+
+/// How long clients count as served after the last thing that one asked.
+const CLEANING_SERVING_MS: u64 = 250;
+
+/// The share of the time that the cleaner is at work above which it gets faster, and below which it gets slower, in percent.
+const CLEANING_BUSY_PERCENT_MAX: f64 = 80.0;
+const CLEANING_BUSY_PERCENT_MIN: f64 = 35.0;
+
+/// How long the cleaner is at work, without a rest, before it gets faster, and then faster again.
+const CLEANING_ROUND_MS_MAX: u64 = 10_000;
 
 /// The speed of a shard's cleaner. At full speed it takes the disk and the core from whoever produces meanwhile, in bursts of a tenth
 /// of a second; at the least speed that keeps up nobody notices. That speed is found by how long the cleaner rests: a round is

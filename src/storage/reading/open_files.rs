@@ -19,10 +19,18 @@ use crate::io::disk::{DiskError, DiskOperation, FileWatch, LogFile, OpenMode};
 use crate::io::event::Event;
 use crate::io::executor;
 use crate::io::os_error::Shortage;
-use crate::model::limits::{OPEN_FILE_RETRY_MS, OPEN_FILE_WAIT_MS, RETIRED_FILES_MAX};
+use crate::model::limits::OPEN_FILE_RETRY_MS;
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::reading::descriptor_queue::DescriptorQueue;
 use crate::storage::reading::retired_files::{Retired, RetiredFiles};
+
+/// How long whoever wants a segment file waits for a descriptor. After that it is told that they are short: a read is refused with
+/// KAFKA_STORAGE_ERROR, a batch that is in the log already waits on, and no further one is taken.
+const OPEN_FILE_WAIT_MS: u64 = 5_000;
+
+/// Deleted or replaced segment files that a shard remembers, so that a read that was planned before looks elsewhere: some 4 MB.
+/// Behaviour at the limit: the one that was retired longest ago is forgotten, and a read that still wants it fails.
+const RETIRED_FILES_MAX: usize = 65_536;
 
 #[derive(Clone)]
 pub struct OpenFiles {

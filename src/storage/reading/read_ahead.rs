@@ -18,10 +18,16 @@ use crate::io::disk::{DiskError, DiskOperation, OpenMode};
 use crate::io::event::Event;
 use crate::metrics::ShardMetrics;
 use crate::model::FilePosition;
-use crate::model::limits::{PAGE_BYTES, READ_AHEAD_BLOCKS, READ_BLOCK_BYTES, RECENT_READS_MAX};
+use crate::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
+
+/// Reads from the disk that tell how many segments are read at present. More segments than that share what is kept as if they were so many.
+const RECENT_READS_MAX: usize = 1024;
+
+/// Blocks fetched ahead of a reader that goes on where it was.
+const READ_AHEAD_BLOCKS: u64 = 3;
 
 /// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

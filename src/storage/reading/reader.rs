@@ -4,9 +4,7 @@ use crate::io::disk::DiskError;
 use crate::io::executor;
 use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
-use crate::model::limits::{
-    READ_BLOCK_BYTES, READ_CHECKED_BYTES_PER_SLICE, RECORD_BATCH_HEADER_BYTES,
-};
+use crate::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use crate::model::{FilePosition, Offset, TimestampMs};
 use crate::record::InflateBounds;
 use crate::record::header::{CrcCheck, RecordBatchHeader};
@@ -17,6 +15,9 @@ use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_ahead::ReadAhead;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::record_steps::inflate_next;
+
+/// Bytes of a batch read from the disk whose checksum is computed before others may run.
+const READ_CHECKED_BYTES_PER_SLICE: usize = 256 * 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {

@@ -1,6 +1,8 @@
 use crate::io::executor;
-use crate::model::limits::INFLATE_STEP_BYTES;
 use crate::record::records::{RecordReader, RecordsError};
+
+/// How much a reader of stored records inflates of a large one before others may run.
+const INFLATE_STEP_BYTES: usize = 256 * 1024;
 
 /// Inflates the next record of a batch, between whose parts others may run. Then the record can be had at once.
 pub async fn inflate_next(records: &mut RecordReader<'_>) -> Result<(), RecordsError> {

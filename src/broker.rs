@@ -7,6 +7,7 @@ mod controller_executor;
 pub mod descriptor_budget;
 mod leftovers;
 pub mod memory_budget;
+mod metadata_publisher;
 pub mod node;
 mod node_stop;
 mod recovery;

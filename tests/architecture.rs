@@ -19,7 +19,7 @@ const READING_ORDER: [&str; 7] = [
     "src/server/connection.rs",
     "src/api/produce.rs",
     "src/shard/router.rs",
-    "src/partition/leader.rs",
+    "src/partition/replica.rs",
     "src/storage/log.rs",
     "src/storage/appender.rs",
     "src/io/disk/log_file.rs",

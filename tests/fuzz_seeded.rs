@@ -150,10 +150,12 @@ fn state_files() {
         topic: TopicId(uuid::Uuid::from_u128(5)),
         partition: PartitionIndex(0),
     };
+    let recovery_point = RecoveryPoint::segment_start(Offset(100), LeaderEpoch(2));
     let checkpoint = PartitionCheckpoint {
         partition: topic,
         log_start_offset: Offset(3),
-        recovery_point: RecoveryPoint::segment_start(Offset(100), LeaderEpoch(2)),
+        recovery_point,
+        high_watermark: recovery_point.mark(),
     };
     let mut producers = ProducerState::default();
     let batch = BatchBuilder::new()

@@ -139,6 +139,7 @@ pub fn of_append(error: &PartitionError, version: i16) -> ResponseError {
 pub fn of_partition(error: &PartitionError) -> ResponseError {
     match error {
         PartitionError::Unknown(_) => ResponseError::UnknownTopicOrPartition,
+        PartitionError::NotLeader => ResponseError::NotLeaderOrFollower,
         PartitionError::FencedLeaderEpoch { .. } => ResponseError::FencedLeaderEpoch,
         PartitionError::UnknownLeaderEpoch { .. } => ResponseError::UnknownLeaderEpoch,
         PartitionError::OffsetOutOfRange { .. } => ResponseError::OffsetOutOfRange,

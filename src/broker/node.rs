@@ -15,22 +15,24 @@ use crate::io::mesh::{self, ForeignSender, foreign_lane};
 use crate::io::net::{self, BoundListener};
 use crate::metrics::MetricsRegistry;
 use crate::model::ShardId;
+use crate::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
 use crate::shard::cache_budget::CacheBudget;
 use crate::shard::command::Message;
+use crate::shard::lifecycle::opening;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
-use crate::shard::open_partition;
 use crate::shard::placement;
-use crate::shard::stray_directories::tell_of_strays;
+use crate::shard::runtime::PartitionsAtStart;
+use crate::shard::upkeep::strays::tell_of_strays;
 
 use super::node_stop::{StopRequest, stop_when_asked};
 use super::recovery::{self, Progress, RecoveredAll};
-use super::shard_executor::{self, PartitionsAtStart, ShardSeat};
+use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
 use super::{StartError, StopError, controller_executor, leftovers};
 
-/// Messages from threads that run no executor, waiting for a shard. At the limit the thread waits.
-const FOREIGN_MESSAGES_MAX: usize = 1024;
+/// Messages from outside the mesh that wait for a shard: the updates of the metadata, and one each to start, to stop and to end.
+const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 3;
 
 /// Commands that wait for the controller. At the limit whoever has another one waits with it.
 const CONTROLLER_COMMANDS_MAX: usize = 1024;
@@ -64,6 +66,7 @@ pub struct NodeListener {
 pub struct Node {
     shards: ShardLanes,
     addresses: Vec<SocketAddr>,
+    commands: ForeignSender<ControllerCommand>,
     stop: ForeignSender<StopRequest>,
     _executors: Vec<ExecutorThread<()>>,
 }
@@ -87,7 +90,7 @@ impl Node {
             recovery::recover_all(&data, &config, &image, threads, readiness, progress)?;
         tell_of_strays(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
-        open_partition::sync_opened(&data, &recovered.partitions)?;
+        opening::sync_opened(&data, &recovered.partitions)?;
         let strays = [strays.found, strays.earlier].concat();
         let partitions = by_owner(recovered, shard_count, strays);
 
@@ -146,7 +149,7 @@ impl Node {
             move || async move {
                 let stopping = stop_when_asked(stops, of_controller.clone(), all_ended);
                 executor::spawn_local(stopping).detach();
-                controller_executor::run(controller, commanded, of_controller).await;
+                controller_executor::run(controller, commanded, of_controller, parts.metrics).await;
                 // The lanes of the shards lead to this one: it ends with the process.
                 std::future::pending::<()>().await;
             },
@@ -154,6 +157,7 @@ impl Node {
         Ok(Self {
             shards,
             addresses,
+            commands,
             stop,
             _executors: executors,
         })
@@ -169,6 +173,11 @@ impl Node {
     /// Where clients are served; the ports are known here if 0 was asked for.
     pub fn addresses(&self) -> &[SocketAddr] {
         &self.addresses
+    }
+
+    /// The lane to its controller, for commands that no client's request leads to.
+    pub fn controller(&self) -> &ForeignSender<ControllerCommand> {
+        &self.commands
     }
 
     pub fn shard_count(&self) -> usize {

@@ -9,7 +9,7 @@ use crate::config::BrokerConfig;
 use crate::io::parallel;
 use crate::metadata::MetadataImage;
 use crate::shard::command::UnopenedPartition;
-use crate::shard::open_partition::{OpenError, PartitionToOpen, RecoveredPartition};
+use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
 use crate::storage::directory::partition_directory::WithoutId;
 use crate::storage::recovery::recover::Recovered;
 

@@ -1,7 +1,6 @@
 //! A shard's thread: its executor, its listeners, and what it does with what reaches it from outside.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -24,13 +23,12 @@ use crate::model::ShardId;
 use crate::model::limits::DRAIN_MS;
 use crate::server::accept::Server;
 use crate::shard::cache_budget::CacheBudget;
-use crate::shard::command::{Message, UnopenedPartition};
+use crate::shard::command::Message;
+use crate::shard::context::ShardSetup;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
-use crate::shard::open_partition::RecoveredPartition;
 use crate::shard::router::Router;
-use crate::shard::runtime::{Shard, ShardParts};
-use crate::storage::directory::partition_directory::WithoutId;
+use crate::shard::runtime::{PartitionsAtStart, Shard};
 
 /// Everything that a shard's thread is given.
 pub struct ShardSeat {
@@ -54,19 +52,11 @@ pub struct ShardSeat {
     pub ended: AnswerSender<()>,
 }
 
-/// What a start found of the partitions that a shard owns.
-#[derive(Default)]
-pub struct PartitionsAtStart {
-    pub recovered: Vec<RecoveredPartition>,
-    pub unopened: Vec<UnopenedPartition>,
-    /// Directories that are removed later; one shard does it for all.
-    pub strays: Vec<PathBuf>,
-}
-
 /// The main task of a shard's executor; ends when the broker has stopped.
 pub async fn run(seat: ShardSeat) {
     let mesh = seat.seat.join().await;
-    let parts = ShardParts {
+    let setup = ShardSetup {
+        image: seat.image,
         router: Router::new(seat.shard, seat.shard_count, mesh.outbox),
         clock: seat.clock,
         metrics: seat.metrics.shard(seat.shard),
@@ -76,23 +66,9 @@ pub async fn run(seat: ShardSeat) {
         memory: seat.memory,
         open_files_max: seat.open_files_max,
     };
-    let shard = Shard::new(parts, seat.image);
-    let PartitionsAtStart {
-        recovered,
-        unopened,
-        strays,
-    } = seat.partitions;
-    for partition in recovered {
-        shard.host_recovered(partition);
-    }
-    for UnopenedPartition { partition, why } in unopened {
-        let pending = shard.pending();
-        pending.insert(partition, WithoutId::Adopt, why);
-    }
-    shard.remove_strays_later(strays);
-    let is_direct = is_direct(shard.log_dir(), seat.shard).await;
-    shard.metrics().set_gauge(Gauge::DirectIo, is_direct.into());
-    shard.start();
+    let is_direct = is_direct(&setup.log_dir, seat.shard).await;
+    setup.metrics.set_gauge(Gauge::DirectIo, is_direct.into());
+    let shard = Shard::start(setup, seat.partitions);
     for mut inbox in mesh.inboxes {
         let shard = shard.clone();
         executor::spawn_local(async move {

@@ -1,12 +1,13 @@
 use std::sync::Arc;
 
 use super::error::{
-    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ProducerIdError,
+    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
+    ProducerIdError,
 };
 use super::followed::Followed;
 use crate::config::Alteration;
-use crate::metadata::{MetadataDelta, MetadataImage, Topic};
-use crate::model::{NodeId, PartitionIndex, ProducerId, TopicId};
+use crate::metadata::Topic;
+use crate::model::{LeaderEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition};
 
 /// Takes a result to whoever waits for it, on whatever core that is.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;
@@ -31,6 +32,11 @@ pub enum ControllerCommand {
         changes: Vec<ConfigChange>,
         validate_only: bool,
         reply: Reply<Vec<Result<(), AlterConfigError>>>,
+    },
+    /// The first replica in sync leads the partition, in a new epoch.
+    ElectLeader {
+        partition: TopicPartition,
+        reply: Reply<Result<LeaderEpoch, ElectionError>>,
     },
     /// A producer id that was never handed out.
     AllocateProducerId {
@@ -96,16 +102,9 @@ pub enum SettingsChange {
     ReplaceAll(Vec<(String, Option<String>)>),
 }
 
-/// What a command led to. The order is the caller's duty: first the update goes to every shard, and only when each has followed it
-/// `reply` is called, with what became of it; so a client that was told of a topic finds it everywhere.
+/// What a command led to, beside the controller's new image.
 pub struct Execution {
-    pub update: Option<MetadataUpdate>,
+    /// The reply is to wait until every shard has followed that image, so that a client that was told of a topic finds it everywhere.
+    pub awaits_shards: bool,
     pub reply: Reply<Followed>,
-}
-
-/// A new image that is durable, and what it changed.
-#[derive(Clone, Debug)]
-pub struct MetadataUpdate {
-    pub image: Arc<MetadataImage>,
-    pub delta: Arc<MetadataDelta>,
 }

@@ -15,6 +15,7 @@
 use std::io;
 use std::path::Path;
 
+use crate::io::checksum_frame::checksum;
 use crate::io::fs::File;
 
 const MAGIC: &[u8; 4] = b"CLE1";
@@ -63,14 +64,14 @@ fn encode_slot(sequence: u64) -> [u8; 16] {
     let mut slot = [0; 16];
     let number = sequence.to_le_bytes();
     slot[..4].copy_from_slice(MAGIC);
-    slot[4..8].copy_from_slice(&crc32fast::hash(&number).to_le_bytes());
+    slot[4..8].copy_from_slice(&checksum(&[&number]).to_le_bytes());
     slot[8..].copy_from_slice(&number);
     slot
 }
 
 fn decode_slot(slot: &[u8]) -> Option<u64> {
     let number: [u8; 8] = slot.get(8..16)?.try_into().ok()?;
-    let whole = slot[..4] == *MAGIC && slot[4..8] == crc32fast::hash(&number).to_le_bytes();
+    let whole = slot[..4] == *MAGIC && slot[4..8] == checksum(&[&number]).to_le_bytes();
     whole.then_some(u64::from_le_bytes(number))
 }
 

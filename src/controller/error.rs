@@ -3,7 +3,7 @@ use super::metadata_log::MetadataLogError;
 use crate::config::ConfigError;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use crate::model::limits::{PARTITIONS_PER_BROKER_MAX, PARTITIONS_PER_TOPIC_MAX};
-use crate::model::{NodeId, TopicId, TopicName, TopicNameError};
+use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition};
 use std::sync::Arc;
 
 /// A change was right but could not be made durable, so it was not made.
@@ -122,6 +122,14 @@ pub enum AlterConfigError {
 pub enum ProducerIdError {
     #[error("every producer id was handed out")]
     Exhausted,
+    #[error("{0}")]
+    NotStored(#[from] NotStored),
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ElectionError {
+    #[error("partition {0} does not exist")]
+    UnknownPartition(TopicPartition),
     #[error("{0}")]
     NotStored(#[from] NotStored),
 }

@@ -32,6 +32,13 @@ impl Followed {
         *partition_count += 1;
     }
 
+    /// Takes in the partitions that another shard could not open.
+    pub fn add(&mut self, other: &Self) {
+        for (topic, (partition_count, why)) in &other.unopened {
+            self.unopened.entry(*topic).or_insert((0, why.clone())).0 += partition_count;
+        }
+    }
+
     /// Somebody has not said yet what became of it.
     pub fn note_late(&mut self) {
         self.is_late = true;

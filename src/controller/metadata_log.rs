@@ -3,6 +3,7 @@ use std::path::{Path, PathBuf};
 
 use super::end_checkpoint::EndCheckpoint;
 use super::frame::{self, EncodeError, Frame, FrameDefect};
+use crate::io::checksum_frame::{BrokenFrame, NumberedFrame};
 use crate::io::fs::File;
 use crate::io::planted::Planted;
 use crate::io::{atomic_file, dir, fs};
@@ -96,7 +97,7 @@ pub enum MetadataLogError {
 pub(super) const UNFINISHED_SUFFIX: &str = ".new";
 
 /// No snapshot is longer: its frame's length is a number of 32 bits.
-const SNAPSHOT_BYTES_MAX: u64 = frame::HEADER_BYTES as u64 + u32::MAX as u64;
+const SNAPSHOT_BYTES_MAX: u64 = NumberedFrame::HEAD_BYTES as u64 + u32::MAX as u64;
 
 const LOG: &str = "metadata.log";
 const SNAPSHOT: &str = "metadata.snapshot";
@@ -331,7 +332,7 @@ fn replay(
             };
             image = Some(match image {
                 None => MetadataImage::from_records(&next.records).map_err(unfitting)?,
-                Some(image) => image.apply(&next.records).map_err(unfitting)?.0,
+                Some(image) => image.apply(&next.records).map_err(unfitting)?,
             });
             sequence = next.sequence;
         }
@@ -448,10 +449,10 @@ fn load_snapshot(directory: &Path) -> Result<Option<(u64, MetadataImage)>, Metad
     };
     let snapshot = frame::decode(&bytes).map_err(|defect| damaged(0, defect))?;
     if snapshot.size_bytes != bytes.len() {
-        let defect = FrameDefect::Short {
+        let defect = FrameDefect::Broken(BrokenFrame::Short {
             needed: snapshot.size_bytes,
             present: bytes.len(),
-        };
+        });
         return Err(damaged(snapshot.size_bytes as u64, defect));
     }
     let image = MetadataImage::from_records(&snapshot.records).map_err(|reason| {

@@ -2,8 +2,7 @@
 //!
 //! Owns: the metadata log and its snapshot (`__metadata/`), the identity of the data directory (`meta.properties`), the rules of
 //! creating, deleting and configuring topics, and the producer ids.
-//! Must never know: shards, sockets, the wire. It hands out a new image with its delta, and a reply to call when they have been
-//! followed.
+//! Must never know: what a shard does, sockets, the wire. `feed` says which update the shards are sent next and when a reply is due.
 //! Runs on: the controller's core (a shard's core on small machines), on a thread where blocking is allowed.
 //! After a crash: every change that was replied to is there; `metadata_log` says what else may be.
 
@@ -15,6 +14,7 @@ mod data_directory;
 mod delete_topics;
 mod end_checkpoint;
 mod error;
+mod feed;
 mod followed;
 mod frame;
 mod layout;
@@ -22,14 +22,15 @@ mod metadata_log;
 mod state;
 
 pub use command::{
-    ConfigChange, ConfigResource, ControllerCommand, Execution, MetadataUpdate, NewPartitions,
-    NewTopic, NewTopicLayout, Reply, SettingsChange, TopicSelector,
+    ConfigChange, ConfigResource, ControllerCommand, Execution, NewPartitions, NewTopic,
+    NewTopicLayout, Reply, SettingsChange, TopicSelector,
 };
 pub use data_directory::{DataDirectoryError, META_PROPERTIES, METADATA_DIRECTORY};
 pub use error::{
-    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, LayoutError,
-    NotStored, ProducerIdError,
+    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
+    LayoutError, NotStored, ProducerIdError,
 };
+pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};
 pub use metadata_log::{MetadataLog, MetadataLogError};
 pub use state::{Controller, ControllerError};

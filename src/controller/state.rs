@@ -2,20 +2,19 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::command::{
-    ConfigChange, ControllerCommand, Execution, MetadataUpdate, NewPartitions, NewTopic, Reply,
-    TopicSelector,
+    ConfigChange, ControllerCommand, Execution, NewPartitions, NewTopic, Reply, TopicSelector,
 };
 use super::data_directory::{self, DataDirectoryError};
 use super::error::{
-    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, NotStored,
-    ProducerIdError,
+    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
+    NotStored, ProducerIdError,
 };
 use super::followed::{Followed, NotFollowed};
 use super::metadata_log::MetadataLog;
 use super::{alter_configs, create_partitions, create_topics, delete_topics};
 use crate::config::{BrokerConfig, ConfigError};
-use crate::metadata::{MetadataImage, MetadataRecord, Topic};
-use crate::model::ProducerId;
+use crate::metadata::{MetadataImage, MetadataRecord, Partition, Topic};
+use crate::model::{LeaderEpoch, ProducerId, TopicPartition};
 
 /// Producer ids that are set aside with one write of the metadata log (Kafka's number). A restart leaves the rest unused.
 const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
@@ -27,8 +26,7 @@ pub struct Controller {
     config: BrokerConfig,
     image: Arc<MetadataImage>,
     log: MetadataLog,
-    /// What the command that is being executed changed.
-    update: Option<MetadataUpdate>,
+
     /// The ids that were set aside and not yet handed out: from the first up to, but without, the second.
     producer_ids: (i64, i64),
 }
@@ -55,7 +53,7 @@ impl Controller {
             config,
             image: Arc::new(image),
             log,
-            update: None,
+
             producer_ids: (next, next),
         })
     }
@@ -72,6 +70,7 @@ impl Controller {
 
     /// Does one command. It blocks until the change is durable.
     pub fn execute(&mut self, command: ControllerCommand) -> Execution {
+        let awaits_shards = !matches!(command, ControllerCommand::AllocateProducerId { .. });
         let reply: Reply<Followed> = match command {
             ControllerCommand::CreateTopics {
                 topics,
@@ -104,13 +103,17 @@ impl Controller {
                 let results = self.alter_configs(&changes, validate_only);
                 Box::new(move |_| reply(results))
             }
+            ControllerCommand::ElectLeader { partition, reply } => {
+                let result = self.elect_leader(partition);
+                Box::new(move |_| reply(result))
+            }
             ControllerCommand::AllocateProducerId { reply } => {
                 let result = self.allocate_producer_id();
                 Box::new(move |_| reply(result))
             }
         };
         Execution {
-            update: self.update.take(),
+            awaits_shards,
             reply,
         }
     }
@@ -192,6 +195,26 @@ impl Controller {
             .collect()
     }
 
+    fn elect_leader(&mut self, id: TopicPartition) -> Result<LeaderEpoch, ElectionError> {
+        let before = self
+            .image
+            .partition(id)
+            .ok_or(ElectionError::UnknownPartition(id))?;
+        let after = Partition {
+            leader: before.isr.first().copied(),
+            leader_epoch: LeaderEpoch(before.leader_epoch.0 + 1),
+            partition_epoch: before.partition_epoch + 1,
+            ..before.clone()
+        };
+        let record = MetadataRecord::PartitionChanged {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            partition: Box::new((&after).into()),
+        };
+        self.commit(vec![record], false)?;
+        Ok(after.leader_epoch)
+    }
+
     fn allocate_producer_id(&mut self) -> Result<ProducerId, ProducerIdError> {
         let (next, end) = self.producer_ids;
         if next == end {
@@ -216,7 +239,7 @@ impl Controller {
         records: Vec<MetadataRecord>,
         validate_only: bool,
     ) -> Result<Arc<MetadataImage>, NotStored> {
-        let (image, delta) = self
+        let image = self
             .image
             .apply(&records)
             .expect("a planned change fits the image that it was planned on");
@@ -228,16 +251,16 @@ impl Controller {
             tracing::error!(%error, "a change of the metadata could not be stored");
             NotStored(Arc::new(error))
         })?;
-        if delta.broker_settings_changed {
+        if records
+            .iter()
+            .any(|it| matches!(it, MetadataRecord::BrokerSettingsReplaced { .. }))
+        {
             self.config =
                 with_online(&self.config, &image).expect("online settings are checked one by one");
         }
         self.log.compact_if_long(&image);
         self.image = image.clone();
-        self.update = Some(MetadataUpdate {
-            image: image.clone(),
-            delta: Arc::new(delta),
-        });
+
         Ok(image)
     }
 }

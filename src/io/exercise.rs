@@ -1,24 +1,13 @@
-//! What a simulation makes a broker do that it never does alone: others would have to ask for it. A release has none of it: every question
-//! is answered by no, at compile time.
+//! What a simulation makes a broker do that a single broker never does by itself. A release has none of it: the answer is no, at compile
+//! time.
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Exercise {
-    /// A copy cuts off what is not confirmed, as a follower does.
-    Truncation,
-}
+use std::time::Duration;
 
-impl Exercise {
-    /// Which of `count` is to do it now, if one is.
-    #[inline(always)]
-    pub fn pick(self, count: usize) -> Option<usize> {
-        #[cfg(feature = "simulation")]
-        return match self {
-            Self::Truncation => super::simulation::pick_for_truncation(count),
-        };
-        #[cfg(not(feature = "simulation"))]
-        {
-            let _nobody = count;
-            None
-        }
-    }
+/// The mean time between two truncations on a shard, if the world asks for any.
+#[inline(always)]
+pub fn truncation_interval() -> Option<Duration> {
+    #[cfg(feature = "simulation")]
+    return super::simulation::truncation_interval();
+    #[cfg(not(feature = "simulation"))]
+    return None;
 }

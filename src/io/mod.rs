@@ -15,6 +15,7 @@
 pub mod answer;
 pub mod atomic_file;
 pub mod blocking;
+pub mod checksum_frame;
 pub mod chunk;
 pub mod clock;
 pub mod descriptors;

@@ -36,10 +36,14 @@ pub enum Planted {
     DirectoryNameUnsynced,
     /// A committed offset is confirmed before it is written.
     CommitBeforeWrite,
+    /// After a truncation producers are still remembered with the batches that were cut off.
+    TruncationKeepsProducers,
+    /// One shard makes a topic while another still has the deleted topic of that name.
+    NameReusedEarly,
 }
 
 impl Planted {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -56,6 +60,8 @@ impl Planted {
         Self::MetadataBehindHole,
         Self::DirectoryNameUnsynced,
         Self::CommitBeforeWrite,
+        Self::TruncationKeepsProducers,
+        Self::NameReusedEarly,
     ];
 
     /// Whether it is planted in the world that asks.

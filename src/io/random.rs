@@ -20,6 +20,11 @@ pub fn uuid() -> Uuid {
     Uuid::new_v4()
 }
 
+/// A number from 0 to `most`, which is far below 2^62.
+pub fn up_to(most: u64) -> u64 {
+    uuid().as_u64_pair().1 % (most + 1)
+}
+
 /// A map for keys that clients choose: which of them collide depends on a key that is drawn for each map.
 pub type KeyedMap<K, V> = HashMap<K, V, KeyedHash>;
 

@@ -1,10 +1,9 @@
 use std::sync::Arc;
 
-use super::image::MetadataImage;
 use super::topic::{Partition, Topic};
 use crate::model::TopicPartition;
 
-/// What is different between an image and the one before: what a shard must do to follow.
+/// What is different between an image and an earlier one: what a shard must do to follow.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataDelta {
     pub topics: Vec<TopicChange>,
@@ -19,24 +18,22 @@ pub struct TopicChange {
     pub after: Option<Arc<Topic>>,
 }
 
+/// A partition whose leader, epochs, replicas or in-sync replicas are not what they were.
+#[derive(Clone, Copy, Debug)]
+pub struct PartitionChange<'a> {
+    pub id: TopicPartition,
+    pub before: &'a Partition,
+    pub after: &'a Partition,
+}
+
 impl MetadataDelta {
-    /// From nothing to `image`: what a shard does at start.
-    pub fn from_nothing(image: &MetadataImage) -> Self {
-        let topics = image
-            .topics()
-            .map(|topic| TopicChange {
-                before: None,
-                after: Some(topic.clone()),
-            })
-            .collect();
-        Self {
-            topics,
-            broker_settings_changed: true,
-        }
+    pub fn deleted_topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        self.topics.iter().filter_map(TopicChange::deleted)
     }
 
-    pub fn is_empty(&self) -> bool {
-        self.topics.is_empty() && !self.broker_settings_changed
+    pub fn created_topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
+        let created = self.topics.iter().filter(|it| it.before.is_none());
+        created.filter_map(|it| it.after.as_ref())
     }
 }
 
@@ -55,6 +52,16 @@ impl TopicChange {
                 .partitions_from(first)
                 .map(move |(id, state)| (topic, id, state))
         })
+    }
+
+    /// Of the partitions that are there before and after, those that differ.
+    pub fn changed_partitions(&self) -> impl Iterator<Item = PartitionChange<'_>> {
+        let before = self.before.iter().flat_map(|it| it.partitions_from(0));
+        let after = self.after.iter().flat_map(|it| &it.partitions);
+        let both = before
+            .zip(after)
+            .map(|((id, before), after)| PartitionChange { id, before, after });
+        both.filter(|it| it.before != it.after)
     }
 
     /// The topic that is gone, with all its partitions.

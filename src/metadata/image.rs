@@ -1,4 +1,4 @@
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -30,6 +30,8 @@ pub struct MetadataImage {
 pub enum ApplyError {
     #[error("topic {0} does not exist")]
     NoSuchTopic(TopicId),
+    #[error("topic {0} has no partition {1}")]
+    NoSuchPartition(TopicId, i32),
     #[error("topic {0} exists already")]
     TopicExists(String),
     #[error("a topic is named {name:?}: {reason}")]
@@ -63,7 +65,7 @@ impl MetadataImage {
     pub fn from_records(records: &[MetadataRecord]) -> Result<Self, ApplyError> {
         match records {
             [MetadataRecord::ClusterFormed { cluster_id }, rest @ ..] => {
-                Ok(Self::new(ClusterId::from_bits(*cluster_id)).apply(rest)?.0)
+                Self::new(ClusterId::from_bits(*cluster_id)).apply(rest)
             }
             _ => Err(ApplyError::NotFormed),
         }
@@ -119,28 +121,36 @@ impl MetadataImage {
         self.next_producer_id
     }
 
-    /// The image after these records, and what they changed. Either all of them apply or none.
-    pub fn apply(&self, records: &[MetadataRecord]) -> Result<(Self, MetadataDelta), ApplyError> {
+    /// The image after these records. Either all of them apply or none.
+    pub fn apply(&self, records: &[MetadataRecord]) -> Result<Self, ApplyError> {
         let mut next = self.clone();
-        let mut touched = BTreeSet::new();
-        let mut delta = MetadataDelta::default();
-        for record in records {
-            match next.apply_one(record)? {
-                Touched::Topic(id) => drop(touched.insert(id.0)),
-                Touched::BrokerSettings => delta.broker_settings_changed = true,
-                Touched::ProducerIds => {}
-            }
-        }
-        delta.topics = touched
-            .into_iter()
-            .map(|id| (self.topics.get(&TopicId(id)), next.topics.get(&TopicId(id))))
-            .filter(|(before, after)| before.is_some() || after.is_some())
-            .map(|(before, after)| TopicChange {
+        records
+            .iter()
+            .try_for_each(|record| next.apply_one(record))?;
+        Ok(next)
+    }
+
+    /// What is different from an earlier image, however many changes lie between the two.
+    pub fn delta_since(&self, earlier: &Self) -> MetadataDelta {
+        let deleted = earlier
+            .topics()
+            .filter(|it| self.topic_by_id(it.id).is_none());
+        let deleted = deleted.map(|before| TopicChange {
+            before: Some(before.clone()),
+            after: None,
+        });
+        let changed = self.topics().filter_map(|after| {
+            let before = earlier.topic_by_id(after.id);
+            let is_same = before.is_some_and(|before| Arc::ptr_eq(before, after));
+            (!is_same).then(|| TopicChange {
                 before: before.cloned(),
-                after: after.cloned(),
+                after: Some(after.clone()),
             })
-            .collect();
-        Ok((next, delta))
+        });
+        MetadataDelta {
+            topics: deleted.chain(changed).collect(),
+            broker_settings_changed: self.broker_settings != earlier.broker_settings,
+        }
     }
 
     /// Records that build this image: the content of a snapshot.
@@ -167,7 +177,7 @@ impl MetadataImage {
         records
     }
 
-    fn apply_one(&mut self, record: &MetadataRecord) -> Result<Touched, ApplyError> {
+    fn apply_one(&mut self, record: &MetadataRecord) -> Result<(), ApplyError> {
         match record {
             MetadataRecord::ClusterFormed { .. } => Err(ApplyError::ClusterFormedTwice),
             MetadataRecord::TopicCreated {
@@ -178,7 +188,7 @@ impl MetadataImage {
             } => {
                 let id = topic_id_from(*topic_id);
                 self.create_topic(id, name, partitions, settings)?;
-                Ok(Touched::Topic(id))
+                Ok(())
             }
             MetadataRecord::TopicDeleted { topic_id } => {
                 let id = topic_id_from(*topic_id);
@@ -186,7 +196,7 @@ impl MetadataImage {
                     .remove(&id)
                     .ok_or(ApplyError::NoSuchTopic(id))?;
                 Arc::make_mut(&mut self.ids).remove(topic.name.as_str());
-                Ok(Touched::Topic(id))
+                Ok(())
             }
             MetadataRecord::PartitionsAdded {
                 topic_id,
@@ -196,12 +206,25 @@ impl MetadataImage {
                 self.topic_mut(id)?
                     .partitions
                     .extend(partitions.iter().map(Partition::from));
-                Ok(Touched::Topic(id))
+                Ok(())
+            }
+            MetadataRecord::PartitionChanged {
+                topic_id,
+                index,
+                partition,
+            } => {
+                let id = topic_id_from(*topic_id);
+                let partitions = &mut self.topic_mut(id)?.partitions;
+                let place = usize::try_from(*index)
+                    .ok()
+                    .and_then(|at| partitions.get_mut(at));
+                *place.ok_or(ApplyError::NoSuchPartition(id, *index))? = partition.as_ref().into();
+                Ok(())
             }
             MetadataRecord::TopicSettingsReplaced { topic_id, settings } => {
                 let id = topic_id_from(*topic_id);
                 self.topic_mut(id)?.overrides = settings.iter().cloned().collect();
-                Ok(Touched::Topic(id))
+                Ok(())
             }
             MetadataRecord::BrokerSettingsReplaced { node_id, settings } => {
                 let all = Arc::make_mut(&mut self.broker_settings);
@@ -210,7 +233,7 @@ impl MetadataImage {
                 } else {
                     all.insert(node_id.map(NodeId), settings.iter().cloned().collect());
                 }
-                Ok(Touched::BrokerSettings)
+                Ok(())
             }
             MetadataRecord::ProducerIdsAllocated { next_producer_id } => {
                 if *next_producer_id < self.next_producer_id.0 {
@@ -220,7 +243,7 @@ impl MetadataImage {
                     });
                 }
                 self.next_producer_id = ProducerId(*next_producer_id);
-                Ok(Touched::ProducerIds)
+                Ok(())
             }
         }
     }
@@ -259,12 +282,6 @@ impl MetadataImage {
             .ok_or(ApplyError::NoSuchTopic(id))?;
         Ok(Arc::make_mut(topic))
     }
-}
-
-enum Touched {
-    Topic(TopicId),
-    BrokerSettings,
-    ProducerIds,
 }
 
 fn topic_id_from(bits: u128) -> TopicId {
@@ -325,7 +342,15 @@ mod tests {
         MetadataImage::new(ClusterId::from_bits(1))
             .apply(records)
             .unwrap()
-            .0
+    }
+
+    fn changed(
+        image: &MetadataImage,
+        records: &[MetadataRecord],
+    ) -> (MetadataImage, MetadataDelta) {
+        let after = image.apply(records).unwrap();
+        let delta = after.delta_since(image);
+        (after, delta)
     }
 
     fn settings(value: &str) -> Vec<(String, String)> {
@@ -349,9 +374,7 @@ mod tests {
         );
         assert_eq!(image.topics_from("aa").count(), 1);
         assert_eq!((image.topic_count(), image.partition_count()), (2, 3));
-        let (after, delta) = image
-            .apply(&[MetadataRecord::TopicDeleted { topic_id: 7 }])
-            .unwrap();
+        let (after, delta) = changed(&image, &[MetadataRecord::TopicDeleted { topic_id: 7 }]);
         assert!(after.topic("b").is_none() && after.topic_by_id(topic_id_from(7)).is_none());
         assert_eq!(delta.topics[0].deleted().unwrap().name.as_str(), "b");
         assert!(image.topic("b").is_some(), "the image before is as it was");
@@ -389,7 +412,7 @@ mod tests {
             topic_id: 7,
             partitions: partitions(2),
         };
-        let (after, delta) = image.apply(&[more, created(8, "u", 1)]).unwrap();
+        let (after, delta) = changed(&image, &[more, created(8, "u", 1)]);
         let new: Vec<_> = delta
             .topics
             .iter()
@@ -411,7 +434,7 @@ mod tests {
             topic_id: 7,
             settings: settings("5"),
         };
-        let (_, delta) = after.apply(&[settings]).unwrap();
+        let (_, delta) = changed(&after, &[settings]);
         assert_eq!(
             delta.topics[0]
                 .reconfigured()
@@ -422,7 +445,7 @@ mod tests {
         );
         assert_eq!(delta.topics[0].created_partitions().count(), 0);
 
-        let start = MetadataDelta::from_nothing(&after);
+        let start = after.delta_since(&with_topics(&[]));
         assert_eq!(
             start
                 .topics
@@ -439,21 +462,20 @@ mod tests {
             created(7, "t", 2),
             MetadataRecord::TopicDeleted { topic_id: 7 },
         ];
-        let (_, delta) = MetadataImage::new(ClusterId::from_bits(1))
-            .apply(&records)
-            .unwrap();
-        assert!(delta.is_empty());
+        let (_, delta) = changed(&MetadataImage::new(ClusterId::from_bits(1)), &records);
+        assert!(delta.topics.is_empty());
     }
 
     #[test]
     fn a_topic_made_again_under_its_name_is_another_one() {
         let image = with_topics(&[created(7, "t", 2)]);
-        let (after, delta) = image
-            .apply(&[
+        let (after, delta) = changed(
+            &image,
+            &[
                 MetadataRecord::TopicDeleted { topic_id: 7 },
                 created(8, "t", 1),
-            ])
-            .unwrap();
+            ],
+        );
         assert_eq!(after.topic("t").unwrap().id, topic_id_from(8));
         assert_eq!(delta.topics.len(), 2);
     }
@@ -521,5 +543,34 @@ mod tests {
             MetadataImage::from_records(&image.to_records()[1..]),
             Err(ApplyError::NotFormed)
         );
+    }
+
+    #[test]
+    fn a_delta_says_which_partitions_changed_and_how() {
+        let image = with_topics(&[created(7, "t", 3), created(8, "u", 1)]);
+        let moved = Partition {
+            leader_epoch: LeaderEpoch(1),
+            ..Partition::new(vec![NodeId(2), NodeId(1)])
+        };
+        let record = |index| MetadataRecord::PartitionChanged {
+            topic_id: 7,
+            index,
+            partition: Box::new((&moved).into()),
+        };
+        let (_, delta) = changed(&image, &[record(1)]);
+        let changes: Vec<_> = delta
+            .topics
+            .iter()
+            .flat_map(TopicChange::changed_partitions)
+            .collect();
+        let [change] = &changes[..] else {
+            panic!("{changes:?}")
+        };
+        assert_eq!(change.id.partition, PartitionIndex(1));
+        assert_eq!(
+            (change.before.leader, change.after),
+            (Some(NodeId(1)), &moved)
+        );
+        assert!(image.apply(&[record(3)]).is_err());
     }
 }

@@ -10,12 +10,14 @@ mod delta;
 mod image;
 mod record;
 mod topic;
+mod update;
 
 pub use cluster_id::{ClusterId, ClusterIdError};
-pub use delta::{MetadataDelta, TopicChange};
+pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, MetadataImage};
 pub use record::{
     MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError, decode_records,
     encode_records,
 };
 pub use topic::{Partition, Topic};
+pub use update::{MetadataUpdate, MetadataVersion};

@@ -40,6 +40,13 @@ pub enum MetadataRecord {
     ProducerIdsAllocated {
         next_producer_id: i64,
     },
+    /// All that holds for one partition from now on. From layout version 2 on.
+    PartitionChanged {
+        topic_id: u128,
+        index: i32,
+        /// Boxed: the largest kind sets the archived size of every record.
+        partition: Box<PartitionRecord>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -51,13 +58,14 @@ pub struct PartitionRecord {
     pub partition_epoch: i32,
 }
 
-/// The version of the archived layout of `MetadataRecord`, kept beside it in every frame.
-pub const RECORD_LAYOUT_VERSION: u8 = 1;
+/// The version of the archived layout of `MetadataRecord`, kept beside it in every frame. Version 2 has one more kind of record; the others
+/// have the same bytes in both.
+pub const RECORD_LAYOUT_VERSION: u8 = 2;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     #[error(
-        "the records have layout version {0}; this broker reads version {RECORD_LAYOUT_VERSION}"
+        "the records have layout version {0}; this broker reads versions 1 to {RECORD_LAYOUT_VERSION}"
     )]
     Version(u8),
     #[error("the records are not readable: {0}")]
@@ -74,7 +82,7 @@ pub fn decode_records(
     layout_version: u8,
     bytes: &[u8],
 ) -> Result<Vec<MetadataRecord>, RecordError> {
-    if layout_version != RECORD_LAYOUT_VERSION {
+    if !(1..=RECORD_LAYOUT_VERSION).contains(&layout_version) {
         return Err(RecordError::Version(layout_version));
     }
     let mut aligned: AlignedVec = AlignedVec::with_capacity(bytes.len());
@@ -86,7 +94,7 @@ pub fn decode_records(
 mod tests {
     use super::*;
 
-    /// One of each, with every field set.
+    /// One of each of version 1, with every field set.
     fn one_of_each() -> Vec<MetadataRecord> {
         let partition = PartitionRecord {
             replicas: vec![1, 2],
@@ -153,6 +161,7 @@ mod tests {
     fn the_archived_layout_is_pinned() {
         let bytes = encode_records(&one_of_each()).unwrap();
         assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (744, 1_595_630_146));
+        assert_eq!(decode_records(1, &bytes).unwrap(), one_of_each());
     }
 
     #[test]

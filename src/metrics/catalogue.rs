@@ -45,6 +45,7 @@ catalogue! {
         DiskReadBytes => ("disk_read_bytes", "Bytes read from segments"),
         TailReadBytes => ("tail_read_bytes", "Bytes that fetches were served from memory"),
         SegmentsSealed => ("segments_sealed", "Segments that were finished and cut to their exact length"),
+        LogTruncations => ("log_truncations", "Times that the end of a log was cut off while the broker ran"),
         OffsetCommits => ("offset_commits", "Offsets of consumer groups that were committed, one for each partition of a commit"),
         GroupRebalances => ("group_rebalances", "Generations that consumer groups have begun"),
         GroupRecordsSkipped => ("group_records_skipped", "Damaged or unreadable records of the topic of committed offsets that loading skipped"),
@@ -73,6 +74,8 @@ catalogue! {
         AcksWaiting => ("acks_waiting", "Produce requests that wait for their write"),
         Partitions => ("partitions", "Partitions that this shard owns"),
         PartitionsNotOpen => ("partitions_not_open", "Partitions that this shard owns and could not open, on a full disk mostly; they answer KAFKA_STORAGE_ERROR and are tried again"),
+        MetadataVersion => ("metadata_version", "Updates of the metadata that this shard has applied since the start"),
+        MetadataLagMs => ("metadata_lag_ms", "Milliseconds since the controller sent the oldest update of the metadata that this shard has not applied"),
         Groups => ("groups", "Consumer groups, those included that have nothing but committed offsets"),
         GroupMembers => ("group_members", "Members of consumer groups"),
         GroupBytes => ("group_bytes", "What consumer groups, their members and committed offsets take in memory, roughly"),
@@ -103,7 +106,7 @@ catalogue! {
     Latency {
         DiskWrite => ("disk_write", "From the submission of a segment write to its completion"),
         DiskRead => ("disk_read", "From the submission of a segment read to its completion"),
-        GroupLoad => ("group_load", "Reading one partition of the topic of committed offsets at start"),
+        GroupLoad => ("group_load", "Reading one partition of the topic of committed offsets, when this broker begins to lead it"),
         Fdatasync => ("fdatasync", "From the submission of an fdatasync to its completion"),
     }
 }

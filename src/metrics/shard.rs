@@ -53,6 +53,11 @@ impl ShardFigures {
         self.gauges[gauge.index()].get()
     }
 
+    /// The controller is the one writer of this gauge, since a shard that is stuck writes nothing.
+    pub fn set_metadata_lag_ms(&self, lag_ms: u64) {
+        self.gauges[Gauge::MetadataLagMs.index()].set(lag_ms);
+    }
+
     pub fn deleted_segments(&self, why: Deletion) -> u64 {
         self.deleted_segments[why.index()].get()
     }

@@ -153,7 +153,10 @@ pub const SHARED_BUFFER_FRAME_BYTES_MAX: usize = 64 * 1024;
 /// What recovery reads of a segment at a time; also all the memory that a scan takes.
 pub const SCAN_BUFFER_BYTES: usize = 1024 * 1024;
 
-/// How long the controller waits for the shards to follow a change before it answers that it was not done in time (REQUEST_TIMED_OUT).
+/// Updates of the metadata that the slowest shard has yet to apply. At the limit further changes gather into one update.
+pub const METADATA_UPDATES_IN_FLIGHT_MAX: usize = 32;
+
+/// How long a reply waits for the shards to follow its change before it says that the change was not done in time (REQUEST_TIMED_OUT).
 /// The change is stored by then, and a shard that is late follows it all the same, in its turn.
 pub const FOLLOW_METADATA_MS: u64 = 60_000;
 
@@ -171,8 +174,6 @@ pub const INDEX_FILE_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// How long a start waits for the writes of a process that has ended. Longer: the start fails.
 pub const DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS: u64 = 30_000;
 
-/// How often a shard adds up its groups and their members.
-pub const GROUP_FIGURES_MS: u64 = 1_000;
 /// Bytes of a group's, an instance's, a client's or a protocol's name. A longer group id: INVALID_GROUP_ID. Another: INVALID_REQUEST.
 pub const GROUP_NAME_BYTES_MAX: usize = 1024;
 

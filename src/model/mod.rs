@@ -14,6 +14,6 @@ mod timestamp;
 
 pub use epoch::LeaderEpoch;
 pub use id::{NodeId, PartitionIndex, ShardId, TopicId, TopicName, TopicNameError, TopicPartition};
-pub use offset::{FilePosition, Offset};
+pub use offset::{FilePosition, LogMark, Offset};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use timestamp::TimestampMs;

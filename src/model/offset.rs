@@ -43,3 +43,27 @@ impl fmt::Display for FilePosition {
         self.0.fmt(f)
     }
 }
+
+/// A place in a log: the offset to come next, and where its batch starts or will start.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LogMark {
+    pub segment: Offset,
+    pub position: FilePosition,
+    pub offset: Offset,
+}
+
+impl LogMark {
+    pub fn segment_start(base_offset: Offset) -> Self {
+        Self {
+            segment: base_offset,
+            position: FilePosition::ZERO,
+            offset: base_offset,
+        }
+    }
+
+    /// This mark if it lies before `end`, else `end`.
+    #[must_use]
+    pub fn at_most(self, end: Self) -> Self {
+        if self.offset < end.offset { self } else { end }
+    }
+}

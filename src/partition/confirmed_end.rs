@@ -5,8 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::model::Offset;
-use crate::storage::appender::LogMark;
+use crate::model::{LogMark, Offset};
 
 #[derive(Debug)]
 pub struct ConfirmedEnd {
@@ -16,7 +15,7 @@ pub struct ConfirmedEnd {
 }
 
 impl ConfirmedEnd {
-    /// Of a log that is confirmed up to its end.
+    /// Of a log that is confirmed up to `end`.
     pub fn new(end: LogMark) -> Self {
         Self {
             end,

@@ -1,15 +1,25 @@
 //! The leader's part of a replica: says up to where the log is confirmed, and who may be answered when it gets on.
 
-use crate::model::{LeaderEpoch, Offset};
+use crate::model::{LeaderEpoch, LogMark, Offset};
 use crate::partition::confirmation::Confirmation;
 use crate::partition::confirmed_end::ConfirmedEnd;
 use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::partition::pending_acks::PendingAcks;
-use crate::storage::appender::LogMark;
+
+/// What the metadata and the topic's settings tell a leader.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Term {
+    pub epoch: LeaderEpoch,
+    /// Replicas in sync, this one included.
+    pub in_sync_count: u32,
+    /// `flush.messages`
+    pub flush_messages: u64,
+}
 
 /// `A` is handed back when a batch is confirmed, `W` when there is enough to read.
 pub struct Leader<A, W> {
     epoch: LeaderEpoch,
+    in_sync_count: u32,
     confirmation: Confirmation,
     confirmed_end: ConfirmedEnd,
     acks: PendingAcks<A>,
@@ -25,25 +35,48 @@ pub struct Progress<A, W> {
     pub needs_sync: bool,
 }
 
-impl<A, W: WaitsForBytes> Leader<A, W> {
-    /// Leads a log that ends at `end` from `epoch` on. What recovery found is confirmed: it is written, and nothing else can claim its
-    /// offsets.
-    pub fn new(epoch: LeaderEpoch, end: LogMark, flush_messages: u64) -> Self {
+impl<A, W> Default for Progress<A, W> {
+    fn default() -> Self {
         Self {
-            epoch,
-            confirmation: Confirmation::new(flush_messages, end.offset),
-            confirmed_end: ConfirmedEnd::new(end),
+            acks: Vec::new(),
+            waiters: Vec::new(),
+            needs_sync: false,
+        }
+    }
+}
+
+impl<A, W: WaitsForBytes> Leader<A, W> {
+    /// Leads a log that is confirmed as far as `confirmed_end` says.
+    pub fn new(term: Term, confirmed_end: ConfirmedEnd) -> Self {
+        Self {
+            epoch: term.epoch,
+            in_sync_count: term.in_sync_count,
+            confirmation: Confirmation::new(term.flush_messages, confirmed_end.mark().offset),
+            confirmed_end,
             acks: PendingAcks::default(),
             waiters: FetchWaiters::default(),
         }
+    }
+
+    /// The end of the role: how far it has confirmed, and everybody who still waits.
+    pub fn resign(mut self) -> (ConfirmedEnd, Progress<A, W>) {
+        let waiting = self.give_up();
+        (self.confirmed_end, waiting)
+    }
+
+    pub fn in_sync_count(&self) -> u32 {
+        self.in_sync_count
     }
 
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    pub fn set_flush_messages(&mut self, flush_messages: u64) {
-        self.confirmation.set_flush_messages(flush_messages);
+    /// Takes what has changed within its epoch.
+    pub fn renew(&mut self, term: Term) {
+        assert_eq!(term.epoch, self.epoch, "a new epoch has a new leader");
+        self.in_sync_count = term.in_sync_count;
+        self.confirmation.set_flush_messages(term.flush_messages);
     }
 
     /// The end of what consumers may see.
@@ -77,6 +110,10 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
 
     /// The log is written up to `written` and synced up to `synced`.
     pub fn advance(&mut self, written: Offset, synced: Offset) -> Progress<A, W> {
+        if self.in_sync_count > 1 {
+            // The high watermark is the least durable end of all replicas in sync, and no follower has reported one.
+            return Progress::default();
+        }
         let confirmed = self.confirmation.advance(written, synced);
         let grown_bytes = self.confirmed_end.advance(confirmed.up_to);
         Progress {

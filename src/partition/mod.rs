@@ -2,7 +2,8 @@
 //! fetch waiters.
 //!
 //! Owns: when a batch may be confirmed and shown. Must never know: sockets, clocks, files, other cores; who waits is a token that it
-//! hands back. Runs on: the shard that owns the partition. After a crash: the high watermark is the log's recovered end.
+//! hands back. Runs on: the shard that owns the partition. After a crash: the high watermark of the last checkpoint, which a leader that is
+//! the only replica in sync raises to the log's end at once.
 
 pub mod checked_batch;
 pub mod confirmation;

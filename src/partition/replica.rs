@@ -1,10 +1,11 @@
 //! This broker's copy of a partition. The log and what is known of its producers outlive the role that the copy plays.
 
-use crate::model::{LeaderEpoch, Offset, TimestampMs};
+use crate::model::{LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
+use crate::partition::confirmed_end::ConfirmedEnd;
 use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::partition::leader::{Leader, Progress};
-use crate::storage::appender::{LogMark, WriteId};
+use crate::partition::leader::{Leader, Progress, Term};
+use crate::storage::appender::WriteId;
 use crate::storage::log::{Admission, Ahead, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 
@@ -15,9 +16,15 @@ pub struct Replica<A, W> {
 }
 
 /// What the copy is for at present. Those who wait belong to the role, not to the log.
-pub enum Role<A, W> {
+enum Role<A, W> {
     Leader(Leader<A, W>),
+    /// Before, between and after roles: nothing is appended, confirmed or shown. The next role starts from this high watermark.
+    Resigned(ConfirmedEnd),
 }
+
+/// The copy does not lead its partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NotLeader;
 
 /// What became of a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +37,8 @@ pub enum Outcome {
     },
     /// The log has no room for it yet; nothing has changed.
     NotNow(Admission),
+    /// Nothing has changed.
+    NotLeader,
     /// `confirm_at`: clients take this refusal as success, so it may be given only once that offset is confirmed.
     Refused {
         why: ProducerRefusal,
@@ -58,18 +67,42 @@ pub enum ProducerRefusal {
 }
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
-    /// Leads `log` from `epoch` on.
-    pub fn leading(
-        epoch: LeaderEpoch,
-        log: Log,
-        producers: ProducerState,
-        flush_messages: u64,
-    ) -> Self {
+    /// A copy without a role, confirmed up to `high_watermark`.
+    pub fn new(log: Log, producers: ProducerState, high_watermark: LogMark) -> Self {
+        let mut confirmed_end = ConfirmedEnd::new(high_watermark);
+        confirmed_end.on_appended(log.end());
         Self {
-            role: Role::Leader(Leader::new(epoch, log.end(), flush_messages)),
+            role: Role::Resigned(confirmed_end),
             log,
             producers,
         }
+    }
+
+    /// Leads from the high watermark on that it has, or continues to lead. Panics if it leads in another epoch: it resigns first.
+    pub fn lead(&mut self, term: Term) -> Progress<A, W> {
+        self.role = Role::Leader(match self.take_role() {
+            Role::Resigned(confirmed_end) => Leader::new(term, confirmed_end),
+            Role::Leader(mut leader) => {
+                leader.renew(term);
+                leader
+            }
+        });
+        self.progress()
+    }
+
+    /// Ends its role, and hands back everybody who waited for it. Writes under way continue.
+    pub fn resign(&mut self) -> Progress<A, W> {
+        let (confirmed_end, waiting) = match self.take_role() {
+            Role::Leader(leader) => leader.resign(),
+            Role::Resigned(confirmed_end) => (confirmed_end, Progress::default()),
+        };
+        self.role = Role::Resigned(confirmed_end);
+        waiting
+    }
+
+    fn take_role(&mut self) -> Role<A, W> {
+        let between = Role::Resigned(ConfirmedEnd::new(self.confirmed_end()));
+        std::mem::replace(&mut self.role, between)
     }
 
     pub fn log(&self) -> &Log {
@@ -88,23 +121,38 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         &mut self.producers
     }
 
-    pub fn leader(&self) -> &Leader<A, W> {
-        let Role::Leader(leader) = &self.role;
-        leader
+    pub fn leader(&self) -> Result<&Leader<A, W>, NotLeader> {
+        match &self.role {
+            Role::Leader(leader) => Ok(leader),
+            Role::Resigned(_) => Err(NotLeader),
+        }
     }
 
-    pub fn leader_mut(&mut self) -> &mut Leader<A, W> {
-        let Role::Leader(leader) = &mut self.role;
-        leader
+    pub fn leader_mut(&mut self) -> Result<&mut Leader<A, W>, NotLeader> {
+        match &mut self.role {
+            Role::Leader(leader) => Ok(leader),
+            Role::Resigned(_) => Err(NotLeader),
+        }
     }
 
     /// The end of what consumers may see.
     pub fn high_watermark(&self) -> Offset {
-        self.leader().high_watermark()
+        self.confirmed_end().offset
+    }
+
+    /// The high watermark to the byte.
+    pub fn confirmed_end(&self) -> LogMark {
+        match &self.role {
+            Role::Leader(leader) => leader.confirmed_end(),
+            Role::Resigned(confirmed_end) => confirmed_end.mark(),
+        }
     }
 
     /// Appends a checked batch, unless its producer's state refuses it or the log has no room yet.
     pub fn append(&mut self, batch: &CheckedBatch, now: TimestampMs, now_ns: u64) -> Outcome {
+        let Role::Leader(leader) = &mut self.role else {
+            return Outcome::NotLeader;
+        };
         let header = batch.header();
         let producer = ProducerBatch::of(header);
         if let Some(producer) = &producer {
@@ -151,7 +199,6 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             Admission::Now => {}
             not_now => return Outcome::NotNow(not_now),
         }
-        let Role::Leader(leader) = &mut self.role;
         let appended = self
             .log
             .append(batch.valid(), batch.bytes(), leader.epoch(), now);
@@ -175,13 +222,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     /// What consumers may see from the batch of `offset` on.
     pub fn ahead(&self, offset: Offset) -> Ahead {
-        self.log.ahead(offset, self.leader().confirmed_end())
+        self.log.ahead(offset, self.confirmed_end())
     }
 
     /// The same without a look at the batches, so that it may be an index interval too much.
     pub fn ahead_at_most(&self, offset: Offset) -> Ahead {
-        self.log
-            .ahead_at_most(offset, self.leader().confirmed_end())
+        self.log.ahead_at_most(offset, self.confirmed_end())
     }
 
     pub fn on_written(&mut self, id: WriteId) -> Progress<A, W> {
@@ -196,7 +242,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     fn progress(&mut self) -> Progress<A, W> {
         let (written, synced) = (self.log.written().offset, self.log.synced().offset);
-        let Role::Leader(leader) = &mut self.role;
-        leader.advance(written, synced)
+        self.leader_mut()
+            .map(|leader| leader.advance(written, synced))
+            .unwrap_or_default()
     }
 }

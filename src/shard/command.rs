@@ -9,13 +9,13 @@ use crate::group::{GroupAnswer, GroupError, GroupRequest};
 use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
+use crate::metadata::{MetadataUpdate, MetadataVersion};
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
-use crate::partition::replica::ProducerRefusal;
+use crate::partition::replica::{NotLeader, ProducerRefusal};
 use crate::record::InvalidBatch;
 use crate::shard::call::{CallSlot, ReplyTo};
 use crate::shard::disk_guard::Room;
 use crate::shard::long_poll::LongPoll;
-use crate::shard::metadata::MetadataChange;
 use crate::storage::producers::producer_state::ActiveProducer;
 use crate::storage::reading::reader::ReadError;
 
@@ -45,7 +45,7 @@ pub enum Command {
     LogSizes(ReplyTo<Vec<LogSize>>),
     Producers(Vec<TopicPartition>, ReplyTo<Vec<ProducersReply>>),
     Groups(Vec<GroupItem>, ReplyTo<Vec<GroupReply>>),
-    ApplyMetadata(MetadataChange),
+    ApplyMetadata(MetadataUpdate, ReplyTo<MetadataApplied>),
     /// Flush and checkpoint everything; nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
 }
@@ -55,6 +55,8 @@ pub enum Command {
 pub enum PartitionError {
     #[error("partition {0} is not here")]
     Unknown(TopicPartition),
+    #[error("this broker does not lead the partition")]
+    NotLeader,
     #[error("it is not open yet: {0}")]
     NotOpened(Arc<str>),
     #[error("leader epoch {given} is older than {current}")]
@@ -99,6 +101,12 @@ pub enum PartitionError {
     Checkpoint(Arc<FileError>),
     #[error("the broker is stopping")]
     Stopping,
+}
+
+impl From<NotLeader> for PartitionError {
+    fn from(_: NotLeader) -> Self {
+        Self::NotLeader
+    }
 }
 
 #[derive(Debug)]
@@ -244,6 +252,13 @@ pub type DeleteRecordsReply = Result<Offset, PartitionError>;
 pub struct LogSize {
     pub partition: TopicPartition,
     pub size_bytes: u64,
+}
+
+/// A shard's report that it has followed an update of the metadata.
+#[derive(Debug)]
+pub struct MetadataApplied {
+    pub version: MetadataVersion,
+    pub unopened: Vec<UnopenedPartition>,
 }
 
 /// A new partition that could not be opened, and is tried again.

@@ -8,19 +8,11 @@
 //! The count is one number that all owners lower, so that the poll is answered once and exactly when the bytes of all its partitions
 //! together are enough.
 
-use std::rc::Rc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
 
-use crate::io::executor;
 use crate::partition::fetch_waiters::WaitsForBytes;
 use crate::shard::call::ReplyTo;
-use crate::shard::command::AwaitItem;
-use crate::shard::read::counted_bytes;
-use crate::shard::runtime::Shard;
-
-/// Partitions of one request that are looked at before others may run, where the request is not a read.
-const READ_ITEMS_PER_SLICE: usize = 1024;
 
 /// Held by the fetch as long as it waits; owners hold it weakly, so that one that ended is forgotten.
 #[derive(Debug)]
@@ -60,6 +52,10 @@ impl LongPoll {
 pub struct DataWaiter(Weak<LongPoll>);
 
 impl DataWaiter {
+    pub fn of(poll: Weak<LongPoll>) -> Self {
+        Self(poll)
+    }
+
     /// What to answer so that the fetch goes on; `None` if it does already.
     pub fn take_reply(&self) -> Option<ReplyTo<()>> {
         let poll = self.0.upgrade()?;
@@ -78,55 +74,6 @@ impl WaitsForBytes for DataWaiter {
 
     fn is_over(&self) -> bool {
         self.0.upgrade().is_none_or(|poll| poll.is_over())
-    }
-}
-
-impl Shard {
-    /// Tells `poll` once all its owners together have counted enough, or if one of its partitions cannot be read from any more.
-    pub(super) fn await_data(self: &Rc<Self>, items: Vec<AwaitItem>, poll: Weak<LongPoll>) {
-        let waiter = DataWaiter(poll);
-        if items.len() <= READ_ITEMS_PER_SLICE {
-            self.count_and_wait(&items, &waiter);
-            return;
-        }
-        let shard = self.clone();
-        executor::spawn_local(async move {
-            for items in items.chunks(READ_ITEMS_PER_SLICE) {
-                shard.count_and_wait(items, &waiter);
-                executor::yield_if_needed().await;
-            }
-        })
-        .detach();
-    }
-
-    fn count_and_wait(&self, items: &[AwaitItem], waiter: &DataWaiter) {
-        for item in items {
-            if waiter.is_over() {
-                return;
-            }
-            let Some(partition) = self.partition(item.partition) else {
-                self.tell_waiter(waiter);
-                return;
-            };
-            let mut replica = partition.replica.borrow_mut();
-            let is_readable =
-                (replica.log().start()..=replica.log().end().offset).contains(&item.offset);
-            let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
-            if !is_readable || bytes > 0 && waiter.count(bytes) {
-                self.tell_waiter(waiter);
-                return;
-            }
-            let room_bytes = (item.max_bytes.max(1) as u64).saturating_sub(bytes);
-            replica
-                .leader_mut()
-                .wait_for_data(waiter.clone(), room_bytes);
-        }
-    }
-
-    pub(super) fn tell_waiter(&self, waiter: &DataWaiter) {
-        if let Some(reply) = waiter.take_reply() {
-            self.router().answer(reply, ());
-        }
     }
 }
 

@@ -5,6 +5,7 @@ use crate::model::{ShardId, TopicPartition};
 use crate::shard::call::{Call, CallSlot, CallTable, ReplyTo};
 use crate::shard::command::Message;
 use crate::shard::placement;
+use crate::shard::reply_group::{Complete, ReplySlot};
 
 pub struct Router {
     me: ShardId,
@@ -80,6 +81,13 @@ impl Router {
             Some((origin, slot)) if origin == self.me => self.wake(slot),
             Some((origin, slot)) => self.outbox.push_answer(origin.index(), Message::Wake(slot)),
             None => {}
+        }
+    }
+
+    /// Answers one item of a command, and with the last one the command.
+    pub(super) fn fill<T>(&self, slot: ReplySlot<T>, value: T) {
+        if let Some(Complete { reply, replies }) = slot.fill(value) {
+            self.answer(reply, replies);
         }
     }
 

@@ -29,18 +29,10 @@ use std::collections::VecDeque;
 
 use crate::io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
 use crate::model::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, PAGE_BYTES};
-use crate::model::{FilePosition, Offset};
+use crate::model::{FilePosition, LogMark, Offset};
 
 /// How many writes one partition has in flight. At the limit the tail keeps filling chunks, and those writes merge.
 const WRITES_IN_FLIGHT_PER_PARTITION_MAX: usize = 4;
-
-/// A place in the log: the offset to come next, and where its batch starts or will start.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct LogMark {
-    pub segment: Offset,
-    pub position: FilePosition,
-    pub offset: Offset,
-}
 
 /// Names one write between `next_write` and `on_written`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

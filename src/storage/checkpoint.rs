@@ -3,13 +3,14 @@ use std::path::Path;
 use rkyv::rancor;
 
 use crate::model::{
-    FilePosition, LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicPartition,
+    FilePosition, LeaderEpoch, LogMark, Offset, PartitionIndex, TimestampMs, TopicId,
+    TopicPartition,
 };
 
-use super::checksum_frame::{ChecksumFrame, FrameDamage};
 use super::index::index_builder::IndexLengths;
 use super::index::time_index::TimeIndexEntry;
 use crate::io::atomic_file;
+use crate::io::checksum_frame::{ChecksumFrame, FrameDamage};
 use crate::io::file_error::FileError;
 
 /// The file's name in the partition's directory.
@@ -17,7 +18,13 @@ pub const CHECKPOINT_FILE: &str = "partition.checkpoint";
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLPC",
+    version: 2,
+};
+
+/// Without a high watermark. Only single brokers wrote it, where everything below the recovery point is confirmed.
+const FRAME_VERSION_1: ChecksumFrame = ChecksumFrame {
     version: 1,
+    ..FRAME
 };
 
 /// One page, so that a checkpoint costs one block.
@@ -53,17 +60,29 @@ pub struct RecoveryPoint {
 /// | checksum frame "CLPC", 16 bytes | rkyv, fields in this order:
 /// | topic id 16 | partition i32 | log start offset i64
 /// | recovery point: offset i64, segment i64, position u64, leader epoch i32,
-/// |   offset entries u32, time entries u32, latest timestamp i64 (-1: none) and its offset i64, producer count u32 |
+/// |   offset entries u32, time entries u32, latest timestamp i64 (-1: none) and its offset i64, producer count u32
+/// | from version 2 on, the high watermark: offset i64, segment i64, position u64 |
 /// ```
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionCheckpoint {
     pub partition: TopicPartition,
     pub log_start_offset: Offset,
     pub recovery_point: RecoveryPoint,
+    /// Not above the recovery point. It may be older than what clients were told, never newer.
+    pub high_watermark: LogMark,
 }
 
 #[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 struct CheckpointBody {
+    point: PointBody,
+    high_watermark_offset: i64,
+    high_watermark_segment: i64,
+    high_watermark_position: u64,
+}
+
+/// The whole body of version 1.
+#[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+struct PointBody {
     topic_id: [u8; 16],
     partition: i32,
     log_start_offset: i64,
@@ -87,7 +106,30 @@ pub enum CheckpointDamage {
     Frame(#[from] FrameDamage),
 }
 
+impl CheckpointBody {
+    fn decode(file: &[u8]) -> Result<Self, FrameDamage> {
+        let decoded = match FRAME_VERSION_1.unwrap(file) {
+            Ok(body) => rkyv::from_bytes(&body).map(|point: PointBody| Self {
+                high_watermark_offset: point.offset,
+                high_watermark_segment: point.segment,
+                high_watermark_position: point.position,
+                point,
+            }),
+            Err(_) => rkyv::from_bytes(&FRAME.unwrap(file)?),
+        };
+        decoded.map_err(|_: rancor::Error| FrameDamage::Body)
+    }
+}
+
 impl RecoveryPoint {
+    pub fn mark(&self) -> LogMark {
+        LogMark {
+            segment: self.segment,
+            position: self.position,
+            offset: self.offset,
+        }
+    }
+
     /// The start of a segment that nothing was appended to.
     pub fn segment_start(base_offset: Offset, leader_epoch: LeaderEpoch) -> Self {
         Self {
@@ -105,7 +147,7 @@ impl RecoveryPoint {
 impl PartitionCheckpoint {
     pub fn encode(&self) -> Vec<u8> {
         let point = &self.recovery_point;
-        let body = CheckpointBody {
+        let point = PointBody {
             topic_id: *self.partition.topic.0.as_bytes(),
             partition: self.partition.partition.0,
             log_start_offset: self.log_start_offset.0,
@@ -125,13 +167,23 @@ impl PartitionCheckpoint {
                 .0,
             producer_count: point.producer_count,
         };
+        let body = CheckpointBody {
+            point,
+            high_watermark_offset: self.high_watermark.offset.0,
+            high_watermark_segment: self.high_watermark.segment.0,
+            high_watermark_position: self.high_watermark.position.0,
+        };
         FRAME.wrap(&rkyv::to_bytes::<rancor::Error>(&body).expect("plain numbers always serialize"))
     }
 
     pub fn decode(file: &[u8]) -> Result<Self, CheckpointDamage> {
-        let body = FRAME.unwrap(file)?;
-        let body = rkyv::from_bytes::<CheckpointBody, rancor::Error>(&body)
-            .map_err(|_| FrameDamage::Body)?;
+        let body = CheckpointBody::decode(file)?;
+        let high_watermark = LogMark {
+            segment: Offset(body.high_watermark_segment),
+            position: FilePosition(body.high_watermark_position),
+            offset: Offset(body.high_watermark_offset),
+        };
+        let body = body.point;
         let latest = TimeIndexEntry {
             timestamp: TimestampMs(body.latest_timestamp),
             offset: Offset(body.latest_offset),
@@ -154,6 +206,7 @@ impl PartitionCheckpoint {
                 latest: (latest.timestamp > TimestampMs::NONE).then_some(latest),
                 producer_count: body.producer_count,
             },
+            high_watermark,
         })
     }
 
@@ -162,7 +215,7 @@ impl PartitionCheckpoint {
         atomic_file::replace(&dir.join(CHECKPOINT_FILE), &self.encode())
     }
 
-    /// Writes over the file that is there, for which a full disk has room too. All checkpoints are of one length and lie within a sector, so
+    /// Writes over the file that is there, for which a full disk has room too. A checkpoint lies within a sector, and none is shorter than an older one, so
     /// that a power cut leaves one or the other; were it to leave neither, the next start would read the whole log.
     pub fn overwrite(&self, dir: &Path) -> Result<(), FileError> {
         atomic_file::overwrite(&dir.join(CHECKPOINT_FILE), &self.encode())
@@ -203,6 +256,11 @@ mod tests {
                     offset: Offset(5_400),
                 }),
                 producer_count: 2,
+            },
+            high_watermark: LogMark {
+                segment: Offset(4_000),
+                position: FilePosition(77),
+                offset: Offset(4_010),
             },
         }
     }
@@ -256,5 +314,18 @@ mod tests {
             PartitionCheckpoint::decode(&[]),
             Err(CheckpointDamage::Frame(_))
         ));
+    }
+
+    #[test]
+    fn a_checkpoint_of_version_1_is_confirmed_up_to_its_recovery_point() {
+        let point = CheckpointBody::decode(&checkpoint().encode())
+            .unwrap()
+            .point;
+        let file = FRAME_VERSION_1.wrap(&rkyv::to_bytes::<rancor::Error>(&point).unwrap());
+        let expected = PartitionCheckpoint {
+            high_watermark: checkpoint().recovery_point.mark(),
+            ..checkpoint()
+        };
+        assert_eq!(PartitionCheckpoint::decode(&file), Ok(expected));
     }
 }

@@ -23,7 +23,7 @@ use super::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
 use super::producers::producer_snapshot;
 use super::producers::producer_state::{ProducerBatch, ProducerState};
 use super::recovery::recover::{Recovered, RecoveryRules, recover};
-use super::recovery::truncation::{TruncationError, truncate_to};
+use super::recovery::truncation::{TruncationError, TruncationRules, truncate_to};
 use super::segment::segment_name::{CLEANED_SUFFIX, SegmentFileKind, SegmentFileName, spare_file};
 use super::snapshot::Snapshot;
 use crate::io::atomic_file;
@@ -32,6 +32,11 @@ use crate::io::fault_point::planned::{self, Fault};
 const RULES: RecoveryRules = RecoveryRules {
     index_interval_bytes: 100,
     now_ns: 0,
+};
+
+const CUT_RULES: TruncationRules = TruncationRules {
+    index_interval_bytes: RULES.index_interval_bytes,
+    is_compacted: false,
 };
 
 const FAULTS: [Fault; 5] = [
@@ -143,6 +148,7 @@ fn snapshot(end: i64, log_start: i64) -> Snapshot {
             partition: partition(),
             log_start_offset: Offset(log_start),
             recovery_point,
+            high_watermark: recovery_point.mark(),
         },
         IndexTail::of(&state.indexes, IndexLengths::default()),
         state.epochs,
@@ -458,7 +464,7 @@ fn indexes_that_a_full_disk_has_no_room_for_are_kept_in_memory() {
 fn a_truncation_that_stops_anywhere_leaves_a_prefix_and_can_be_done_again() {
     let truncate = |dir: &Path| {
         let producers = state_at(END, None).producers;
-        truncate_to(dir, Offset(55), producers, RULES.index_interval_bytes)
+        truncate_to(dir, Offset(55), producers, CUT_RULES)
     };
     let log_of = |dir: &Path, recovered: &Recovered| {
         let sealed = recovered.sealed.iter().map(|it| it.base_offset.0);
@@ -505,8 +511,45 @@ fn a_log_is_not_cut_below_its_start() {
     let dir = partition_directory();
     snapshot(END, 60).write(dir.path(), Offset(70)).unwrap();
     let producers = ProducerState::default();
-    let refused = truncate_to(dir.path(), Offset(50), producers, 100);
+    let refused = truncate_to(dir.path(), Offset(50), producers, CUT_RULES);
     assert!(matches!(refused, Err(TruncationError::BelowStart { .. })));
     let recovered = recover(dir.path(), partition(), &RULES).unwrap();
     assert_eq!(recovered.log_end_offset, Offset(END));
+}
+
+#[test]
+fn a_log_cut_at_any_offset_is_the_log_that_never_grew_beyond_it_and_opens_without_a_scan() {
+    for to in 0..END {
+        let dir = partition_directory();
+        snapshot(END, 0).write(dir.path(), Offset(70)).unwrap();
+        let producers = state_at(END, None).producers;
+        let end = truncate_to(dir.path(), Offset(to), producers, CUT_RULES).unwrap();
+        assert_eq!(end, Offset(to / 10 * 10));
+        let recovered = recover(dir.path(), partition(), &RULES).unwrap();
+        let state = state_at(end.0, None);
+        assert_eq!(
+            (recovered.log_end_offset, recovered.high_watermark.offset),
+            (end, end)
+        );
+        assert_eq!(
+            (recovered.bytes_scanned, recovered.distrust),
+            (0, None),
+            "{to}"
+        );
+        assert_eq!(recovered.leader_epochs, state.epochs, "{to}");
+        if !SEGMENTS.contains(&end.0) {
+            assert_eq!(recovered.active.indexes, state.indexes, "{to}");
+        }
+    }
+}
+
+#[test]
+fn a_cleaned_segment_that_is_cut_stays_sealed_and_what_follows_is_dirty() {
+    use super::cleaner::checkpoint as cleaned;
+    let dir = partition_directory();
+    cleaned::write(dir.path(), Offset(60)).unwrap();
+    truncate_to(dir.path(), Offset(50), ProducerState::default(), CUT_RULES).unwrap();
+    let recovered = recover(dir.path(), partition(), &RULES).unwrap();
+    assert_eq!(recovered.active.base_offset, Offset(50));
+    assert_eq!(cleaned::read(dir.path()).unwrap(), Some(Ok(Offset(50))));
 }

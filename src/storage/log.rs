@@ -2,7 +2,7 @@
 //!
 //! Rules, in one place:
 //! - offsets are assigned here and nowhere else, one batch after the other without a gap;
-//! - `log start <= synced <= written <= end`, and none of the four goes back (a follower's truncation will be the one exception);
+//! - `log start <= synced <= written <= end`, and none of the four goes back: a truncation ends this `Log`, and another is opened;
 //! - a batch is appended only into space that is prepared, so a full disk refuses it before it has an offset;
 //! - bytes above `written` are never given to a reader;
 //! - a segment is sealed once every write to it has completed.
@@ -12,10 +12,10 @@ use std::rc::Rc;
 
 use crate::io::chunk::ChunkPool;
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
+use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::record::header::RecordBatchHeader;
 use crate::record::validate::ValidBatch;
-use crate::storage::appender::{Appender, LogMark, TailWrite, WriteId};
+use crate::storage::appender::{Appender, TailWrite, WriteId};
 use crate::storage::cleaner::cleaned_file::CleanedSegment;
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
@@ -398,6 +398,12 @@ impl Log {
     }
 
     // ---- clean
+
+    /// Whether readers are still sent to this file.
+    pub fn has_segment(&self, key: SegmentKey) -> bool {
+        let sealed = self.sealed.find(key.segment);
+        key == self.active_key() || sealed.is_some_and(|it| it.key(self.id) == key)
+    }
 
     /// Whether the active segment is as old as it may get, so that its records are kept from being compacted.
     pub fn is_active_aged(&self, now: TimestampMs) -> bool {

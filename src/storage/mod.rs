@@ -6,7 +6,6 @@
 
 pub mod appender;
 pub mod checkpoint;
-pub mod checksum_frame;
 pub mod cleaner;
 pub mod directory;
 #[cfg(test)]

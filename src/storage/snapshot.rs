@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use crate::io::file_error::FileError;
-use crate::model::{Offset, TopicPartition};
+use crate::model::{LogMark, Offset, TopicPartition};
 use crate::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::storage::directory::partition_files;
 use crate::storage::index::index_builder::IndexLengths;
@@ -23,7 +23,12 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Everything at the log's end. Every segment but the active one must be sealed.
-    pub fn take(partition: TopicPartition, log: &Log, producers: &ProducerState) -> Self {
+    pub fn take(
+        partition: TopicPartition,
+        log: &Log,
+        producers: &ProducerState,
+        high_watermark: LogMark,
+    ) -> Self {
         assert!(
             log.is_sealed_up(),
             "a checkpoint vouches for the length of every sealed segment"
@@ -48,6 +53,7 @@ impl Snapshot {
                 partition,
                 log_start_offset: log.planned_start(),
                 recovery_point,
+                high_watermark,
             },
             index_tail: Some(IndexTail::of(active.indexes(), active.saved())),
             epochs: log.epochs().clone(),
@@ -77,6 +83,12 @@ impl Snapshot {
             self.producers = Some(producer_snapshot::encode(producers, self.offset()));
             self.checkpoint.recovery_point.producer_count = producers.len() as u32;
         }
+    }
+
+    /// The high watermark has moved since the snapshot was taken. Returns the offset that the checkpoint will store.
+    pub fn raise_high_watermark(&mut self, to: LogMark) -> Offset {
+        self.checkpoint.high_watermark = to.at_most(self.checkpoint.recovery_point.mark());
+        self.checkpoint.high_watermark.offset
     }
 
     /// Nothing is written to the index files: they hold more than the snapshot by now.

@@ -84,7 +84,8 @@ fn chunk_end(frozen: &FrozenChunk) -> FilePosition {
 mod tests {
     use super::*;
     use crate::io::chunk::ChunkPool;
-    use crate::storage::appender::{Appender, LogMark};
+    use crate::model::LogMark;
+    use crate::storage::appender::Appender;
 
     #[test]
     fn reads_any_range_without_repeating_carried_bytes() {

@@ -162,6 +162,7 @@ impl Partition {
             partition: id(),
             log_start_offset: Offset::ZERO,
             recovery_point,
+            high_watermark: recovery_point.mark(),
         };
         checkpoint.write(self.dir()).unwrap();
     }

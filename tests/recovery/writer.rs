@@ -265,6 +265,7 @@ impl Writer {
             partition: partition(),
             log_start_offset,
             recovery_point,
+            high_watermark: recovery_point.mark(),
         }
         .write(self.dir())
         .unwrap();

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_lite::future;
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_records_request::{
@@ -32,7 +33,7 @@ pub fn topic_name(name: &str) -> TopicName {
     TopicName(StrBytes::from_string(name.to_owned()))
 }
 
-fn text(text: &str) -> StrBytes {
+pub fn text(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }
 
@@ -54,9 +55,10 @@ pub async fn run(load: Load) {
                 partition_counts,
                 markers,
             }) => match load.one_of(12) {
+                0 if load.chance(0.5) => replace(&load, &mut client, name, id).await,
                 0 => delete(&load, &mut client, name, id).await,
                 1 => grow(&load, &mut client, name, id, &partition_counts).await,
-                2..5 => mark(&load, &mut client, name, id, &markers).await,
+                2..5 => mark(&load, &mut client, name, &markers).await,
                 5..8 => delete_records(&load, &mut client, name, id).await,
                 _ => {
                     corelog::io::executor::sleep(Duration::from_millis(500)).await;
@@ -67,7 +69,8 @@ pub async fn run(load: Load) {
     }
 }
 
-async fn create(load: &Load, client: &mut Client, name: &str) {
+/// A request for a topic whose settings are drawn, with its rules and its number of partitions.
+fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
     let (rules, count, settings) = load.draw(|rng| {
         use rand::RngExt;
         let policy = rng.random_range(0..4);
@@ -140,6 +143,11 @@ async fn create(load: &Load, client: &mut Client, name: &str) {
     let request = CreateTopicsRequest::default()
         .with_topics(vec![topic])
         .with_timeout_ms(30_000);
+    (request, rules, count)
+}
+
+async fn create(load: &Load, client: &mut Client, name: &str) {
+    let (request, rules, count) = creation(load, name);
     let unclear = Name::Unclear {
         before: None,
         rules: Box::new(Some((rules.clone(), count))),
@@ -175,7 +183,13 @@ fn is_open(code: i16) -> bool {
     matches!(code, -1 | 7 | 56 | 13)
 }
 
-async fn delete(load: &Load, client: &mut Client, name: &str, id: Uuid) {
+/// The request that deletes a topic, which is unclear from now on. `next`: a topic that may take its name meanwhile.
+fn deletion(
+    load: &Load,
+    name: &str,
+    id: Uuid,
+    next: Option<(TopicRules, i32)>,
+) -> DeleteTopicsRequest {
     let request = DeleteTopicsRequest::default()
         .with_topics(vec![
             DeleteTopicState::default()
@@ -191,11 +205,38 @@ async fn delete(load: &Load, client: &mut Client, name: &str, id: Uuid) {
         it.forget_commits(name);
         let unclear = Name::Unclear {
             before: Some(id),
-            rules: Box::new(None),
+            rules: Box::new(next),
         };
         it.names.insert(name.to_owned(), unclear);
     });
-    match client.ask(6, &request).await {
+    request
+}
+
+/// Deletes a topic, and makes one of its name on another connection without waiting for the deletion.
+async fn replace(load: &Load, client: &mut Client, name: &str, id: Uuid) {
+    let (creation, rules, count) = creation(load, name);
+    let deletion = deletion(load, name, id, Some((rules.clone(), count)));
+    let mut other = load.client("hasty admin");
+    let (deleted, created) = future::zip(client.ask(6, &deletion), other.ask(7, &creation)).await;
+    let deleted = deleted.map(|it| it.responses[0].error_code);
+    let created = created.map(|it| (it.topics[0].error_code, it.topics[0].topic_id));
+    for lost in [deleted.err(), created.err()].into_iter().flatten() {
+        load.check_lost(lost, "the replacement of a topic");
+    }
+    load.with(|it| {
+        match (deleted, created) {
+            (_, Ok((0, new))) => it.add_topic(name, new, rules, count),
+            // TOPIC_ALREADY_EXISTS: the creation came first.
+            (Ok(0), Ok((36, _))) => drop(it.names.insert(name.to_owned(), Name::Absent)),
+            _ => return,
+        }
+        it.topics.remove(&id);
+        it.forget_commits(name);
+    });
+}
+
+async fn delete(load: &Load, client: &mut Client, name: &str, id: Uuid) {
+    match client.ask(6, &deletion(load, name, id, None)).await {
         Ok(response) if response.responses[0].error_code == 0 => load.with(|it| {
             it.names.insert(name.to_owned(), Name::Absent);
             it.topics.remove(&id);
@@ -237,7 +278,7 @@ async fn grow(load: &Load, client: &mut Client, name: &str, id: Uuid, counts: &[
 }
 
 /// Changes a setting that can be looked at later.
-async fn mark(load: &Load, client: &mut Client, name: &str, _id: Uuid, markers: &[i64]) {
+async fn mark(load: &Load, client: &mut Client, name: &str, markers: &[i64]) {
     let marker = load.one_of(50) as i64;
     let config = AlterableConfig::default()
         .with_name(text(MARKER))

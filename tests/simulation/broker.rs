@@ -9,12 +9,18 @@ use corelog::admin::Readiness;
 use corelog::broker::node::{Node, NodeListener, NodeParts};
 use corelog::broker::{Progress, StartError};
 use corelog::config::{BrokerConfig, HostPort};
+use corelog::controller::ControllerCommand;
 use corelog::io::dir;
 use corelog::io::executor::Core;
 use corelog::io::simulation::{NodeId, Outcome, World};
-use corelog::metrics::{Gauge, MetricsRegistry};
+use corelog::metrics::{Counter, Gauge, MetricsRegistry};
+use corelog::model::{PartitionIndex, TopicId, TopicPartition};
 use corelog::shard::memory_share::MemoryShare;
 use corelog::storage::recovery::recover::Recovered;
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use crate::ledger::Place;
 
 pub const PORT: u16 = 9092;
 const DATA: &str = "/data";
@@ -95,6 +101,29 @@ impl Broker {
             .sum();
         let is_over = tails > (TAIL_CACHE_BYTES + TAIL_CACHE_SLACK_BYTES) as u64;
         is_over.then(|| format!("the tail cache holds {tails} of {TAIL_CACHE_BYTES} bytes"))
+    }
+
+    /// In its last life.
+    pub fn truncation_count(&self) -> u64 {
+        self.metrics
+            .shards()
+            .iter()
+            .map(|it| it.counter(Counter::LogTruncations))
+            .sum()
+    }
+
+    /// Asks its controller for a new leader epoch; whether there is one does not matter to any client.
+    pub fn elect_leader(&self, place: Place) {
+        let partition = TopicPartition {
+            topic: TopicId(place.topic),
+            partition: PartitionIndex(place.partition),
+        };
+        if let Some(node) = &self.running {
+            drop(node.controller().try_send(ControllerCommand::ElectLeader {
+                partition,
+                reply: Box::new(drop),
+            }));
+        }
     }
 
     pub fn address(&self) -> SocketAddr {
@@ -179,4 +208,32 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         metrics: MetricsRegistry::new(shard_count),
         readiness: Arc::new(Readiness::default()),
     }
+}
+
+/// Small ones, so that things happen.
+pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
+    let mut settings = vec![
+        ("log.retention.check.interval.ms", "1500".to_owned()),
+        ("log.cleaner.backoff.ms", "800".to_owned()),
+        ("log.flush.offset.checkpoint.interval.ms", "1200".to_owned()),
+        ("offsets.topic.num.partitions", "2".to_owned()),
+        ("log.retention.clock.jump.hold.ms", "0".to_owned()),
+        ("log.segment.delete.delay.ms", "500".to_owned()),
+        ("group.initial.rebalance.delay.ms", "100".to_owned()),
+    ];
+    // Else the broker refuses batches before the disk does.
+    if rng.random_bool(0.5) {
+        settings.push(("log.dirs.high.watermark", "1.0".to_owned()));
+        settings.push(("log.dirs.reserve.watermark", "1.0".to_owned()));
+    }
+    if rng.random_bool(0.5) {
+        settings.push((
+            "metadata.log.max.record.bytes.between.snapshots",
+            rng.random_range(100..4_000).to_string(),
+        ));
+    }
+    settings
+        .into_iter()
+        .map(|(name, value)| (name.to_owned(), value))
+        .collect()
 }

@@ -14,7 +14,8 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::admin::topic_name;
-use crate::ledger::{Commits, Ending, Name, Place, SYNCED_AFTER};
+use crate::committed::{Commits, SYNCED_AFTER};
+use crate::ledger::{Ending, Name, Place};
 use crate::load::Load;
 use crate::wire::{Client, Lost};
 
@@ -41,7 +42,7 @@ pub async fn run(load: Load) {
 }
 
 /// The first one makes the topic of the offsets.
-async fn find_coordinator(load: &Load, client: &mut Client) -> bool {
+pub async fn find_coordinator(load: &Load, client: &mut Client) -> bool {
     load.wait_open().await;
     let key = StrBytes::from_static_str(GROUPS[0]);
     let request = FindCoordinatorRequest::default().with_key(key);

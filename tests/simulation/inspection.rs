@@ -48,6 +48,8 @@ pub async fn inspect(load: Load, ending: Option<Ending>) -> Result<(), Lost> {
 async fn topics(load: &Load, client: &mut Client) -> Result<(), Lost> {
     let request = MetadataRequest::default().with_topics(None);
     let response = client.ask(12, &request).await?;
+    let internal = response.topics.iter().find(|it| it.is_internal);
+    load.with(|it| it.offsets_topic = internal.map(|it| it.topic_id));
     let names: Vec<(String, Name)> = load.with(|it| {
         it.names
             .iter()
@@ -131,7 +133,10 @@ fn unclear(
             };
             it.names.insert(name.to_owned(), present);
         }
-        (None, Some((rules, count)), Some((found, found_count))) => {
+        (before, Some((rules, count)), Some((found, found_count))) => {
+            if let Some(before) = before {
+                it.topics.remove(&before);
+            }
             if count != found_count {
                 it.violation(format!(
                     "{name} has {found_count} partitions instead of {count}"

@@ -9,8 +9,7 @@ use std::time::Duration;
 use corelog::model::{ProducerId, Sequence};
 use uuid::Uuid;
 
-/// What `flush.ms` leaves open, with room for syncs that are slow.
-pub const SYNCED_AFTER: Duration = Duration::from_secs(8);
+use crate::committed::{Commits, SYNCED_AFTER};
 
 pub type ValueId = u64;
 
@@ -130,6 +129,8 @@ pub struct Ledger {
     pub commits: BTreeMap<(String, String, i32), Commits>,
     /// All that were ever asked for, of topics whose name a deleted one had before.
     pub earlier_commits: BTreeMap<(String, String, i32), Vec<i64>>,
+    /// The id of `__consumer_offsets`, from the first start that finds it.
+    pub offsets_topic: Option<Uuid>,
     next_value: ValueId,
     violations: Vec<String>,
     /// Up to when the broker's wall clock was another one than it is now, or than that of its clients.
@@ -137,31 +138,7 @@ pub struct Ledger {
     pub confirmed_count: u64,
     pub read_count: u64,
     pub admin_count: u64,
-}
-
-/// Of one group and partition.
-#[derive(Clone, Debug, Default)]
-pub struct Commits {
-    pub confirmed: Option<(i64, Duration)>,
-    /// Asked for since the last start, without an answer.
-    pub possible: Vec<Option<i64>>,
-    /// Asked for at any time.
-    pub asked: Vec<i64>,
-    /// What was found after the last start, as long as nothing was confirmed since.
-    pub before: Option<(Option<i64>, Duration)>,
-    /// What was found then, and all that were confirmed since, each with its time.
-    pub settled: Vec<(i64, Duration)>,
-}
-
-impl Commits {
-    /// The least that is there after the power was lost at `at`: offsets only grow.
-    pub fn surely_kept(&self, at: Duration) -> Option<i64> {
-        let synced = self
-            .settled
-            .iter()
-            .filter(|(_, since)| *since + SYNCED_AFTER < at);
-        synced.map(|(offset, _)| *offset).max()
-    }
+    pub assignment_count: u64,
 }
 
 /// The bytes of a value.

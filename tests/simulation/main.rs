@@ -4,12 +4,16 @@
 
 mod admin;
 mod broker;
+mod clients;
 mod commits;
+mod committed;
 mod consumer;
+mod counts;
 mod inspection;
 mod ledger;
 mod load;
 mod log_lines;
+mod member;
 mod options;
 mod pinned;
 mod probe;

@@ -11,9 +11,11 @@ use std::time::{Duration, Instant};
 
 use corelog::io::planted::Planted;
 
+use crate::clients::Clients;
+use crate::counts::Counts;
 use crate::options::{Options, PlantedFault};
 use crate::pinned;
-use crate::scenario::{self, Clients, Counts, Report};
+use crate::scenario::{self, Report};
 use crate::struck::Struck;
 
 /// Within so many seeds a planted fault is found.
@@ -232,7 +234,7 @@ fn run_pinned(options: &Options) -> bool {
                 let first = failure.lines().next().unwrap_or_default();
                 println!("planted {name}, seed {seed}: found: {first}");
             }
-            None => println!("planted {name}, seed {seed}: NOT FOUND"),
+            None => println!("planted {name}, seed {seed}: NOT FOUND; see pinned.rs"),
         }
         report.failure.is_some()
     });

@@ -1,6 +1,5 @@
 //! One seed: a broker, its clients, what happens to it, and what is found.
 
-use std::fmt;
 use std::time::Duration;
 
 use corelog::io::planted::Planted;
@@ -9,12 +8,14 @@ use corelog::model::TimestampMs;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use crate::broker::{Broker, Setup, Started};
+use crate::broker::{Broker, Setup, Started, settings};
+use crate::clients::Clients;
+use crate::counts::Counts;
 use crate::inspection;
-use crate::ledger::Ending;
+use crate::ledger::{Ending, Place};
 use crate::load::Load;
+use crate::probe;
 use crate::struck::{self, Struck};
-use crate::{admin, commits, consumer, probe, producer};
 
 const DISK_BYTES: u64 = 96 << 20;
 const MEMORY_LOOKED_AT_EACH: Duration = Duration::from_millis(50);
@@ -29,76 +30,6 @@ pub struct Report {
     pub trace: Vec<String>,
     pub counts: Counts,
     pub struck: Struck,
-}
-
-/// What was injected and done, for the summary.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Counts {
-    pub lives: u64,
-    pub kills: u64,
-    pub kills_in_start: u64,
-    pub power_losses: u64,
-    pub stops: u64,
-    pub disk_faults: u64,
-    pub full_disks: u64,
-    pub used_up_descriptors: u64,
-    pub clock_jumps: u64,
-    pub resets: u64,
-    pub confirmed: u64,
-    pub read: u64,
-    pub admin: u64,
-    pub virtual_seconds: u64,
-    pub events: u64,
-    /// The most calls of io in one turn of a task.
-    pub turn_steps_max: u64,
-}
-
-impl Counts {
-    pub fn add(&mut self, other: &Self) {
-        self.lives += other.lives;
-        self.kills += other.kills;
-        self.kills_in_start += other.kills_in_start;
-        self.power_losses += other.power_losses;
-        self.stops += other.stops;
-        self.disk_faults += other.disk_faults;
-        self.full_disks += other.full_disks;
-        self.used_up_descriptors += other.used_up_descriptors;
-        self.clock_jumps += other.clock_jumps;
-        self.resets += other.resets;
-        self.confirmed += other.confirmed;
-        self.read += other.read;
-        self.admin += other.admin;
-        self.virtual_seconds += other.virtual_seconds;
-        self.events += other.events;
-        self.turn_steps_max = self.turn_steps_max.max(other.turn_steps_max);
-    }
-}
-
-impl fmt::Display for Counts {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} lives, {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
-             {} times no descriptors, {} clock jumps, {} resets; {} values confirmed, {} read, {} admin steps; \
-             {} virtual seconds, {} events, at most {} steps in a turn",
-            self.lives,
-            self.kills + self.kills_in_start,
-            self.kills_in_start,
-            self.power_losses,
-            self.stops,
-            self.disk_faults,
-            self.full_disks,
-            self.used_up_descriptors,
-            self.clock_jumps,
-            self.resets,
-            self.confirmed,
-            self.read,
-            self.admin,
-            self.virtual_seconds,
-            self.events,
-            self.turn_steps_max,
-        )
-    }
 }
 
 struct Scenario {
@@ -131,50 +62,13 @@ enum End {
     Stop,
 }
 
-/// Which clients there are.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Clients([bool; 4]);
-
-const CLIENT_NAMES: [&str; 4] = [
-    "plain producers",
-    "idempotent producers",
-    "consumers",
-    "commits",
-];
-
-impl Clients {
-    pub const ALL: Self = Self([true; 4]);
-
-    pub fn each_left_out(self) -> impl Iterator<Item = usize> {
-        0..self.0.len()
-    }
-
-    pub fn without(mut self, index: usize) -> Self {
-        self.0[index] = false;
-        self
-    }
-}
-
-impl fmt::Display for Clients {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("admin")?;
-        for (name, _) in CLIENT_NAMES
-            .iter()
-            .zip(self.0)
-            .filter(|(_, is_there)| *is_there)
-        {
-            write!(f, ", {name}")?;
-        }
-        Ok(())
-    }
-}
-
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clients) -> Report {
     let world = World::new(seed, keeps_trace);
     world.plant(planted);
     world.limit_turn_steps(TURN_STEPS_MAX);
-    world.set_truncations(0.1);
     let mut rng = world.fork_rng();
+    let truncation_interval = Duration::from_millis(rng.random_range(200..5_000));
+    world.set_truncation_interval(rng.random_bool(0.6).then_some(truncation_interval));
     let node = world.add_node(DISK_BYTES);
     let clients = world.add_node(1 << 20);
     world.begin_life(clients);
@@ -214,6 +108,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
         counts.confirmed = it.confirmed_count;
         counts.read = it.read_count;
         counts.admin = it.admin_count;
+        counts.assignments = it.assignment_count;
     });
     counts.virtual_seconds = world.now().as_secs();
     counts.events = world.event_count();
@@ -227,37 +122,13 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
     }
 }
 
-/// Small ones, so that things happen.
-fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
-    let mut settings = vec![
-        ("log.retention.check.interval.ms", "1500".to_owned()),
-        ("log.cleaner.backoff.ms", "800".to_owned()),
-        ("log.flush.offset.checkpoint.interval.ms", "1200".to_owned()),
-        ("offsets.topic.num.partitions", "2".to_owned()),
-        ("log.retention.clock.jump.hold.ms", "0".to_owned()),
-        ("log.segment.delete.delay.ms", "500".to_owned()),
-        ("group.initial.rebalance.delay.ms", "100".to_owned()),
-    ];
-    // Else the broker refuses batches before the disk does.
-    if rng.random_bool(0.5) {
-        settings.push(("log.dirs.high.watermark", "1.0".to_owned()));
-        settings.push(("log.dirs.reserve.watermark", "1.0".to_owned()));
-    }
-    if rng.random_bool(0.5) {
-        settings.push((
-            "metadata.log.max.record.bytes.between.snapshots",
-            rng.random_range(100..4_000).to_string(),
-        ));
-    }
-    settings
-        .into_iter()
-        .map(|(name, value)| (name.to_owned(), value))
-        .collect()
-}
-
 impl Scenario {
     fn play(&mut self) {
-        self.spawn_clients();
+        let (present, load) = (self.present, self.load.clone());
+        drop(
+            self.world
+                .spawn_on(self.clients, "clients", move || present.run(load)),
+        );
         let lives = self.rng.random_range(2..6);
         for _ in 0..lives {
             if self.has_failed() || !self.start_and_inspect() {
@@ -302,37 +173,6 @@ impl Scenario {
         self.world.failure().is_some() || self.load.with(|it| !it.violations().is_empty())
     }
 
-    fn spawn_clients(&mut self) {
-        let (plain, idempotent, consumers) = (
-            self.rng.random_range(1..4),
-            self.rng.random_range(1..4),
-            self.rng.random_range(1..4),
-        );
-        let Clients([has_plain, has_idempotent, has_consumers, has_commits]) = self.present;
-        let load = self.load.clone();
-        let running = self
-            .world
-            .spawn_on(self.clients, "clients", move || async move {
-                use corelog::io::executor::spawn_background as spawn;
-                spawn(admin::run(load.clone())).detach();
-                if has_commits {
-                    spawn(commits::run(load.clone())).detach();
-                }
-
-                for _ in (0..plain).filter(|_| has_plain) {
-                    spawn(producer::run_plain(load.clone())).detach();
-                }
-                for _ in (0..idempotent).filter(|_| has_idempotent) {
-                    spawn(producer::run_idempotent(load.clone())).detach();
-                }
-                for _ in (0..consumers).filter(|_| has_consumers) {
-                    spawn(consumer::run(load.clone())).detach();
-                }
-                std::future::pending::<()>().await;
-            });
-        drop(running);
-    }
-
     fn setup(&mut self) -> Setup {
         Setup {
             settings: self.settings.clone(),
@@ -350,6 +190,7 @@ impl Scenario {
             }
             let setup = self.setup();
             self.counts.lives += 1;
+            self.counts.truncations += self.broker.truncation_count();
             match self.broker.start(&self.world, &setup) {
                 Started::Serves => {}
                 Started::Died => {
@@ -430,6 +271,8 @@ impl Scenario {
                 return;
             }
             match self.rng.random_range(0..14) {
+                3 => self.cut_link(),
+                4..6 => self.elect_leaders(),
                 8 => self.fill_disk(),
                 9 => self.break_disk(),
                 10 => self.use_up_descriptors(),
@@ -457,6 +300,37 @@ impl Scenario {
                     self.world.set_disk_faults(self.node, faults);
                 }
                 _ => {}
+            }
+        }
+    }
+
+    /// For a while nothing gets through, one way or both.
+    fn cut_link(&mut self) {
+        self.counts.link_cuts += 1;
+        self.load.set_slow(true);
+        let ways = [(self.node, self.clients), (self.clients, self.node)];
+        let ways = [&ways[..1], &ways[1..], &ways[..]][self.rng.random_range(0..3)];
+        ways.iter()
+            .for_each(|&(from, to)| self.world.set_link(from, to, false));
+        let time = Duration::from_millis(self.rng.random_range(10..2_000));
+        self.run_for(time);
+        ways.iter()
+            .for_each(|&(from, to)| self.world.set_link(from, to, true));
+    }
+
+    /// Partitions get new leader epochs, those of the groups too.
+    fn elect_leaders(&mut self) {
+        let mut places = self.load.places();
+        let offsets_topic = self.load.with(|it| it.offsets_topic);
+        for partition in 0..2 {
+            places.extend(offsets_topic.map(|topic| Place { topic, partition }));
+        }
+        for place in places {
+            if self.rng.random_bool(0.6) {
+                self.counts.elections += 1;
+                self.broker.elect_leader(place);
+                let pause = Duration::from_millis(self.rng.random_range(0..3) * 40);
+                self.run_for(pause);
             }
         }
     }

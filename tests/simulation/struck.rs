@@ -20,6 +20,7 @@ pub enum Step {
     CompactionSwap,
     CleanerCheckpoint,
     SegmentRemoval,
+    Truncation,
     DirectoryOfNewPartition,
     DirectoryOfDeletedPartition,
     MetadataChange,
@@ -32,7 +33,8 @@ pub enum Step {
 }
 
 /// The first one whose word is in the line is the step. `next-segment.tmp` stands before the segment whose name it gets.
-const WORDS: [(&str, Step); 26] = [
+const WORDS: [(&str, Step); 27] = [
+    ("truncating", Step::Truncation),
     ("__metadata.new", Step::Formatting),
     ("next-segment", Step::SegmentRoll),
     (".swap", Step::CompactionSwap),
@@ -63,7 +65,8 @@ const WORDS: [(&str, Step); 26] = [
 
 /// A word of an operation that changes more than a log's end, for a kill in it.
 pub fn some_word(rng: &mut StdRng) -> &'static str {
-    const RARE: [&str; 9] = [
+    const RARE: [&str; 10] = [
+        "truncating",
         ".swap",
         ".cleaned",
         "next-segment",

@@ -241,5 +241,5 @@ pub fn state_file(input: &[u8]) {
     }
 }
 
-/// Magic, version, length and CRC of [`corelog::storage::checksum_frame`].
+/// Magic, version, length and CRC of [`corelog::io::checksum_frame`].
 const STATE_FILE_HEAD_BYTES: usize = 16;

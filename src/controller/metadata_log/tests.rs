@@ -325,7 +325,7 @@ fn a_log_that_grows_past_its_limit_is_replaced_by_a_snapshot() {
     let (mut open, mut image) = MetadataLog::open(log.directory.path(), 500).unwrap();
     for id in 2..40 {
         open.append(&[topic(id)]).unwrap();
-        image = image.apply(&[topic(id)]).unwrap().0;
+        image = image.apply(&[topic(id)]).unwrap();
         open.compact_if_long(&image);
     }
     assert!(log.bytes().len() < 700, "{}", log.bytes().len());

@@ -2,7 +2,10 @@ use std::sync::mpsc;
 
 use super::*;
 use crate::config::{AlterOperation, Alteration};
+use crate::controller::MetadataFeed;
 use crate::controller::{ConfigResource, LayoutError, NewTopicLayout, Reply, SettingsChange};
+use crate::io::clock::Monotonic;
+use crate::metadata::MetadataUpdate;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::model::{NodeId, PartitionIndex, TopicId};
 
@@ -53,6 +56,7 @@ impl TestController {
         &mut self,
         command: impl FnOnce(Reply<T>) -> ControllerCommand,
     ) -> (T, Option<MetadataUpdate>) {
+        let mut feed = MetadataFeed::new(self.controller.image().clone(), 1);
         let (sender, receiver) = mpsc::channel();
         let execution = self
             .controller
@@ -62,7 +66,8 @@ impl TestController {
             "nobody is told before the update was followed"
         );
         (execution.reply)(self.followed.take().unwrap_or_default());
-        (receiver.recv().unwrap(), execution.update)
+        feed.offer(self.controller.image());
+        (receiver.recv().unwrap(), feed.next_update(Monotonic::ZERO))
     }
 
     fn create(&mut self, topics: Vec<NewTopic>) -> Vec<Result<Arc<Topic>, CreateTopicError>> {

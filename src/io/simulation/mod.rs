@@ -9,6 +9,8 @@
 //!
 //! Only with the feature `simulation`, which a release does not have.
 
+#[cfg(test)]
+mod alone;
 mod blocking;
 mod context;
 mod device;
@@ -41,8 +43,10 @@ pub(in crate::io) use schedule::{Spawned, sleep, spawn_executor, tick_event, yie
 pub(in crate::io) use socket::SimulatedStream;
 pub(in crate::io) use task::{SimulatedTask, spawn};
 
+#[cfg(test)]
+pub use alone::{TestDisk, run_alone};
 pub use disk::PowerLoss;
 pub use faults::{DiskFaults, NetworkFaults};
 pub use node::NodeId;
-pub(in crate::io) use world::pick_for_truncation;
+pub(in crate::io) use world::truncation_interval;
 pub use world::{Outcome, World, tell};

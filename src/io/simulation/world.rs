@@ -53,8 +53,7 @@ pub(super) struct State {
     turn_steps_max: u64,
     /// More of them are a failure.
     turn_steps_limit: u64,
-    /// The share of chances to truncate that are taken.
-    pub truncations: f64,
+    truncation_interval: Option<Duration>,
     pub nodes: Vec<Node>,
     failure: Option<String>,
 }
@@ -122,13 +121,10 @@ pub fn tell(line: fmt::Arguments<'_>) {
     }
 }
 
-/// See [`World::set_truncations`].
-pub(in crate::io) fn pick_for_truncation(count: usize) -> Option<usize> {
+/// See [`World::set_truncation_interval`].
+pub(in crate::io) fn truncation_interval() -> Option<Duration> {
     context::here()?;
-    let world = context::world();
-    let state = &mut *world.state.borrow_mut();
-    let is_due = count > 0 && state.rng.random_bool(state.truncations);
-    is_due.then(|| state.rng.random_range(0..count))
+    context::world().state.borrow().truncation_interval
 }
 
 /// How a run ended.
@@ -164,7 +160,7 @@ impl World {
             turn_steps: 0,
             turn_steps_max: 0,
             turn_steps_limit: u64::MAX,
-            truncations: 0.0,
+            truncation_interval: None,
             nodes: Vec::new(),
             failure: None,
         };
@@ -176,9 +172,9 @@ impl World {
         Self { shared }
     }
 
-    /// How often a shard that looks for changes of the metadata has one of its logs cut where it is confirmed.
-    pub fn set_truncations(&self, share: f64) {
-        self.shared.state.borrow_mut().truncations = share;
+    /// Shards that start from now on put a partition through a role that ends with a truncation, about once in this time.
+    pub fn set_truncation_interval(&self, interval: Option<Duration>) {
+        self.shared.state.borrow_mut().truncation_interval = interval;
     }
 
     /// Has its nodes make a mistake.

@@ -241,10 +241,12 @@ mod tests {
     }
 
     fn write_checkpoint(directory: &Path, partition: TopicPartition) {
+        let recovery_point = RecoveryPoint::segment_start(Offset(0), LeaderEpoch::UNKNOWN);
         let checkpoint = PartitionCheckpoint {
             partition,
             log_start_offset: Offset(0),
-            recovery_point: RecoveryPoint::segment_start(Offset(0), LeaderEpoch::UNKNOWN),
+            recovery_point,
+            high_watermark: recovery_point.mark(),
         };
         checkpoint.write(directory).unwrap();
     }

@@ -3,8 +3,7 @@
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use crate::model::{FilePosition, Offset, TimestampMs};
-use crate::storage::appender::LogMark;
+use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
 use crate::storage::index::segment_indexes::floor_by_time;
 use crate::storage::reading::batch_selection::{Selection, Wanted, select};
 use crate::storage::reading::byte_run::ByteRun;

@@ -8,8 +8,8 @@ use crate::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::producer_state::{ProducerEntry, ProducerState, RememberedBatch};
 use crate::io::atomic_file;
+use crate::io::checksum_frame::{ChecksumFrame, FrameDamage};
 use crate::io::file_error::FileError;
-use crate::storage::checksum_frame::{ChecksumFrame, FrameDamage};
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 const FRAME: ChecksumFrame = ChecksumFrame {

@@ -186,8 +186,8 @@ impl ProducerState {
         before - self.producers.len()
     }
 
-    /// The log was cut at `log_end_offset`. A producer of which no batch is left that is remembered is unknown from here on, as an expired
-    /// one is: none of what it may still repeat lies below the cut, since so many batches of it came later.
+    /// The log was cut at `log_end_offset`. A producer that loses every remembered batch, and had earlier ones, must continue with the first
+    /// that it lost: it has no more batches under way than are remembered, so it repeats nothing older.
     pub fn truncate_from_end(&mut self, log_end_offset: Offset) {
         self.producers
             .retain(|_, entry| entry.truncate_from_end(log_end_offset));
@@ -290,7 +290,19 @@ impl ProducerEntry {
             && last.last_offset >= log_end_offset
         {
             self.sequences_known = self.sequences_known.saturating_sub(last.sequence_count());
+            let (before, timestamp) = (last.first_sequence.plus(i32::MAX), last.timestamp);
             self.batches.pop();
+            if self.batches.is_empty() && self.sequences_known > 0 {
+                // Of the batch before, only its last sequence is known.
+                self.sequences_known = 1;
+                self.batches.push(RememberedBatch {
+                    first_sequence: before,
+                    last_sequence: before,
+                    base_offset: Offset::UNKNOWN,
+                    last_offset: Offset::UNKNOWN,
+                    timestamp,
+                });
+            }
         }
         !self.batches.is_empty()
     }
@@ -319,285 +331,4 @@ fn distance(earlier: Sequence, later: Sequence) -> u32 {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const NEVER_WRITTEN: Offset = Offset::ZERO;
-    const WRITTEN: Offset = Offset(1_000);
-
-    fn batch_of(producer: i64, epoch: i16, first: i32, count: i32) -> ProducerBatch {
-        ProducerBatch {
-            producer_id: ProducerId(producer),
-            epoch: ProducerEpoch(epoch),
-            first_sequence: Sequence(first),
-            last_sequence: Sequence(first).plus(count - 1),
-        }
-    }
-
-    fn batch(first: i32, count: i32) -> ProducerBatch {
-        batch_of(7, 0, first, count)
-    }
-
-    /// Checks and records batches of one producer; offsets follow on `base`.
-    fn append(state: &mut ProducerState, batch: ProducerBatch, base: i64) -> Verdict {
-        let verdict = state.check(&batch, Offset(base));
-        if verdict == Verdict::Append {
-            let last = base + i64::from(distance(batch.first_sequence, batch.last_sequence));
-            state.record(
-                &batch,
-                Offset(base),
-                Offset(last),
-                TimestampMs(base * 10),
-                0,
-            );
-        }
-        verdict
-    }
-
-    fn duplicate(base: i64, last: i64) -> Verdict {
-        Verdict::Duplicate {
-            base_offset: Offset(base),
-            last_offset: Offset(last),
-            timestamp: TimestampMs(base * 10),
-        }
-    }
-
-    #[test]
-    fn the_first_sequence_on_a_never_written_log_is_0() {
-        let state = ProducerState::default();
-        assert_eq!(
-            state.check(&batch(3, 2), NEVER_WRITTEN),
-            Verdict::OutOfOrder {
-                expected: Sequence::FIRST
-            }
-        );
-        assert_eq!(state.check(&batch(0, 2), NEVER_WRITTEN), Verdict::Append);
-        assert_eq!(
-            state.check(&batch(3, 2), WRITTEN),
-            Verdict::Append,
-            "the producer may have been forgotten"
-        );
-    }
-
-    #[test]
-    fn a_repeat_of_the_last_five_batches_answers_with_its_offsets() {
-        let mut state = ProducerState::default();
-        for number in 0..6 {
-            assert_eq!(
-                append(&mut state, batch(number * 10, 10), i64::from(number) * 10),
-                Verdict::Append
-            );
-        }
-        for number in 1..6 {
-            assert_eq!(
-                append(&mut state, batch(number * 10, 10), 60),
-                duplicate(i64::from(number) * 10, i64::from(number) * 10 + 9)
-            );
-        }
-        let forgotten = Verdict::DuplicateForgotten { before: Offset(10) };
-        assert_eq!(
-            append(&mut state, batch(0, 10), 60),
-            forgotten,
-            "a repeat of the sixth last"
-        );
-    }
-
-    #[test]
-    fn a_gap_is_out_of_order() {
-        let mut state = ProducerState::default();
-        append(&mut state, batch(0, 10), 0);
-        assert_eq!(
-            append(&mut state, batch(11, 5), 10),
-            Verdict::OutOfOrder {
-                expected: Sequence(10)
-            }
-        );
-        assert_eq!(append(&mut state, batch(10, 5), 10), Verdict::Append);
-    }
-
-    #[test]
-    fn sequences_that_were_cut_into_other_batches_are_no_repeat() {
-        let mut state = ProducerState::default();
-        append(&mut state, batch(0, 10), 0);
-        for other in [batch(0, 5), batch(5, 5), batch(5, 10), batch(0, 11)] {
-            assert_eq!(
-                append(&mut state, other, 10),
-                Verdict::OutOfOrder {
-                    expected: Sequence(10)
-                },
-                "{other:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn what_was_before_a_producer_became_known_is_not_surely_a_repeat() {
-        let mut state = ProducerState::default();
-        for number in 0..7 {
-            append(
-                &mut state,
-                batch(100 + number * 10, 10),
-                500 + i64::from(number) * 10,
-            );
-        }
-        assert!(matches!(
-            append(&mut state, batch(100, 10), 570),
-            Verdict::DuplicateForgotten { .. }
-        ));
-        assert_eq!(
-            append(&mut state, batch(90, 10), 570),
-            Verdict::OutOfOrder {
-                expected: Sequence(170)
-            }
-        );
-        assert_eq!(
-            append(&mut state, batch(95, 10), 570),
-            Verdict::OutOfOrder {
-                expected: Sequence(170)
-            }
-        );
-    }
-
-    #[test]
-    fn an_older_epoch_is_fenced_and_a_new_one_starts_at_0() {
-        let mut state = ProducerState::default();
-        append(&mut state, batch_of(7, 3, 0, 10), 0);
-        assert_eq!(
-            append(&mut state, batch_of(7, 2, 10, 1), 10),
-            Verdict::Fenced {
-                current: ProducerEpoch(3)
-            }
-        );
-        assert_eq!(
-            append(&mut state, batch_of(7, 4, 10, 1), 10),
-            Verdict::OutOfOrder {
-                expected: Sequence::FIRST
-            }
-        );
-        assert_eq!(
-            append(&mut state, batch_of(7, 4, 0, 10), 10),
-            Verdict::Append
-        );
-        assert_eq!(
-            append(&mut state, batch_of(7, 4, 0, 10), 20),
-            duplicate(10, 19)
-        );
-        assert_eq!(
-            append(&mut state, batch_of(7, 3, 0, 10), 20),
-            Verdict::Fenced {
-                current: ProducerEpoch(4)
-            }
-        );
-    }
-
-    #[test]
-    fn sequences_wrap() {
-        let mut state = ProducerState::default();
-        append(&mut state, batch(i32::MAX - 14, 10), 100);
-        let over = batch(i32::MAX - 4, 10);
-        assert_eq!(over.last_sequence, Sequence(4));
-        assert_eq!(append(&mut state, over, 110), Verdict::Append);
-        assert_eq!(append(&mut state, over, 120), duplicate(110, 119));
-        for number in 0..5 {
-            assert_eq!(
-                append(
-                    &mut state,
-                    batch(5 + number * 10, 10),
-                    120 + i64::from(number) * 10
-                ),
-                Verdict::Append
-            );
-        }
-        assert_eq!(
-            append(&mut state, over, 170),
-            Verdict::DuplicateForgotten {
-                before: Offset(120)
-            }
-        );
-        assert_eq!(
-            append(&mut state, batch(1_000_000, 1), 170),
-            Verdict::OutOfOrder {
-                expected: Sequence(55)
-            }
-        );
-    }
-
-    #[test]
-    fn producers_do_not_know_each_other() {
-        let mut state = ProducerState::default();
-        append(&mut state, batch_of(1, 0, 0, 10), 0);
-        append(&mut state, batch_of(2, 5, 0, 1), 10);
-        assert_eq!(
-            append(&mut state, batch_of(1, 0, 10, 1), 11),
-            Verdict::Append
-        );
-        let active = state.active_producers();
-        assert_eq!(
-            active
-                .iter()
-                .map(|active| (active.producer_id.0, active.epoch.0))
-                .collect::<Vec<_>>(),
-            [(1, 0), (2, 5)]
-        );
-        assert_eq!(
-            (active[0].last_sequence, active[0].last_timestamp),
-            (Sequence(10), TimestampMs(110))
-        );
-    }
-
-    #[test]
-    fn a_producer_expires_by_the_time_it_was_last_seen() {
-        let mut state = ProducerState::default();
-        state.record(
-            &batch_of(1, 0, 0, 1),
-            Offset(0),
-            Offset(0),
-            TimestampMs(i64::MAX),
-            100,
-        );
-        state.record(
-            &batch_of(2, 0, 0, 1),
-            Offset(1),
-            Offset(1),
-            TimestampMs(0),
-            200,
-        );
-        assert_eq!(state.expire(299, 200), 0);
-        assert_eq!(state.expire(300, 200), 1);
-        assert_eq!(state.active_producers()[0].producer_id, ProducerId(2));
-        assert_eq!(
-            state.expire(0, 200),
-            0,
-            "a clock that went back expires nobody"
-        );
-    }
-
-    #[test]
-    fn at_the_limit_the_least_recently_written_are_forgotten() {
-        let mut state = ProducerState::default();
-        for number in 0..PRODUCERS_PER_PARTITION_MAX as i64 {
-            append(&mut state, batch_of(number, 0, 0, 1), number);
-        }
-        let end = PRODUCERS_PER_PARTITION_MAX as i64;
-        append(&mut state, batch_of(0, 0, 1, 1), end);
-        append(&mut state, batch_of(end, 0, 0, 1), end + 1);
-        assert!(
-            state.len() < PRODUCERS_PER_PARTITION_MAX
-                && state.len() > PRODUCERS_PER_PARTITION_MAX * 9 / 10
-        );
-        assert_eq!(
-            state.check(&batch_of(0, 0, 1, 1), WRITTEN),
-            duplicate(end, end),
-            "it wrote lately"
-        );
-        assert_eq!(
-            state.check(&batch_of(1, 0, 5, 1), WRITTEN),
-            Verdict::Append,
-            "it is forgotten"
-        );
-        assert_eq!(
-            state.check(&batch_of(end - 1, 0, 0, 1), WRITTEN),
-            duplicate(end - 1, end - 1)
-        );
-    }
-}
+mod tests;

@@ -6,7 +6,7 @@
 //! has none left, whatever the limit here is.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Deref;
 use std::path::Path;
 use std::rc::Rc;
@@ -19,6 +19,7 @@ use crate::io::disk::{DiskError, DiskOperation, FileWatch, LogFile, OpenMode};
 use crate::io::event::Event;
 use crate::io::executor;
 use crate::io::os_error::Shortage;
+use crate::model::Offset;
 use crate::model::limits::OPEN_FILE_RETRY_MS;
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::reading::descriptor_queue::DescriptorQueue;
@@ -48,6 +49,8 @@ pub struct SegmentFile {
 struct Inner {
     limit: usize,
     files: FxHashMap<SegmentKey, Entry>,
+    /// The keys of `files`, so that those of one log are found without a look at the others.
+    by_log: BTreeSet<SegmentKey>,
     by_use: BTreeMap<u64, SegmentKey>,
     next_use: u64,
     /// Places for files that are being opened, or closed to make one.
@@ -78,6 +81,7 @@ impl OpenFiles {
         let inner = Inner {
             limit,
             files: FxHashMap::default(),
+            by_log: BTreeSet::new(),
             by_use: BTreeMap::new(),
             next_use: 0,
             places: 0,
@@ -169,18 +173,10 @@ impl OpenFiles {
     /// Closes the files and opens none of them again. Completes when no opening is under way either: only then may they be renamed or
     /// removed, since a file is looked up a second time while it is opened (see `io::disk`).
     pub async fn retire(&self, what: Retired) {
-        let keys = {
-            let mut inner = self.inner.borrow_mut();
-            inner.retired.insert(what);
-            inner
-                .files
-                .keys()
-                .filter(|key| what.covers(**key))
-                .copied()
-                .collect::<Vec<_>>()
-        };
-        for key in keys {
-            self.close(key);
+        self.inner.borrow_mut().retired.insert(what);
+        match what {
+            Retired::Log(log) => self.close_log(log),
+            Retired::Segment(key) => self.close(key),
         }
         loop {
             let opened = {
@@ -203,8 +199,13 @@ impl OpenFiles {
     pub fn close_log(&self, log: LogId) {
         let keys: Vec<_> = {
             let inner = self.inner.borrow();
-            let of_log = inner.files.keys().filter(|key| key.log == log);
-            of_log.copied().collect()
+            let from_first = inner
+                .by_log
+                .range(SegmentKey::appended(log, Offset::ZERO)..);
+            from_first
+                .take_while(|key| key.log == log)
+                .copied()
+                .collect()
         };
         for key in keys {
             self.close(key);
@@ -377,6 +378,7 @@ impl Inner {
 
     fn insert(&mut self, key: SegmentKey, file: LogFile) {
         self.by_use.insert(self.next_use, key);
+        self.by_log.insert(key);
         self.files.insert(
             key,
             Entry {
@@ -393,11 +395,13 @@ impl Inner {
         let oldest = *self.by_use.values().find(is_idle)?;
         let entry = self.files.remove(&oldest).expect("every use has its file");
         self.by_use.remove(&entry.used);
+        self.by_log.remove(&oldest);
         Some(entry.file)
     }
 
     fn remove(&mut self, key: SegmentKey) {
         if let Some(entry) = self.files.remove(&key) {
+            self.by_log.remove(&key);
             self.by_use.remove(&entry.used);
             if entry.file.is_shared() {
                 self.leaving.push(entry.file.watch());

@@ -5,7 +5,7 @@ use tracing::{debug, error, info, warn};
 
 use crate::io::fs::File;
 use crate::io::planted::Planted;
-use crate::model::{FilePosition, LeaderEpoch, Offset, TopicPartition};
+use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
 
 pub use super::recovered::{
     ActiveSegmentInfo, Cut, CutReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,
@@ -13,6 +13,7 @@ pub use super::recovered::{
 use super::recovery_start::{Distrust, RecoveryStart};
 use super::replay::Replay;
 use super::scan::{ScanEnd, ScanStop};
+use super::truncation;
 use crate::io::dir;
 use crate::io::fault_point;
 use crate::io::file_error::{FileError, SYNC_LOG};
@@ -73,6 +74,7 @@ pub fn recover(
             expected: partition,
         });
     }
+    truncation::settle_interrupted(dir)?;
     swap::finish_interrupted(dir)?;
     let mut files = PartitionFiles::list(dir)?;
     files.remove_leftovers(dir)?;
@@ -132,10 +134,18 @@ impl Recovery<'_> {
         let log_start_offset =
             self.settle_log_start(checkpoint.as_ref().ok(), &mut sealed, &mut replay)?;
         if !self.cuts.is_empty() {
-            self.report_cuts(point.as_ref());
+            Cut::report_all(&self.cuts, point.as_ref());
             point = None;
         }
         self.settle_epochs(epochs_before, log_start_offset, &mut replay)?;
+        let first_segment = sealed
+            .first()
+            .map_or(replay.last_segment, |it| it.base_offset);
+        let stored = checkpoint.as_ref().ok().map(|it| it.high_watermark);
+        let high_watermark = stored
+            .filter(|it| it.offset > first_segment)
+            .unwrap_or(LogMark::segment_start(first_segment))
+            .at_most(replay.point_at_end().mark());
         let mut is_unsynced = false;
         let recovery_point = match point {
             Some(point) => {
@@ -149,13 +159,20 @@ impl Recovery<'_> {
             }
             None => {
                 is_unsynced = true;
-                self.settle_point(&checkpoint, first_read, log_start_offset, &mut replay)?
+                let at_end = PartitionCheckpoint {
+                    partition: self.partition,
+                    log_start_offset,
+                    recovery_point: replay.point_at_end(),
+                    high_watermark,
+                };
+                self.settle_point(&checkpoint, first_read, at_end, &mut replay)?
             }
         };
         self.files.remove_strays(self.dir, recovery_point.offset)?;
         Ok(Recovered {
             log_start_offset,
             log_end_offset: replay.end.next_offset,
+            high_watermark,
             sealed,
             active: ActiveSegmentInfo {
                 base_offset: replay.last_segment,
@@ -461,11 +478,11 @@ impl Recovery<'_> {
         &self,
         checkpoint: &Result<PartitionCheckpoint, CheckpointDamage>,
         first_read: Offset,
-        log_start_offset: Offset,
+        at_end: PartitionCheckpoint,
         replay: &mut Replay,
     ) -> Result<RecoveryPoint, FileError> {
         self.sync_read(first_read)?;
-        let at_end = self.checkpoint_at_end(log_start_offset, replay);
+
         let error = match self.write_point(&at_end, replay) {
             Err(error) if error.is_disk_full() => error,
             written => return written.map(|()| at_end.recovery_point),
@@ -506,22 +523,6 @@ impl Recovery<'_> {
         Ok(())
     }
 
-    fn checkpoint_at_end(&self, log_start_offset: Offset, replay: &Replay) -> PartitionCheckpoint {
-        PartitionCheckpoint {
-            partition: self.partition,
-            log_start_offset,
-            recovery_point: RecoveryPoint {
-                offset: replay.end.next_offset,
-                segment: replay.last_segment,
-                position: replay.end.position,
-                leader_epoch: replay.end.leader_epoch,
-                index_lengths: replay.indexes.lengths(),
-                latest: replay.indexes.latest(),
-                producer_count: replay.producers.len() as u32,
-            },
-        }
-    }
-
     /// Everything that the checkpoint vouches for, and the checkpoint last.
     fn write_point(
         &self,
@@ -536,33 +537,6 @@ impl Recovery<'_> {
             producer_snapshot::write(self.dir, offset, &snapshot)?;
         }
         checkpoint.write(self.dir)
-    }
-
-    fn report_cuts(&self, point: Option<&RecoveryPoint>) {
-        // Behind the recovery point an unfinished write is what a crash leaves; everything else was whole on disk once.
-        let unfinished = point.is_some()
-            && self
-                .cuts
-                .iter()
-                .all(|cut| matches!(cut.reason, CutReason::BadBatch(_)));
-        for Cut {
-            path,
-            position,
-            offset,
-            dropped_bytes,
-            reason,
-        } in &self.cuts
-        {
-            let path = path.display();
-            match unfinished {
-                true => {
-                    debug!(%path, %position, %offset, dropped_bytes, %reason, "the log was cut after its last whole batch")
-                }
-                false => {
-                    error!(%path, %position, %offset, dropped_bytes, %reason, "the log was cut and records are lost")
-                }
-            }
-        }
     }
 
     fn truncate(

@@ -1,6 +1,6 @@
 use std::path::PathBuf;
 
-use crate::model::{FilePosition, Offset, TimestampMs};
+use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
 
 use super::recovery_start::Distrust;
 use super::scan::{BadBatch, ScanStop};
@@ -16,6 +16,8 @@ use crate::storage::segment::segment_times::SegmentTimes;
 pub struct Recovered {
     pub log_start_offset: Offset,
     pub log_end_offset: Offset,
+    /// The checkpoint's, within the log; without a checkpoint the log's start.
+    pub high_watermark: LogMark,
     /// In order; each ends where the next one (at last the active one) starts.
     pub sealed: Vec<SealedSegmentInfo>,
     pub active: ActiveSegmentInfo,
@@ -80,6 +82,30 @@ pub struct Cut {
     /// What lay behind in this file. Space that was reserved and never written counts too.
     pub dropped_bytes: u64,
     pub reason: CutReason,
+}
+
+impl Cut {
+    /// A line in the broker's log for each cut of one recovery, which began at `point`.
+    pub(super) fn report_all(cuts: &[Self], point: Option<&RecoveryPoint>) {
+        // After the recovery point an unfinished write is what a crash leaves; everything else was whole on disk once.
+        let is_bad_batch = |cut: &Self| matches!(cut.reason, CutReason::BadBatch(_));
+        let is_unfinished = point.is_some() && cuts.iter().all(is_bad_batch);
+        for Self {
+            path,
+            position,
+            offset,
+            dropped_bytes,
+            reason,
+        } in cuts
+        {
+            let path = path.display();
+            if is_unfinished {
+                tracing::debug!(%path, %position, %offset, dropped_bytes, %reason, "the log was cut after its last whole batch");
+            } else {
+                tracing::error!(%path, %position, %offset, dropped_bytes, %reason, "the log was cut and records are lost");
+            }
+        }
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -8,6 +8,7 @@ use super::recovery_start::RecoveryStart;
 use super::scan::{ScanEnd, ScanStart, ScanStop, scan_file};
 use super::sealed_scan::scan_sealed;
 use crate::io::file_error::FileError;
+use crate::storage::checkpoint::RecoveryPoint;
 use crate::storage::directory::partition_files::{PartitionFiles, written_at};
 use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::index_files::IndexTail;
@@ -110,6 +111,19 @@ impl Replay {
             scan = ScanStart::of_segment(end.next_offset, end.leader_epoch);
             indexes = IndexBuilder::new(end.next_offset, rules.index_interval_bytes);
             saved = IndexLengths::default();
+        }
+    }
+
+    /// The recovery point at the end of what was read.
+    pub fn point_at_end(&self) -> RecoveryPoint {
+        RecoveryPoint {
+            offset: self.end.next_offset,
+            segment: self.last_segment,
+            position: self.end.position,
+            leader_epoch: self.end.leader_epoch,
+            index_lengths: self.indexes.lengths(),
+            latest: self.indexes.latest(),
+            producer_count: self.producers.len() as u32,
         }
     }
 

@@ -1,29 +1,36 @@
-//! Cutting the end of a log off, which a copy does with what its leader does not have. The log is not appended to meanwhile.
+//! Cutting the end of a log off, which a copy does with what its leader does not have. Nobody else uses the directory meanwhile.
 //!
 //! ```text
-//! a recovery point at the new end is on disk; a start that comes now still finds the old end behind it
-//!   -> the segments behind are removed, the last one first; a start finds an end in between
-//!     -> the segment that holds the end is cut and synced
-//!       -> the epochs that began behind the end are forgotten
+//! a recovery point at the new end is on disk; a start that comes now still finds the old end after it
+//!   -> the epochs and the cleaning after the new end are forgotten; a start finds the epochs again in the batches
+//!     -> the later segments are removed, the last one first; a start finds an end in between
+//!       -> the segment that holds the end is cut and synced
 //! ```
 //!
-//! Whatever stops it, the log is a prefix of what it was, at least up to the new end; the next truncation finishes it.
+//! Whatever stops it, the log is a prefix of what it was; the next truncation finishes it.
 
 use std::path::{Path, PathBuf};
 
-use crate::io::fs::File;
-use crate::io::{dir, fault_point};
-use crate::model::{FilePosition, LeaderEpoch, Offset};
-
-use crate::io::file_error::FileError;
+use crate::io::file_error::{FileError, SYNC_LOG};
+use crate::io::fs::{self, File};
+use crate::io::planted::Planted;
+use crate::io::{atomic_file, dir, fault_point};
+use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
+use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset};
+use crate::record::RecordBatchHeader;
 use crate::storage::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
+use crate::storage::cleaner::{self, swap};
 use crate::storage::directory::partition_files::{self, PartitionFiles};
 use crate::storage::index::index_builder::IndexBuilder;
+use crate::storage::index::index_files::{self, IndexTail};
+use crate::storage::index::offset_index::SegmentEnd;
 use crate::storage::leader_epochs::LeaderEpochs;
 use crate::storage::producers::producer_snapshot;
 use crate::storage::producers::producer_state::ProducerState;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::storage::segment::segment_walk::{Found, SegmentWalk};
+
+/// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
+const UNDER_WAY_FILE: &str = "truncating";
 
 #[derive(Debug, thiserror::Error)]
 pub enum TruncationError {
@@ -35,6 +42,11 @@ pub enum TruncationError {
         to: Offset,
         log_start_offset: Offset,
     },
+    #[error("{} cannot be cut: the batch at {position} is damaged", path.display())]
+    NoBatch {
+        path: PathBuf,
+        position: FilePosition,
+    },
     /// Nobody knows where to cut.
     #[error("{}: {damage}", path.display())]
     Checkpoint {
@@ -43,23 +55,32 @@ pub enum TruncationError {
     },
 }
 
-/// The new end of the log.
-struct End {
-    offset: Offset,
-    segment: Offset,
-    position: FilePosition,
-    leader_epoch: LeaderEpoch,
-    /// Of the segment up to here.
-    indexes: IndexBuilder,
+/// What a truncation must know of the topic's settings.
+#[derive(Clone, Copy, Debug)]
+pub struct TruncationRules {
+    /// `index.interval.bytes`
+    pub index_interval_bytes: u64,
+    /// `cleanup.policy` has `compact`.
+    pub is_compacted: bool,
 }
 
-/// Makes the log in `dir` end at `to`, or in front of the batch that holds it; returns that offset. `producers` are those of the log as it
-/// is now. What was cut off is gone for good when this returns. Blocks, and reads the segment that holds the end.
+/// The new end of the log.
+struct End {
+    mark: LogMark,
+    /// Of the segment up to here.
+    indexes: IndexBuilder,
+    /// The segment's index files begin with these entries.
+    are_indexes_saved: bool,
+}
+
+/// Makes the log in `dir` end at `to`, or before the batch that holds it; returns that offset. The log is synced, and `producers` are those
+/// of its present end. What was cut off is gone for good when this returns. Blocks; of the log it reads the batch headers after the last
+/// index entry that stays.
 pub fn truncate_to(
     dir: &Path,
     to: Offset,
     mut producers: ProducerState,
-    index_interval_bytes: u64,
+    rules: TruncationRules,
 ) -> Result<Offset, TruncationError> {
     let checkpoint = match PartitionCheckpoint::read(dir)? {
         Ok(checkpoint) => Some(checkpoint),
@@ -70,6 +91,7 @@ pub fn truncate_to(
             return Err(TruncationError::Checkpoint { path, damage });
         }
     };
+    swap::finish_interrupted(dir)?;
     let files = PartitionFiles::list(dir)?;
     let log_start_offset = checkpoint.map_or(Offset::ZERO, |it| it.log_start_offset);
     if files.segments.is_empty() {
@@ -84,92 +106,190 @@ pub fn truncate_to(
             log_start_offset,
         });
     };
-    let end = find_end(dir, segment, to, index_interval_bytes)?;
+
+    let point = checkpoint.map(|it| it.recovery_point);
+    let indexes = saved_indexes_below(dir, &files, point, segment, to, rules)?;
+    let end = find_end(dir, files.segments[&segment], to, indexes)?;
+    let end_offset = end.mark.offset;
+    create_empty(&dir.join(UNDER_WAY_FILE))?;
+    let mut epochs = LeaderEpochs::read(dir)?.and_then(Result::ok);
+    let are_epochs_cut = epochs
+        .as_mut()
+        .is_some_and(|it| it.truncate_from_end(end_offset));
     if let Some(checkpoint) = checkpoint
-        && checkpoint.recovery_point.offset > end.offset
+        && checkpoint.recovery_point.offset > end_offset
     {
-        producers.truncate_from_end(end.offset);
-        lower_point(dir, checkpoint, &end, &producers)?;
+        if !Planted::TruncationKeepsProducers.is_here() {
+            producers.truncate_from_end(end_offset);
+        }
+        let latest = epochs.as_ref().and_then(LeaderEpochs::latest);
+        let epoch = latest.map_or(LeaderEpoch::UNKNOWN, |it| it.epoch);
+        lower_point(dir, checkpoint, &end, epoch, &producers)?;
     }
-    let behind = files.segments.keys().copied().rev();
-    let behind: Vec<Offset> = behind.take_while(|base| *base > segment).collect();
-    for &base_offset in &behind {
-        partition_files::remove_segment(dir, base_offset)?;
-    }
-    if !behind.is_empty() {
-        dir::sync_dir(dir)?;
-    }
-    cut(&log_path(dir, segment), end.position)?;
-    if let Some(Ok(mut epochs)) = LeaderEpochs::read(dir)?
-        && epochs.truncate_from_end(end.offset)
-    {
+    if let Some(epochs) = epochs.filter(|_| are_epochs_cut) {
         epochs.write(dir)?;
     }
-    Ok(end.offset)
+    let first_dirty = cleaner::checkpoint::read(dir)?;
+    if matches!(first_dirty, Some(Ok(offset)) if offset > end_offset) {
+        cleaner::checkpoint::write(dir, end_offset)?;
+    }
+    let later = files.segments.range(segment.plus(1)..);
+    let was_sealed = later.clone().next().is_some();
+    for (&base_offset, _) in later.rev() {
+        partition_files::remove_segment(dir, base_offset)?;
+        dir::sync_dir(dir)?;
+    }
+    cut(&log_path(dir, segment), end.mark.position)?;
+    if was_sealed && end_offset > segment && (rules.is_compacted || first_dirty.is_some()) {
+        // Compaction may have left gaps, which only a sealed segment may have: the log continues in a new one.
+        create_empty(&log_path(dir, end_offset))?;
+        dir::sync_dir(dir)?;
+    }
+    atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
+    Ok(end_offset)
 }
 
-/// The end of the last batch that lies wholly below `to`.
-fn find_end(
+/// Makes what an interrupted truncation has cut stay cut. Otherwise a power loss could bring old batches back among new ones.
+pub(super) fn settle_interrupted(dir: &Path) -> Result<(), FileError> {
+    let path = dir.join(UNDER_WAY_FILE);
+    if fs::try_exists(&path).map_err(FileError::of("look up", &path))? {
+        dir::sync_file_system(dir)?;
+        atomic_file::remove(&path)?;
+    }
+    Ok(())
+}
+
+fn create_empty(path: &Path) -> Result<(), FileError> {
+    let created = fault_point::growth(|| File::create(path));
+    created.map(drop).map_err(FileError::of("create", path))
+}
+
+/// The indexes of `segment` as they were after their last entry below `to`; empty where no checkpoint vouches for their files.
+fn saved_indexes_below(
     dir: &Path,
+    files: &PartitionFiles,
+    point: Option<RecoveryPoint>,
     segment: Offset,
     to: Offset,
-    index_interval_bytes: u64,
-) -> Result<End, FileError> {
-    let mut end = End {
-        offset: segment,
-        segment,
-        position: FilePosition::ZERO,
-        leader_epoch: LeaderEpoch::UNKNOWN,
-        indexes: IndexBuilder::new(segment, index_interval_bytes),
+    rules: TruncationRules,
+) -> Result<IndexBuilder, FileError> {
+    let interval_bytes = rules.index_interval_bytes;
+    let saved = match point {
+        Some(point) if point.segment == segment => {
+            let end = SegmentEnd {
+                position: point.position,
+                offset: point.offset,
+            };
+            index_files::load_saved(dir, segment, point.index_lengths, end)?.ok()
+        }
+        Some(point) if point.segment > segment => {
+            let next = files.segments.range(segment.plus(1)..).next();
+            let end = SegmentEnd {
+                position: FilePosition(files.segments[&segment]),
+                offset: next.map_or(point.segment, |(base_offset, _)| *base_offset),
+            };
+            index_files::load_sealed(dir, segment, end, interval_bytes)?.ok()
+        }
+        Some(_) | None => None,
     };
-    let mut walk = SegmentWalk::open(&log_path(dir, segment))?;
-    while let Some((position, Found::Batch { header, crc: None })) = walk.read_next()?
-        && header.next_offset() <= to
-    {
-        end.indexes
-            .on_batch(header.last_offset(), header.newest_record(), position);
-        end.position = position.plus(header.size_bytes() as u64);
-        end.offset = header.next_offset();
-        end.leader_epoch = header.leader_epoch;
-    }
-    Ok(end)
+    let Some((mut offsets, mut times)) = saved else {
+        return Ok(IndexBuilder::new(segment, interval_bytes));
+    };
+    offsets.truncate_to(to);
+    times.truncate_to(offsets.last().map_or(segment, |it| it.offset.plus(1)));
+    Ok(IndexBuilder::resume(offsets, times, None, interval_bytes))
 }
 
-/// Until the log is cut below it, a recovery point would be believed again once as much is appended.
+/// The end of the last batch that lies wholly below `to`, in the segment of `indexes`.
+fn find_end(
+    dir: &Path,
+    size_bytes: u64,
+    to: Offset,
+    mut indexes: IndexBuilder,
+) -> Result<End, TruncationError> {
+    let (saved, floor) = (indexes.lengths(), indexes.offsets().last());
+    let mut mark = LogMark::segment_start(indexes.base_offset());
+    mark.position = floor.map_or(FilePosition::ZERO, |it| it.position);
+    let path = log_path(dir, mark.segment);
+    let file = File::open(&path).map_err(FileError::of("open", &path))?;
+    while mark.offset < to && mark.position.0 < size_bytes {
+        let position = mark.position;
+        let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+        file.read_exact_at(&mut bytes, position.0)
+            .map_err(FileError::of("read", &path))?;
+        // No checksum covers an index or a base offset, and a wrong end would cost confirmed records.
+        let fits = |header: &RecordBatchHeader| {
+            header.base_offset >= mark.offset
+                && header.last_offset_delta >= 0
+                && position.0 + header.size_bytes() as u64 <= size_bytes
+                && floor
+                    .is_none_or(|it| it.position != position || it.offset == header.last_offset())
+        };
+        let Some(header) = RecordBatchHeader::from_array(&bytes).ok().filter(fits) else {
+            return Err(TruncationError::NoBatch { path, position });
+        };
+        if header.next_offset() > to {
+            break;
+        }
+        indexes.on_batch(header.last_offset(), header.newest_record(), position);
+        mark.position = position.plus(header.size_bytes() as u64);
+        mark.offset = header.next_offset();
+    }
+    Ok(End {
+        mark,
+        are_indexes_saved: indexes.lengths() == saved,
+        indexes,
+    })
+}
+
+/// A recovery point that stayed above the new end would be believed again once as much is appended.
 fn lower_point(
     dir: &Path,
     checkpoint: PartitionCheckpoint,
     end: &End,
+    leader_epoch: LeaderEpoch,
     producers: &ProducerState,
 ) -> Result<(), FileError> {
-    // Under the old point they would be too short, and pass for whole; missing ones are made anew, whichever point holds.
-    partition_files::remove_indexes(dir, end.segment)?;
+    let LogMark {
+        segment,
+        position,
+        offset,
+    } = end.mark;
+    if !end.are_indexes_saved {
+        // Written anew they would be too short under the old point, and pass for whole; missing ones are rebuilt under either point.
+        partition_files::remove_indexes(dir, segment)?;
+        dir::sync_dir(dir)?;
+    }
     let producer_count = u32::try_from(producers.len()).expect("producers are bounded");
     if producer_count > 0 {
-        let snapshot = producer_snapshot::encode(producers, end.offset);
-        producer_snapshot::write(dir, end.offset, &snapshot)?;
+        producer_snapshot::write(dir, offset, &producer_snapshot::encode(producers, offset))?;
     }
-    let recovery_point = RecoveryPoint {
-        offset: end.offset,
-        segment: end.segment,
-        position: end.position,
-        leader_epoch: end.leader_epoch,
-        index_lengths: end.indexes.lengths(),
-        latest: end.indexes.latest(),
-        producer_count,
-    };
+    let index_lengths = end.indexes.lengths();
     let lowered = PartitionCheckpoint {
-        recovery_point,
+        recovery_point: RecoveryPoint {
+            offset,
+            segment,
+            position,
+            leader_epoch,
+            index_lengths,
+            latest: end.indexes.latest(),
+            producer_count,
+        },
+        high_watermark: checkpoint.high_watermark.at_most(end.mark),
         ..checkpoint
     };
-    lowered.write(dir)
+    lowered.write(dir)?;
+    if end.are_indexes_saved {
+        IndexTail::of(&end.indexes, index_lengths).write(dir)?;
+    }
+    Ok(())
 }
 
 fn cut(path: &Path, end: FilePosition) -> Result<(), FileError> {
     let file = File::options().write(true).open(path);
     let file = file.map_err(FileError::of("open", path))?;
     fault_point::change(|| file.set_len(end.0)).map_err(FileError::of("truncate", path))?;
-    fault_point::change(|| file.sync_all()).map_err(FileError::of("sync", path))
+    fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, path))
 }
 
 fn log_path(dir: &Path, segment: Offset) -> PathBuf {

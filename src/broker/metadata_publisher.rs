@@ -1,0 +1,152 @@
+//! Carries the controller's updates to the shards, through one lane each, and their reports back.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::controller::{Execution, Followed, MetadataFeed};
+use crate::io::answer::Answer;
+use crate::io::clock::Clock;
+use crate::io::executor;
+use crate::io::mesh::ForeignSendError;
+use crate::metadata::MetadataImage;
+use crate::metrics::MetricsRegistry;
+use crate::model::ShardId;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{Command, Message, MetadataApplied};
+
+use super::shard_lanes::ShardLanes;
+
+/// How often the lag of the shards is looked at.
+const LAG_WATCH_MS: u64 = 500;
+
+/// A shard that is this far behind is slow: one line in the log says so, and one when it has caught up.
+const SLOW_SHARD_MS: u64 = 5_000;
+
+pub struct MetadataPublisher {
+    feed: RefCell<MetadataFeed>,
+    shards: ShardLanes,
+    clock: Clock,
+}
+
+impl MetadataPublisher {
+    /// For shards that start with `image`.
+    pub fn start(
+        image: Arc<MetadataImage>,
+        shards: ShardLanes,
+        metrics: MetricsRegistry,
+    ) -> Rc<Self> {
+        let shard_count = u16::try_from(shards.count()).expect("cores are bounded");
+        let publisher = Rc::new(Self {
+            feed: RefCell::new(MetadataFeed::new(image, shard_count)),
+            shards,
+            clock: Clock::system(),
+        });
+        executor::spawn_local(publisher.clone().watch_lag(metrics)).detach();
+        publisher
+    }
+
+    /// The controller has executed a command, and has `image` now.
+    pub fn publish(self: &Rc<Self>, image: &Arc<MetadataImage>, execution: Execution) {
+        self.feed.borrow_mut().offer(image);
+        if execution.awaits_shards {
+            self.feed
+                .borrow_mut()
+                .reply_when_followed(execution.reply, self.clock.monotonic());
+            self.send_next();
+        } else {
+            self.send_next();
+            (execution.reply)(Followed::default());
+        }
+    }
+
+    fn send_next(self: &Rc<Self>) {
+        let Some(update) = self.feed.borrow_mut().next_update(self.clock.monotonic()) else {
+            return;
+        };
+        // Every lane has this update before a report can lead to the next one.
+        let mut reports = Vec::with_capacity(self.shards.count());
+        for lane in self.shards.iter() {
+            let (reply, report) = ReplyTo::outside();
+            let sent = lane.try_send(Message::Command(Command::ApplyMetadata(
+                update.clone(),
+                reply,
+            )));
+            let is_full = matches!(sent, Err(ForeignSendError::Full(_)));
+            assert!(!is_full, "a lane has room for all updates in flight");
+            reports.push(report);
+        }
+        for (shard, report) in (0..).map(ShardId).zip(reports) {
+            executor::spawn_local(self.clone().take_report(shard, report)).detach();
+        }
+    }
+
+    async fn take_report(self: Rc<Self>, shard: ShardId, report: Answer<MetadataApplied>) {
+        // A shard that has ended reports nothing, and the process ends too.
+        let Ok(MetadataApplied { version, unopened }) = report.await else {
+            return;
+        };
+        let unopened = unopened.into_iter().map(|it| (it.partition.topic, it.why));
+        self.feed.borrow_mut().on_applied(shard, version, unopened);
+        self.send_next();
+    }
+
+    async fn watch_lag(self: Rc<Self>, metrics: MetricsRegistry) {
+        let mut were_slow = vec![false; self.shards.count()];
+        loop {
+            executor::sleep(Duration::from_millis(LAG_WATCH_MS)).await;
+            let now = self.clock.monotonic();
+            self.feed.borrow_mut().expire(now);
+            for (figures, was_slow) in metrics.shards().iter().zip(&mut were_slow) {
+                let shard = figures.shard();
+                let lag_ms = self.feed.borrow().lag(shard, now).as_millis() as u64;
+                figures.set_metadata_lag_ms(lag_ms);
+                let is_slow = lag_ms >= SLOW_SHARD_MS;
+                if is_slow && !*was_slow {
+                    tracing::warn!(%shard, lag_ms, "a shard is slow to follow the metadata: replies to admin requests wait for it");
+                } else if *was_slow && !is_slow {
+                    tracing::info!(%shard, "a shard has caught up with the metadata");
+                }
+                *was_slow = is_slow;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::answer::answer;
+    use crate::io::mesh::foreign_lane;
+    use crate::io::simulation::run_alone;
+    use crate::metadata::ClusterId;
+    use crate::metrics::Gauge;
+
+    #[test]
+    fn a_shard_that_takes_nothing_is_a_metric_and_holds_up_only_the_replies_that_need_it() {
+        run_alone(async |_| {
+            let image = || Arc::new(MetadataImage::new(ClusterId::from_bits(1)));
+            let (lane, _never_read) = foreign_lane(4);
+            let metrics = MetricsRegistry::new(1);
+            let publisher =
+                MetadataPublisher::start(image(), ShardLanes::new(vec![lane]), metrics.clone());
+            let [of_admin, of_producer] = [true, false].map(|awaits_shards| {
+                let (sender, followed) = answer();
+                publisher.publish(
+                    &image(),
+                    Execution {
+                        awaits_shards,
+                        reply: Box::new(|it| sender.send(it)),
+                    },
+                );
+                followed
+            });
+            assert!(of_producer.is_ready());
+            executor::sleep(Duration::from_secs(10)).await;
+            assert!(!of_admin.is_ready());
+            assert!(metrics.shards()[0].gauge(Gauge::MetadataLagMs) > SLOW_SHARD_MS);
+            assert!(of_admin.await.is_ok(), "it is answered in the end");
+        });
+    }
+}

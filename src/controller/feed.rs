@@ -1,0 +1,327 @@
+//! What the shards are told of the metadata, how far each has followed, and whose reply waits for that. Nothing here waits.
+//!
+//! Rules:
+//! - every shard is sent the same updates, in the order of their versions;
+//! - changes that cannot be sent yet gather into one update, so a shard that is stuck costs no more memory as time passes;
+//! - a topic is not made while a shard may still have a deleted topic of that name: their directories have the same paths;
+//! - a reply is given when every shard has applied an image that holds its change, or after `FOLLOW_METADATA_MS`.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::command::Reply;
+use super::followed::Followed;
+use crate::io::clock::Monotonic;
+use crate::io::planted::Planted;
+use crate::metadata::{MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion};
+use crate::model::limits::{FOLLOW_METADATA_MS, METADATA_UPDATES_IN_FLIGHT_MAX};
+use crate::model::{ShardId, TopicId, TopicName};
+
+/// Replies that wait for the shards. At the limit the oldest one is given as if its time were over.
+const WAITING_REPLIES_MAX: usize = 16 * 1024;
+
+pub struct MetadataFeed {
+    shard_count: u16,
+    /// The controller's image.
+    newest: Arc<MetadataImage>,
+    /// The image of `version`, the last update.
+    sent: Arc<MetadataImage>,
+    version: MetadataVersion,
+    /// Updates that some shard has not applied, oldest first.
+    in_flight: VecDeque<InFlight>,
+    /// Oldest first.
+    replies: VecDeque<WaitingReply>,
+}
+
+struct InFlight {
+    version: MetadataVersion,
+    sent_at: Monotonic,
+    missing: Vec<ShardId>,
+    deleted: BTreeSet<TopicName>,
+}
+
+struct WaitingReply {
+    /// The first update that may hold its change.
+    first_version: MetadataVersion,
+    /// The first update that surely holds it; `None` until that is sent.
+    version: Option<MetadataVersion>,
+    followed: Followed,
+    since: Monotonic,
+    reply: Reply<Followed>,
+}
+
+impl MetadataFeed {
+    /// For shards that start with `image`.
+    pub fn new(image: Arc<MetadataImage>, shard_count: u16) -> Self {
+        Self {
+            shard_count,
+            newest: image.clone(),
+            sent: image,
+            version: MetadataVersion::default(),
+            in_flight: VecDeque::new(),
+            replies: VecDeque::new(),
+        }
+    }
+
+    /// The controller's image is this one now.
+    pub fn offer(&mut self, image: &Arc<MetadataImage>) {
+        self.newest = image.clone();
+    }
+
+    /// Has `reply` called once every shard has followed what was offered so far.
+    pub fn reply_when_followed(&mut self, reply: Reply<Followed>, now: Monotonic) {
+        let version = self.is_all_sent().then_some(self.version);
+        if version.is_some() && self.in_flight.is_empty() {
+            return reply(Followed::default());
+        }
+        if self.replies.len() == WAITING_REPLIES_MAX {
+            self.give_up_oldest();
+        }
+        self.replies.push_back(WaitingReply {
+            first_version: self.version.next(),
+            version,
+            followed: Followed::default(),
+            since: now,
+            reply,
+        });
+    }
+
+    /// What is to be sent to every shard now. To be asked after each `offer` and `on_applied`.
+    pub fn next_update(&mut self, now: Monotonic) -> Option<MetadataUpdate> {
+        if self.is_all_sent() || self.in_flight.len() == METADATA_UPDATES_IN_FLIGHT_MAX {
+            return None;
+        }
+        let mut image = self.newest.clone();
+        let mut delta = image.delta_since(&self.sent);
+        let deleted: BTreeSet<_> = delta.deleted_topics().map(|it| it.name.clone()).collect();
+        let is_taken = |name| {
+            deleted.contains(name) || self.in_flight.iter().any(|it| it.deleted.contains(name))
+        };
+        let early: Vec<_> = delta
+            .created_topics()
+            .filter(|it| is_taken(&it.name))
+            .map(|it| MetadataRecord::TopicDeleted {
+                topic_id: it.id.0.as_u128(),
+            })
+            .collect();
+        if !early.is_empty() && !Planted::NameReusedEarly.is_here() {
+            // Everything else goes ahead, in an image without these topics.
+            image = Arc::new(image.apply(&early).expect("they are in the image"));
+            delta = image.delta_since(&self.sent);
+            if delta.topics.is_empty() && !delta.broker_settings_changed {
+                return None;
+            }
+        }
+        let version = self.version.next();
+        (self.sent, self.version) = (image.clone(), version);
+        let missing = (0..self.shard_count).map(ShardId).collect();
+        self.in_flight.push_back(InFlight {
+            version,
+            sent_at: now,
+            missing,
+            deleted,
+        });
+        if self.is_all_sent() {
+            let unsent = self
+                .replies
+                .iter_mut()
+                .rev()
+                .take_while(|it| it.version.is_none());
+            unsent.for_each(|it| it.version = Some(version));
+        }
+        Some(MetadataUpdate {
+            version,
+            image,
+            delta: Arc::new(delta),
+        })
+    }
+
+    /// A shard reports that it has applied `version`, with the topic and the reason of each new partition that it could not open.
+    pub fn on_applied(
+        &mut self,
+        shard: ShardId,
+        version: MetadataVersion,
+        unopened: impl IntoIterator<Item = (TopicId, Arc<str>)>,
+    ) {
+        let update = self.in_flight.iter_mut().find(|it| it.version == version);
+        let update = update.expect("a shard reports an update that it was sent, once");
+        update.missing.retain(|it| *it != shard);
+        let mut report = Followed::default();
+        for (topic, why) in unopened {
+            report.note_unopened(topic, why);
+        }
+        let earlier = self
+            .replies
+            .iter_mut()
+            .take_while(|it| it.first_version <= version);
+        for waiting in earlier.filter(|it| it.version.is_none_or(|last| version <= last)) {
+            waiting.followed.add(&report);
+        }
+        while self
+            .in_flight
+            .front()
+            .is_some_and(|it| it.missing.is_empty())
+        {
+            let done = self.in_flight.pop_front().map(|it| it.version);
+            let due_count = self
+                .replies
+                .iter()
+                .take_while(|it| it.version == done)
+                .count();
+            for waiting in self.replies.drain(..due_count) {
+                (waiting.reply)(waiting.followed);
+            }
+        }
+    }
+
+    /// Gives the replies whose time is over.
+    pub fn expire(&mut self, now: Monotonic) {
+        let limit = Duration::from_millis(FOLLOW_METADATA_MS);
+        while self
+            .replies
+            .front()
+            .is_some_and(|it| now.since(it.since) >= limit)
+        {
+            self.give_up_oldest();
+        }
+    }
+
+    /// The age of the oldest update that `shard` has not applied.
+    pub fn lag(&self, shard: ShardId, now: Monotonic) -> Duration {
+        let oldest = self.in_flight.iter().find(|it| it.missing.contains(&shard));
+        oldest.map_or(Duration::ZERO, |it| now.since(it.sent_at))
+    }
+
+    fn is_all_sent(&self) -> bool {
+        Arc::ptr_eq(&self.sent, &self.newest)
+    }
+
+    fn give_up_oldest(&mut self) {
+        if let Some(mut waiting) = self.replies.pop_front() {
+            waiting.followed.note_late();
+            (waiting.reply)(waiting.followed);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::controller::NotFollowed;
+    use crate::io::answer::{Answer, answer};
+    use crate::metadata::{ClusterId, Partition};
+    use crate::model::NodeId;
+
+    const NOW: Monotonic = Monotonic::ZERO;
+
+    fn feed() -> MetadataFeed {
+        MetadataFeed::new(Arc::new(MetadataImage::new(ClusterId::from_bits(1))), 2)
+    }
+
+    fn id(topic_id: u128) -> TopicId {
+        TopicId(uuid::Uuid::from_u128(topic_id))
+    }
+
+    fn change(feed: &mut MetadataFeed, record: MetadataRecord) -> Answer<Followed> {
+        feed.offer(&Arc::new(feed.newest.apply(&[record]).unwrap()));
+        let (sender, followed) = answer();
+        feed.reply_when_followed(Box::new(|it| sender.send(it)), NOW);
+        followed
+    }
+
+    fn create(feed: &mut MetadataFeed, topic_id: u128, name: &str) -> Answer<Followed> {
+        let partitions = vec![(&Partition::new(vec![NodeId(1)])).into()];
+        change(
+            feed,
+            MetadataRecord::TopicCreated {
+                topic_id,
+                name: name.into(),
+                partitions,
+                settings: Vec::new(),
+            },
+        )
+    }
+
+    fn apply_everywhere(feed: &mut MetadataFeed, version: MetadataVersion) {
+        feed.on_applied(ShardId(0), version, []);
+        feed.on_applied(ShardId(1), version, []);
+    }
+
+    fn verdict(reply: Answer<Followed>, topic_id: u128) -> Result<(), NotFollowed> {
+        assert!(reply.is_ready());
+        reply.wait().unwrap().check(id(topic_id))
+    }
+
+    #[test]
+    fn a_reply_waits_for_the_last_shard_and_the_next_update_does_not() {
+        let mut feed = feed();
+        let first = create(&mut feed, 1, "a");
+        let version = feed.next_update(NOW).unwrap().version;
+        feed.on_applied(ShardId(0), version, []);
+        let second = create(&mut feed, 2, "b");
+        assert_eq!(feed.next_update(NOW).unwrap().version, version.next());
+        assert!(!first.is_ready());
+        feed.on_applied(ShardId(1), version, []);
+        assert_eq!(verdict(first, 1), Ok(()));
+        assert!(!second.is_ready());
+    }
+
+    #[test]
+    fn changes_gather_into_one_update_while_a_shard_is_stuck() {
+        let mut feed = feed();
+        let mut sent_count = 0;
+        for number in 1..=200 {
+            drop(create(&mut feed, number, &format!("t{number}")));
+            sent_count += usize::from(feed.next_update(NOW).is_some());
+        }
+        assert_eq!(sent_count, METADATA_UPDATES_IN_FLIGHT_MAX);
+        apply_everywhere(&mut feed, MetadataVersion(1));
+        let rest = feed.next_update(NOW).unwrap();
+        assert_eq!(rest.delta.created_topics().count(), 200 - sent_count);
+    }
+
+    #[test]
+    fn a_name_is_used_again_only_when_every_shard_has_deleted_its_topic() {
+        let mut feed = feed();
+        drop(create(&mut feed, 1, "a"));
+        let version = feed.next_update(NOW).unwrap().version;
+        apply_everywhere(&mut feed, version);
+        drop(change(
+            &mut feed,
+            MetadataRecord::TopicDeleted { topic_id: 1 },
+        ));
+        let (again, other) = (create(&mut feed, 2, "a"), create(&mut feed, 3, "b"));
+        let ahead = feed.next_update(NOW).unwrap();
+        assert!(ahead.image.topic("a").is_none() && ahead.image.topic("b").is_some());
+        feed.on_applied(ShardId(0), ahead.version, [(id(3), "full".into())]);
+        assert!(feed.next_update(NOW).is_none());
+        feed.on_applied(ShardId(1), ahead.version, []);
+        assert!(!again.is_ready());
+        let rest = feed.next_update(NOW).unwrap();
+        assert_eq!(rest.image.topic("a").unwrap().id, id(2));
+        apply_everywhere(&mut feed, rest.version);
+        assert_eq!(verdict(again, 2), Ok(()));
+        assert!(matches!(
+            verdict(other, 3),
+            Err(NotFollowed::Unopened { .. })
+        ));
+    }
+
+    #[test]
+    fn a_stuck_shard_has_a_lag_and_its_replies_time_out() {
+        let mut feed = feed();
+        let reply = create(&mut feed, 1, "a");
+        let version = feed.next_update(NOW).unwrap().version;
+        feed.on_applied(ShardId(0), version, []);
+        let limit = Duration::from_millis(FOLLOW_METADATA_MS);
+        feed.expire(NOW + limit / 2);
+        assert!(!reply.is_ready());
+        feed.expire(NOW + limit);
+        assert_eq!(verdict(reply, 1), Err(NotFollowed::Late));
+        assert_eq!(
+            [0, 1].map(|it| feed.lag(ShardId(it), NOW + limit)),
+            [Duration::ZERO, limit]
+        );
+    }
+}

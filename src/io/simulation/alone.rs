@@ -1,0 +1,48 @@
+//! A world of one node and one task, for the unit tests of what lies above `io`.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::{DiskFaults, NodeId, Outcome, World};
+
+const DISK_BYTES: u64 = 1 << 30;
+
+/// What a test can do to the disk of its node.
+pub struct TestDisk {
+    world: Rc<World>,
+    node: NodeId,
+}
+
+impl TestDisk {
+    pub fn set_faults(&self, faults: DiskFaults) {
+        self.world.set_disk_faults(self.node, faults);
+    }
+
+    pub fn set_full(&self, is_full: bool) {
+        let used_bytes = self.world.disk_used_bytes(self.node);
+        self.world
+            .set_disk_capacity_bytes(self.node, if is_full { used_bytes } else { DISK_BYTES });
+    }
+}
+
+/// Runs `test` under a few seeds, each with another order of tasks. Panics if the test does, or if it still waits after ten virtual minutes.
+pub fn run_alone(test: impl AsyncFnOnce(TestDisk) + Copy + 'static) {
+    for seed in 0..4 {
+        let world = Rc::new(World::new(seed, false));
+        let node = world.add_node(DISK_BYTES);
+        world.begin_life(node);
+        let disk = TestDisk {
+            world: world.clone(),
+            node,
+        };
+        let running = world.spawn_on(node, "test", move || test(disk));
+        let outcome = world.run_until(Duration::from_secs(600), || running.is_finished());
+        world.kill(node);
+        assert_eq!(
+            outcome,
+            Outcome::Done,
+            "seed {seed}: {}",
+            world.failure().unwrap_or_default()
+        );
+    }
+}

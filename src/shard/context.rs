@@ -1,0 +1,210 @@
+//! What every part of a shard works with: clocks, figures, settings, the image, open files, memory, the way to other cores.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::config::BrokerConfig;
+use crate::io::chunk::ChunkPool;
+use crate::io::clock::Clock;
+use crate::metadata::MetadataImage;
+use crate::metrics::{Counter, Gauge, ShardMetrics};
+use crate::model::{ShardId, TimestampMs};
+use crate::record::InflateBounds;
+use crate::shard::cache_budget::CacheBudget;
+use crate::shard::log_dir::LogDir;
+use crate::shard::memory_share::MemoryShare;
+use crate::shard::retention_clock::{ClockStep, RetentionClock};
+use crate::shard::router::Router;
+use crate::storage::reading::open_files::OpenFiles;
+use crate::storage::reading::read_ahead::ReadAhead;
+
+/// What a shard is made of besides its partitions.
+pub struct ShardSetup {
+    pub router: Router,
+    pub clock: Clock,
+    pub metrics: ShardMetrics,
+    pub log_dir: LogDir,
+    pub image: Arc<MetadataImage>,
+    pub config: Arc<BrokerConfig>,
+    /// Memory for the tails of logs.
+    pub cache_budget: CacheBudget,
+    pub memory: MemoryShare,
+    /// Segment files that this shard may have open.
+    pub open_files_max: usize,
+}
+
+pub struct ShardContext {
+    router: Router,
+    clock: Clock,
+    retention_clock: RefCell<RetentionClock>,
+    metrics: ShardMetrics,
+    log_dir: LogDir,
+    config: RefCell<Arc<BrokerConfig>>,
+    image: RefCell<Arc<MetadataImage>>,
+    memory: MemoryShare,
+    pool: ChunkPool,
+    files: OpenFiles,
+    ahead: ReadAhead,
+    served_count: Cell<u64>,
+    is_stopping: Cell<bool>,
+}
+
+impl ShardContext {
+    pub(super) fn new(setup: ShardSetup) -> Rc<Self> {
+        let ShardSetup {
+            clock,
+            metrics,
+            memory,
+            ..
+        } = setup;
+        let files = OpenFiles::new(setup.open_files_max, clock.clone());
+        Rc::new(Self {
+            router: setup.router,
+            retention_clock: RefCell::default(),
+            log_dir: setup.log_dir,
+            config: RefCell::new(setup.config),
+            image: RefCell::new(setup.image),
+            pool: ChunkPool::new(memory.free_chunks_bytes),
+            ahead: ReadAhead::new(
+                memory.read_blocks_bytes,
+                files.clone(),
+                metrics.clone(),
+                clock.clone(),
+            ),
+            served_count: Cell::new(0),
+            is_stopping: Cell::new(false),
+            clock,
+            metrics,
+            memory,
+            files,
+        })
+    }
+
+    pub fn router(&self) -> &Router {
+        &self.router
+    }
+
+    pub fn clock(&self) -> &Clock {
+        &self.clock
+    }
+
+    pub fn metrics(&self) -> &ShardMetrics {
+        &self.metrics
+    }
+
+    pub fn memory(&self) -> MemoryShare {
+        self.memory
+    }
+
+    /// What each batch is bounded by that this shard inflates.
+    pub(super) fn inflate_bounds(&self) -> InflateBounds {
+        InflateBounds::holding(self.memory.inflate_window_bytes)
+    }
+
+    pub fn log_dir(&self) -> &LogDir {
+        &self.log_dir
+    }
+
+    pub fn config(&self) -> Arc<BrokerConfig> {
+        self.config.borrow().clone()
+    }
+
+    pub(super) fn set_config(&self, config: Arc<BrokerConfig>) {
+        *self.config.borrow_mut() = config;
+    }
+
+    pub fn image(&self) -> Arc<MetadataImage> {
+        self.image.borrow().clone()
+    }
+
+    pub(super) fn set_image(&self, image: Arc<MetadataImage>) {
+        *self.image.borrow_mut() = image;
+    }
+
+    pub(super) fn files(&self) -> &OpenFiles {
+        &self.files
+    }
+
+    pub(super) fn read_ahead(&self) -> &ReadAhead {
+        &self.ahead
+    }
+
+    pub(super) fn pool(&self) -> &ChunkPool {
+        &self.pool
+    }
+
+    /// Whether this is the shard that does what one must do for all.
+    pub(super) fn is_first(&self) -> bool {
+        self.router.me() == ShardId(0)
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.is_stopping.get()
+    }
+
+    pub(super) fn set_stopping(&self) {
+        self.is_stopping.set(true);
+    }
+
+    /// How much clients have asked this shard for since its start; it stands still while none is served.
+    pub(super) fn served_count(&self) -> u64 {
+        self.served_count.get()
+    }
+
+    pub(super) fn count_served(&self) {
+        self.served_count.set(self.served_count.get() + 1);
+    }
+
+    /// The time by which ages are judged; see [`RetentionClock`].
+    pub(super) fn judging_time(&self) -> TimestampMs {
+        self.watch_clock();
+        self.retention_clock.borrow().judging()
+    }
+
+    /// What is written down now, to be judged by later.
+    pub(super) fn stamping_time(&self) -> TimestampMs {
+        self.watch_clock();
+        self.append_time()
+    }
+
+    /// The same as of the last look at whether the clock was set back, at most a tick ago.
+    pub(super) fn append_time(&self) -> TimestampMs {
+        self.retention_clock.borrow().stamping(self.clock().now())
+    }
+
+    /// Looks whether the wall clock goes as time does.
+    pub(super) fn watch_clock(&self) {
+        let hold = Duration::from_millis(self.config().clock_jump_hold_ms);
+        let (wall, monotonic) = (self.clock().now(), self.clock().monotonic());
+        let mut retention_clock = self.retention_clock.borrow_mut();
+        let step = retention_clock.observe(wall, monotonic, hold);
+        let held_ms = retention_clock.held_ms();
+        self.metrics().set_gauge(Gauge::ClockHeldMs, held_ms);
+        let Some(step) = step else {
+            return;
+        };
+        self.metrics().count(Counter::ClockSteps, 1);
+        if !self.is_first() {
+            return;
+        }
+        match step {
+            ClockStep::Ahead { ms } => tracing::warn!(
+                step_ms = ms,
+                held_ms,
+                "the wall clock has jumped ahead: nothing expires by it until log.retention.clock.jump.hold.ms is over or the broker is \
+                 started anew; set the clock right if it is wrong"
+            ),
+            ClockStep::Back { ms } => {
+                tracing::warn!(step_ms = ms, held_ms, "the wall clock was set back")
+            }
+            ClockStep::Believed { ms } => {
+                tracing::warn!(
+                    step_ms = ms,
+                    "what expires by age follows the wall clock again"
+                );
+            }
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! A partition's directory, whose files one task at a time makes, renames, cuts and removes. Appending and reading take no turn.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::io::blocking;
+use crate::io::turns::{Turn, Turns};
+
+pub struct Directory {
+    path: Arc<Path>,
+    turns: Turns,
+}
+
+/// The proof that nobody else changes the directory's files, and that its path is still this partition's.
+#[must_use = "the turn is over when it is dropped"]
+pub struct DirectoryTurn {
+    path: Arc<Path>,
+    _turn: Turn,
+}
+
+impl Directory {
+    pub fn new(path: &Path) -> Self {
+        Self {
+            path: path.into(),
+            turns: Turns::default(),
+        }
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Completes when everybody who asked before is done. `None`: the partition is gone, and the path may be another's.
+    pub async fn turn(&self) -> Option<DirectoryTurn> {
+        self.turns.take().await.map(|turn| self.proof(turn))
+    }
+
+    /// The turn now, if nobody has it.
+    pub fn free_turn(&self) -> Option<DirectoryTurn> {
+        self.turns.try_take().map(|turn| self.proof(turn))
+    }
+
+    /// From this call on nobody else gets a turn. The future is the last one.
+    pub fn close(&self) -> impl Future<Output = DirectoryTurn> {
+        let last = self.turns.close();
+        async { self.proof(last.await) }
+    }
+
+    fn proof(&self, turn: Turn) -> DirectoryTurn {
+        DirectoryTurn {
+            path: self.path.clone(),
+            _turn: turn,
+        }
+    }
+}
+
+impl DirectoryTurn {
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Runs `work` with the directory's path, where it may block.
+    pub async fn change<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Path) -> T + Send + 'static,
+    ) -> T {
+        let path = self.path.clone();
+        blocking::run(move || work(&path)).await
+    }
+}

@@ -1,0 +1,202 @@
+//! A partition as its shard holds it: its replica, and what the parts that work on it tell each other.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::sync::Arc;
+
+use crate::config::TopicConfig;
+use crate::io::clock::Monotonic;
+use crate::io::disk::DiskError;
+use crate::io::event::Event;
+use crate::model::{FilePosition, LeaderEpoch, TopicName, TopicPartition};
+use crate::partition::leader::Progress;
+use crate::partition::replica::{NotLeader, Replica};
+use crate::shard::command::PartitionError;
+use crate::shard::hosted::checkpoints::{Checkpointed, Checkpoints};
+use crate::shard::hosted::directory::Directory;
+use crate::shard::hosted::list::Place;
+use crate::shard::hosted::parked::ParkedBatches;
+use crate::shard::hosted::token::AppendToken;
+use crate::shard::hosted::unsynced_names::UnsyncedNames;
+use crate::shard::log_dir::LogDir;
+use crate::shard::long_poll::DataWaiter;
+use crate::storage::log::{LogId, SegmentKey};
+
+/// The replica, with what this product hands back to those who wait.
+pub type HostedReplica = Replica<AppendToken, DataWaiter>;
+
+pub type HostedProgress = Progress<AppendToken, DataWaiter>;
+
+pub struct HostedPartition {
+    pub partition: TopicPartition,
+    pub topic: TopicName,
+    pub config: Cell<TopicConfig>,
+    pub replica: RefCell<HostedReplica>,
+    pub directory: Directory,
+    pub parked: ParkedBatches,
+    pub preparation: Preparation,
+    pub places: Places,
+    pub new_names: UnsyncedNames,
+    pub checkpoints: Checkpoints,
+    pub last_append: Cell<Monotonic>,
+    /// Its log or its role has changed, a segment was replaced, or a task that works on it has ended.
+    pub changes: Event,
+    /// Why what was appended cannot be written for now: the system is short of something. Nothing more is appended meanwhile.
+    pub write_shortage: RefCell<Option<Arc<DiskError>>>,
+    /// What those are told who still ask for it.
+    why_gone: OnceCell<PartitionError>,
+    log_id: LogId,
+    log_dir: LogDir,
+}
+
+/// Where a partition stands in its shard's lists.
+#[derive(Default)]
+pub struct Places {
+    /// Of those with something to write.
+    pub dirty: Place,
+    /// Of those with written bytes that no fdatasync covers: when `flush.ms` is over.
+    pub sync_due: Cell<Option<Monotonic>>,
+    /// Of those that the next round of fdatasyncs covers.
+    pub wants_sync: Place,
+    /// Of those that were appended to lately.
+    pub active: Place,
+}
+
+/// How it stands with the space ahead of the log's end.
+#[derive(Default)]
+pub struct Preparation {
+    /// A task prepares space or a segment.
+    pub is_under_way: Cell<bool>,
+    /// The next segment's file is being named after the log's end, so nothing may be appended.
+    pub is_rolling: Cell<bool>,
+    /// The last attempt failed, and the operator was told.
+    pub is_out_of_space: Cell<bool>,
+    pub spare: Cell<Spare>,
+}
+
+/// The file that waits to become the next segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Spare {
+    #[default]
+    Absent,
+    /// With this much space.
+    Ready(FilePosition),
+    /// The next attempt comes after the roll, so that not every append takes all that is left of the disk for a moment.
+    Failed,
+}
+
+impl HostedPartition {
+    pub fn new(
+        partition: TopicPartition,
+        topic: TopicName,
+        config: TopicConfig,
+        replica: HostedReplica,
+        checkpointed: Checkpointed,
+        log_dir: LogDir,
+    ) -> Self {
+        Self {
+            partition,
+            topic,
+            config: Cell::new(config),
+            directory: Directory::new(replica.log().directory()),
+            parked: ParkedBatches::default(),
+            preparation: Preparation::default(),
+            places: Places::default(),
+            new_names: UnsyncedNames::default(),
+            checkpoints: Checkpoints::new(checkpointed),
+            last_append: Cell::new(checkpointed.at),
+            changes: Event::new(),
+            write_shortage: RefCell::default(),
+            why_gone: OnceCell::new(),
+            log_id: replica.log().id(),
+            log_dir,
+            replica: RefCell::new(replica),
+        }
+    }
+
+    /// From here on its directory is another partition's, or nobody's.
+    pub fn set_gone(&self, why: PartitionError) {
+        assert!(self.why_gone.set(why).is_ok(), "a partition goes once");
+        self.changes.notify();
+    }
+
+    pub fn is_gone(&self) -> bool {
+        self.why_gone.get().is_some()
+    }
+
+    /// Whether its files may still be written: it is not gone, and the log directory is not offline.
+    pub fn check_usable(&self) -> Result<(), PartitionError> {
+        if let Some(why) = self.why_gone.get() {
+            return Err(why.clone());
+        }
+        match self.log_dir.failure() {
+            Some(why) => Err(PartitionError::LogDirOffline(why)),
+            None => Ok(()),
+        }
+    }
+
+    pub fn leader_epoch(&self) -> Result<LeaderEpoch, NotLeader> {
+        Ok(self.replica.borrow().leader()?.epoch())
+    }
+
+    /// Completes when `is_so`, which is looked at after each of its `changes`; an error where that may never come.
+    pub async fn until(&self, is_so: impl Fn(&Self) -> bool) -> Result<(), PartitionError> {
+        loop {
+            let changed = self.changes.wait();
+            self.check_usable()?;
+            if is_so(self) {
+                return Ok(());
+            }
+            changed.await;
+        }
+    }
+
+    /// For a reader whose file is not opened any more: completes when the segment has left the log or a cleaned one has its place.
+    pub async fn segment_replaced(&self, key: SegmentKey) -> Result<(), PartitionError> {
+        self.until(|it| !it.replica.borrow().log().has_segment(key))
+            .await
+    }
+
+    pub fn is_sealed_up(&self) -> bool {
+        self.replica.borrow().log().is_sealed_up()
+    }
+
+    pub fn why_gone(&self) -> PartitionError {
+        let why = self.why_gone.get().cloned();
+        why.unwrap_or(PartitionError::Unknown(self.partition))
+    }
+
+    pub fn log_id(&self) -> LogId {
+        self.log_id
+    }
+
+    pub fn write_shortage(&self) -> Option<Arc<DiskError>> {
+        self.write_shortage.borrow().clone()
+    }
+
+    /// From here on no index file of its segments is read or made anew: of a deleted partition they may be another's. Completes when
+    /// nobody does any more.
+    pub async fn retire_indexes(&self) {
+        let sealed: Vec<_> = self
+            .replica
+            .borrow()
+            .log()
+            .sealed()
+            .iter()
+            .cloned()
+            .collect();
+        for segment in sealed {
+            segment.retire().await;
+        }
+    }
+
+    /// Whether a recovery now would have something to read.
+    pub fn is_behind(&self) -> bool {
+        self.replica.borrow().log().end().offset > self.checkpoints.last().offset
+    }
+
+    /// How much that would be.
+    pub fn behind_bytes(&self) -> u64 {
+        let size_bytes = self.replica.borrow().log().size_bytes();
+        size_bytes.saturating_sub(self.checkpoints.last().size_bytes)
+    }
+}

@@ -1,0 +1,87 @@
+//! Telling those who wait for a partition what has become of it: producers and long polls.
+
+use std::rc::Rc;
+
+use crate::metrics::Counter;
+use crate::partition::leader::Leader;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
+use crate::shard::hosted::token::AppendToken;
+use crate::shard::long_poll::DataWaiter;
+
+pub struct Replies {
+    context: Rc<ShardContext>,
+}
+
+impl Replies {
+    pub fn new(context: &Rc<ShardContext>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+        })
+    }
+
+    /// Answers those whose wait is over.
+    pub fn confirm(&self, progress: HostedProgress) {
+        for token in progress.acks {
+            token.answer(&self.context);
+        }
+        progress.waiters.iter().for_each(|it| self.wake(it));
+    }
+
+    /// Lets a long poll look at its partitions again.
+    pub fn wake(&self, waiter: &DataWaiter) {
+        if let Some(reply) = waiter.take_reply() {
+            self.context.router().answer(reply, ());
+        }
+    }
+
+    pub fn refuse(&self, token: AppendToken, why: PartitionError) {
+        token.refuse(why, &self.context);
+    }
+
+    /// Refuses the batches that wait for their check or for room.
+    pub fn refuse_parked(&self, partition: &HostedPartition, why: &PartitionError) {
+        for token in partition.parked.take_tokens() {
+            self.refuse(token, why.clone());
+        }
+    }
+
+    /// Refuses the batches of `waiting` and the parked ones, and wakes the long polls.
+    pub fn dismiss(
+        &self,
+        partition: &HostedPartition,
+        waiting: HostedProgress,
+        why: &PartitionError,
+    ) {
+        for token in waiting.acks {
+            self.refuse(token, why.clone());
+        }
+        waiting.waiters.iter().for_each(|it| self.wake(it));
+        self.refuse_parked(partition, why);
+        partition.changes.notify();
+    }
+
+    /// Nothing more will be confirmed, though the partition keeps its role and may be read: dismisses everybody who waits.
+    pub fn give_up(&self, partition: &HostedPartition, why: &PartitionError) {
+        let waiting = partition
+            .replica
+            .borrow_mut()
+            .leader_mut()
+            .map(Leader::give_up);
+        self.dismiss(partition, waiting.unwrap_or_default(), why);
+    }
+
+    /// An I/O error: the log directory goes offline, and everybody who waits for this partition is dismissed.
+    pub fn fail(&self, partition: &HostedPartition, error: &dyn std::fmt::Display) {
+        if partition.is_gone() {
+            return;
+        }
+        self.context.metrics().count(Counter::DiskErrors, 1);
+        self.context.log_dir().fail(error);
+        self.give_up(
+            partition,
+            &PartitionError::LogDirOffline(error.to_string().into()),
+        );
+    }
+}

@@ -1,0 +1,55 @@
+//! What stands for a batch's producer while the batch waits.
+
+use crate::io::clock::Monotonic;
+use crate::metrics::{Gauge, Stage};
+use crate::model::api_key::PRODUCE;
+use crate::shard::command::{AppendReply, PartitionError};
+use crate::shard::context::ShardContext;
+use crate::shard::reply_group::ReplySlot;
+
+/// One batch's place in its command, and what it will be answered.
+pub struct AppendToken {
+    slot: ReplySlot<AppendReply>,
+    answer: Option<AppendReply>,
+    /// When its batch was copied into the log.
+    appended_at: Option<Monotonic>,
+}
+
+impl AppendToken {
+    pub fn new(slot: ReplySlot<AppendReply>, context: &ShardContext) -> Self {
+        context.metrics().raise_gauge(Gauge::AcksWaiting, 1);
+        Self {
+            slot,
+            answer: None,
+            appended_at: None,
+        }
+    }
+
+    /// The log has seen the batch; `answer` is given when that is confirmed.
+    pub fn appended(self, answer: AppendReply, at: Monotonic) -> Self {
+        Self {
+            answer: Some(answer),
+            appended_at: Some(at),
+            ..self
+        }
+    }
+
+    pub fn refuse(mut self, why: PartitionError, context: &ShardContext) {
+        self.answer = Some(Err(why));
+        self.answer(context);
+    }
+
+    /// Gives the answer that it carries.
+    pub fn answer(self, context: &ShardContext) {
+        let metrics = context.metrics();
+        metrics.lower_gauge(Gauge::AcksWaiting, 1);
+        if let Some(appended_at) = self.appended_at {
+            let waited = context.clock().monotonic().since(appended_at);
+            metrics.record_stage(PRODUCE, Stage::Disk, waited.as_nanos() as u64);
+        }
+        let answer = self
+            .answer
+            .expect("a token that is answered carries its answer");
+        context.router().fill(self.slot, answer);
+    }
+}

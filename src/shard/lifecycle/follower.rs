@@ -1,0 +1,235 @@
+//! Following the cluster's metadata: partitions come, go, change their roles and are reconfigured.
+//!
+//! A change is stored before a shard hears of it, so a shard never refuses one: its image always becomes the new one, and a partition
+//! that cannot be opened is pending. After a crash a start brings directories and image together again.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::metadata::{
+    MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, Topic, TopicChange,
+};
+use crate::metrics::Gauge;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::MetadataApplied;
+use crate::shard::context::ShardContext;
+use crate::shard::groups::host::GroupHost;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::deleter::TopicDeleter;
+use crate::shard::lifecycle::hosting::Hosting;
+use crate::shard::lifecycle::opening::PartitionToOpen;
+use crate::shard::lifecycle::queue::MetadataQueue;
+use crate::shard::lifecycle::roles::Roles;
+use crate::storage::directory::partition_directory::WithoutId;
+
+/// How long after one attempt to open the partitions that could not be opened the next one follows.
+const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
+
+pub struct MetadataFollower {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    groups: Rc<GroupHost>,
+    roles: Rc<Roles>,
+    hosting: Rc<Hosting>,
+    deleter: Rc<TopicDeleter>,
+    queue: MetadataQueue<(MetadataUpdate, ReplyTo<MetadataApplied>)>,
+    applied: Cell<MetadataVersion>,
+}
+
+impl MetadataFollower {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        groups: &Rc<GroupHost>,
+        roles: &Rc<Roles>,
+        hosting: &Rc<Hosting>,
+        deleter: &Rc<TopicDeleter>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            groups: groups.clone(),
+            roles: roles.clone(),
+            hosting: hosting.clone(),
+            deleter: deleter.clone(),
+            queue: MetadataQueue::default(),
+            applied: Cell::default(),
+        })
+    }
+
+    /// `report` is answered when the update is applied, after all that came before it.
+    pub fn push(&self, update: MetadataUpdate, report: ReplyTo<MetadataApplied>) {
+        self.queue.push((update, report));
+    }
+
+    /// Runs as long as the shard does: applies the updates, and in between tries to open the pending partitions.
+    pub async fn run(self: Rc<Self>) {
+        let (clock, retry_after) = (
+            self.context.clock(),
+            Duration::from_millis(PENDING_PARTITIONS_RETRY_MS),
+        );
+        let mut retry_at = clock.monotonic() + retry_after;
+        loop {
+            let next =
+                executor::timeout(retry_at.since(clock.monotonic()), self.queue.next()).await;
+            let _turn = self.hosting.turn().await;
+            if let Ok((update, report)) = next {
+                let applied = self.apply(update).await;
+                self.context.router().answer(report, applied);
+            }
+            if clock.monotonic() >= retry_at {
+                self.hosting.open_pending().await;
+                retry_at = clock.monotonic() + retry_after;
+            }
+        }
+    }
+
+    /// Completes when every partition of the new image that belongs here is open in its role or pending, and the deleted ones are gone.
+    async fn apply(&self, update: MetadataUpdate) -> MetadataApplied {
+        let MetadataUpdate {
+            version,
+            image,
+            delta,
+        } = update;
+        assert_eq!(
+            version,
+            self.applied.get().next(),
+            "updates of the metadata are applied in order"
+        );
+        self.deleter.delete_topics(&delta).await;
+        if delta.broker_settings_changed {
+            self.take_broker_settings(&image);
+        }
+        let unopened = self.hosting.open(self.created_by(&delta)).await;
+        if let Some(first) = unopened.first() {
+            tracing::error!(
+                partitions = unopened.len(),
+                reason = %first.why,
+                "new partitions could not be opened: they answer KAFKA_STORAGE_ERROR and are tried again"
+            );
+        }
+        for change in delta
+            .topics
+            .iter()
+            .flat_map(TopicChange::changed_partitions)
+        {
+            if let Some(partition) = self.table.get(change.id) {
+                self.roles.assume(&partition, change.after);
+                executor::yield_if_needed().await;
+            }
+        }
+        self.context.set_image(image.clone());
+        self.groups.follow(&delta).await;
+        let reconfigured: Vec<_> = if delta.broker_settings_changed {
+            image.topics().collect()
+        } else {
+            delta
+                .topics
+                .iter()
+                .filter_map(TopicChange::reconfigured)
+                .collect()
+        };
+        for topic in reconfigured {
+            self.reconfigure(topic).await;
+        }
+        self.applied.set(version);
+        self.context
+            .metrics()
+            .set_gauge(Gauge::MetadataVersion, version.0);
+        MetadataApplied { version, unopened }
+    }
+
+    fn take_broker_settings(&self, image: &MetadataImage) {
+        let config = self.context.config();
+        let (cluster, node) = (
+            image.broker_settings(None),
+            image.broker_settings(Some(config.node_id)),
+        );
+        // The controller has made the same of them, so that this cannot fail.
+        match config.with_online(&cluster, &node) {
+            Ok(config) => self.context.set_config(Arc::new(config)),
+            Err(error) => {
+                tracing::error!(%error, "the settings set online do not hold together; those before stay")
+            }
+        }
+    }
+
+    /// The new partitions that belong here.
+    fn created_by(&self, delta: &MetadataDelta) -> Vec<PartitionToOpen> {
+        let created = delta.topics.iter().flat_map(|it| it.created_partitions());
+        let created = created
+            .filter(|(_, id, _)| self.context.router().owner_of(*id) == self.context.router().me());
+        created
+            .map(|(topic, partition, _)| PartitionToOpen {
+                topic: topic.clone(),
+                partition,
+                without_id: WithoutId::Displace,
+            })
+            .collect()
+    }
+
+    async fn reconfigure(&self, topic: &Topic) {
+        let config = match self.context.config().topic_config(&topic.overrides) {
+            Ok(config) => config,
+            Err(error) => {
+                tracing::error!(topic = %topic.name, %error, "a topic's settings do not hold together; those before stay");
+                return;
+            }
+        };
+        for (id, state) in topic.partitions_from(0) {
+            if let Some(partition) = self.table.get(id) {
+                self.roles.reconfigure(&partition, state, config);
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::MetadataRecord;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn an_update_waits_for_the_one_before_and_each_is_reported_with_its_version() {
+        TestShard::run(async |shard| {
+            let old = shard.create("t", &[]).await;
+            let turn = old.directory.turn().await;
+            let (deleted, created) = (
+                shard.delete(&old),
+                shard.apply(TestShard::creation("u", &[])),
+            );
+            shard.pass(5).await;
+            assert!(shard.parts.context.image().topic("u").is_none());
+            assert_eq!(shard.figures.gauge(Gauge::MetadataVersion), 1);
+            drop(turn);
+            assert_eq!((deleted.await.version.0, created.await.version.0), (2, 3));
+            assert!(shard.parts.context.image().topic("u").is_some());
+        });
+    }
+
+    #[test]
+    fn a_brokers_setting_reaches_the_topics_that_do_not_override_it() {
+        TestShard::run(async |shard| {
+            let (plain, own) = (
+                shard.create("plain", &[]).await,
+                shard.create("own", &[("retention.ms", "7")]).await,
+            );
+            let settings = vec![("log.retention.ms".into(), "5".into())];
+            shard
+                .apply(MetadataRecord::BrokerSettingsReplaced {
+                    node_id: None,
+                    settings,
+                })
+                .await;
+            assert_eq!(
+                [plain, own].map(|it| it.config.get().retention_ms),
+                [Some(5), Some(7)]
+            );
+        });
+    }
+}

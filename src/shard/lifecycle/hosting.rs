@@ -1,0 +1,182 @@
+//! Partitions come into the shard's table and leave it.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use crate::io::turns::{Turn, Turns};
+use crate::io::{blocking, executor};
+use crate::shard::command::{PartitionError, UnopenedPartition};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::cache::Cache;
+use crate::shard::hosted::directory::DirectoryTurn;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::opening::{
+    OpenError, Opened, PartitionToOpen, RecoveredPartition, open_all,
+};
+use crate::shard::lifecycle::roles::Roles;
+use crate::shard::upkeep::strays::{Strays, tell_of_strays};
+use crate::shard::write::activity::Activity;
+use crate::shard::write::syncer::Syncer;
+use crate::storage::log::LogId;
+use crate::storage::reading::retired_files::Retired;
+
+pub struct Hosting {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    cache: Rc<Cache>,
+    syncer: Rc<Syncer>,
+    activity: Rc<Activity>,
+    roles: Rc<Roles>,
+    strays: Rc<Strays>,
+    next_log_id: Cell<u64>,
+    /// Changes of the metadata and truncations wait for each other.
+    turns: Turns,
+}
+
+impl Hosting {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        cache: &Rc<Cache>,
+        syncer: &Rc<Syncer>,
+        activity: &Rc<Activity>,
+        roles: &Rc<Roles>,
+        strays: &Rc<Strays>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            cache: cache.clone(),
+            syncer: syncer.clone(),
+            activity: activity.clone(),
+            roles: roles.clone(),
+            strays: strays.clone(),
+            next_log_id: Cell::new(0),
+            turns: Turns::default(),
+        })
+    }
+
+    /// While it is held nobody else opens a partition, lets go of one or changes a role.
+    pub async fn turn(&self) -> Turn {
+        self.turns
+            .take()
+            .await
+            .expect("these turns are never closed")
+    }
+
+    /// Serves what recovery found, in the role that the metadata gives it.
+    pub fn host(&self, found: RecoveredPartition) {
+        let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
+        let (partition, state) = found.into_hosted(id, &self.context);
+        let partition = Rc::new(partition);
+        if partition.is_behind() {
+            self.activity.mark_active(&partition);
+        }
+        self.roles.assume(&partition, &state);
+        self.table.insert(partition);
+    }
+
+    /// Opens and hosts these partitions; those that cannot be opened wait, and come back with the reason.
+    pub async fn open(&self, wanted: Vec<PartitionToOpen>) -> Vec<UnopenedPartition> {
+        if wanted.is_empty() {
+            return Vec::new();
+        }
+        let config = self.context.config();
+        let wanted = wanted.into_iter().map(|it| {
+            let topic_config = config.topic_config(&it.topic.overrides);
+            (it, topic_config.map_err(OpenError::from))
+        });
+        let wanted: Vec<_> = wanted.collect();
+        let log_dir = self.context.log_dir().clone();
+        let now_ns = self.context.clock().monotonic().as_ns();
+        let opened = blocking::run(move || open_all(wanted, &log_dir, now_ns)).await;
+        let Opened {
+            hosted,
+            failed,
+            displaced,
+        } = opened;
+        tell_of_strays(&displaced);
+        self.strays.remove_later(displaced);
+        for partition in hosted {
+            self.host(partition);
+            executor::yield_if_needed().await;
+        }
+        let unopened = failed.into_iter().map(|(it, why)| {
+            let partition = it.partition;
+            self.table.set_pending(
+                partition,
+                it.without_id,
+                PartitionError::NotOpened(why.clone()),
+            );
+            UnopenedPartition { partition, why }
+        });
+        unopened.collect()
+    }
+
+    /// Tries those that wait once more.
+    pub async fn open_pending(&self) {
+        if self.context.log_dir().failure().is_some() || self.context.is_stopping() {
+            return;
+        }
+        let image = self.context.image();
+        let waiting = self.table.pending().into_iter();
+        let wanted = waiting.filter_map(|(partition, without_id)| {
+            Some(PartitionToOpen {
+                topic: image.topic_by_id(partition.topic)?.clone(),
+                partition,
+                without_id,
+            })
+        });
+        let wanted: Vec<_> = wanted.collect();
+        let wanted_count = wanted.len();
+        let opened_count = wanted_count - self.open(wanted).await.len();
+        if opened_count > 0 {
+            tracing::info!(
+                partitions = opened_count,
+                waiting = self.table.pending_count(),
+                "partitions that could not be opened are open now"
+            );
+        }
+    }
+
+    /// Of a partition that has left the table: whoever waits for it is told `why`, and its memory and files are given back. Completes with
+    /// the last turn at its directory.
+    pub async fn let_go(&self, partition: &HostedPartition, why: &PartitionError) -> DirectoryTurn {
+        partition.set_gone(why.clone());
+        let last_turn = partition.directory.close();
+        self.roles.resign(partition, why);
+        self.activity.set_inactive(partition);
+        self.syncer.unschedule(partition);
+        self.cache.forget(partition);
+        self.context
+            .files()
+            .retire(Retired::Log(partition.log_id()))
+            .await;
+        partition.retire_indexes().await;
+        self.context.read_ahead().forget(partition.log_id());
+        // What is under way in its directory goes by names, and the next log there has the same.
+        last_turn.await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_partition_that_finds_no_room_is_reported_and_opened_when_there_is_some() {
+        TestShard::run(async |shard| {
+            shard.disk.set_full(true);
+            let id = shard.apply(TestShard::creation("t", &[])).await.unopened[0].partition;
+            assert!(matches!(
+                shard.parts.table.led(id),
+                Err(PartitionError::NotOpened(_))
+            ));
+            shard.disk.set_full(false);
+            shard.pass(3).await;
+            assert!(shard.parts.table.led(id).is_ok());
+        });
+    }
+}

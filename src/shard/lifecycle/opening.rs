@@ -1,0 +1,281 @@
+//! Opening a partition: its directory is claimed, and its log is recovered. This blocks, and so runs beside the shard.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use crate::config::{ConfigError, TopicConfig};
+use crate::io::file_error::FileError;
+use crate::io::planted::Planted;
+use crate::io::{dir, fs};
+use crate::metadata::{Partition, Topic};
+use crate::model::limits::PAGE_BYTES;
+use crate::model::{TopicName, TopicPartition};
+use crate::partition::replica::Replica;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::checkpoints::Checkpointed;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::log_dir::LogDir;
+use crate::storage::directory::partition_directory::{ClaimError, PartitionDirectory, WithoutId};
+use crate::storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
+use crate::storage::log::{Log, LogId, LogSettings};
+use crate::storage::recovery::recover::{
+    FoundLog, Recovered, RecoveryError, RecoveryRules, recover,
+};
+use crate::storage::segment::active_segment::RollRules;
+use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::storage::segment::segment_times::SegmentTimes;
+
+/// A partition of the image that is not hosted yet.
+#[derive(Clone, Debug)]
+pub struct PartitionToOpen {
+    pub topic: Arc<Topic>,
+    pub partition: TopicPartition,
+    pub without_id: WithoutId,
+}
+
+/// A partition that recovery has read, on its way to the shard that will host it.
+pub struct RecoveredPartition {
+    partition: TopicPartition,
+    topic: TopicName,
+    state: Partition,
+    config: TopicConfig,
+    directory: PathBuf,
+    recovered: Recovered,
+    active_times: SegmentTimes,
+    tail_page: Box<[u8]>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum OpenError {
+    #[error(transparent)]
+    Claim(#[from] ClaimError),
+    #[error(transparent)]
+    Recovery(#[from] RecoveryError),
+    #[error(transparent)]
+    File(#[from] FileError),
+    #[error("its settings: {0}")]
+    Settings(#[from] ConfigError),
+}
+
+impl OpenError {
+    fn file_error(&self) -> Option<&FileError> {
+        match self {
+            Self::Claim(ClaimError::File(error))
+            | Self::Recovery(RecoveryError::File(error))
+            | Self::File(error) => Some(error),
+            _ => None,
+        }
+    }
+
+    /// Whether a later attempt may succeed by itself: the disk is full, or something else is used up.
+    pub fn is_shortage(&self) -> bool {
+        self.file_error()
+            .is_some_and(|error| error.shortage().is_some())
+    }
+
+    /// Whether it is no fault of the partition's files: a start goes on without the partition.
+    pub fn leaves_the_rest_sound(&self) -> bool {
+        self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
+    }
+
+    /// Whether the disk can no longer be trusted.
+    pub fn is_of_a_broken_disk(&self) -> bool {
+        self.file_error()
+            .is_some_and(FileError::is_of_a_broken_disk)
+    }
+}
+
+impl PartitionToOpen {
+    /// Claims the partition's directory and recovers what is in it; what was in the way is put into `displaced`. Blocks, and may read
+    /// much after a crash. The log directory is then to be synced, before the partition is hosted.
+    pub fn open(
+        &self,
+        log_dir: &Path,
+        config: TopicConfig,
+        now_ns: u64,
+        displaced: &mut Vec<PathBuf>,
+    ) -> Result<RecoveredPartition, OpenError> {
+        let Self {
+            topic, partition, ..
+        } = self;
+        let state = topic
+            .partition(partition.partition)
+            .expect("a topic has its partitions");
+
+        let directory = PartitionDirectory::new(log_dir, &topic.name, *partition);
+        directory.claim(self.without_id, displaced)?;
+        let directory = directory.path().to_owned();
+        let rules = RecoveryRules {
+            index_interval_bytes: config.index_interval_bytes,
+            now_ns,
+        };
+        let recovered = recover(&directory, *partition, &rules)?;
+        let tail_page = read_tail_page(&directory, &recovered)?;
+        let active = &recovered.active;
+        let active_times =
+            SegmentTimes::read(&active_path(&directory, &recovered), active.size_bytes)?;
+        Ok(RecoveredPartition {
+            partition: *partition,
+            topic: topic.name.clone(),
+            state: state.clone(),
+            config,
+            directory,
+            recovered,
+            active_times,
+            tail_page,
+        })
+    }
+}
+
+/// Makes what was made and renamed in opening them, and what was found in them, survive a power cut, before anything is confirmed or shown.
+/// Blocks.
+pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), FileError> {
+    let is_unsynced = opened.iter().any(|it| it.recovered.is_unsynced);
+    match is_unsynced && !Planted::RecoveryWithoutSync.is_here() {
+        true => dir::sync_file_system(log_dir),
+        false => dir::sync_dir(log_dir),
+    }
+}
+
+impl RecoveredPartition {
+    pub fn partition(&self) -> TopicPartition {
+        self.partition
+    }
+
+    /// What recovery did, for the log.
+    pub fn recovered(&self) -> &Recovered {
+        &self.recovered
+    }
+
+    /// The partition, without a role yet, and what the metadata said of it.
+    pub(super) fn into_hosted(
+        self,
+        id: LogId,
+        context: &ShardContext,
+    ) -> (HostedPartition, Partition) {
+        let Self {
+            recovered, config, ..
+        } = self;
+        let found = FoundLog {
+            start: recovered.log_start_offset,
+            end: recovered.log_end_offset,
+            sealed: recovered.sealed,
+            active: recovered.active,
+            active_times: self.active_times,
+            epochs: recovered.leader_epochs,
+            tail_page: self.tail_page,
+        };
+        let log = Log::open(
+            id,
+            self.directory,
+            log_settings(&config),
+            context.pool().clone(),
+            found,
+        );
+        let checkpointed = Checkpointed {
+            offset: recovered.recovery_point.offset,
+            at: context.clock().monotonic(),
+            size_bytes: log.size_bytes(),
+        };
+        let replica = Replica::new(log, recovered.producers, recovered.high_watermark);
+        let hosted = HostedPartition::new(
+            self.partition,
+            self.topic,
+            config,
+            replica,
+            checkpointed,
+            context.log_dir().clone(),
+        );
+        (hosted, self.state)
+    }
+}
+
+pub(super) fn log_settings(config: &TopicConfig) -> LogSettings {
+    LogSettings {
+        roll: RollRules {
+            segment_bytes: config.segment_bytes,
+            segment_ms: config.roll_ms(),
+            index_entries_max: config.segment_index_bytes as usize / OFFSET_INDEX_ENTRY_BYTES,
+        },
+        index_interval_bytes: config.index_interval_bytes,
+    }
+}
+
+fn active_path(directory: &Path, recovered: &Recovered) -> PathBuf {
+    let name = SegmentFileName::new(recovered.active.base_offset, SegmentFileKind::Log);
+    directory.join(name.to_string())
+}
+
+/// The bytes from the start of the active segment's last page to its end, which the next write covers again.
+fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, FileError> {
+    let partial_bytes = recovered.active.size_bytes as usize % PAGE_BYTES;
+    let mut page = vec![0; partial_bytes].into_boxed_slice();
+    if partial_bytes > 0 {
+        let path = active_path(directory, recovered);
+        let file = fs::File::open(&path).map_err(FileError::of("open", &path))?;
+        let position = recovered.active.size_bytes - partial_bytes as u64;
+        file.read_exact_at(&mut page, position)
+            .map_err(FileError::of("read", &path))?;
+    }
+    Ok(page)
+}
+
+/// What became of several partitions that were to be opened.
+pub(super) struct Opened {
+    pub hosted: Vec<RecoveredPartition>,
+    pub failed: Vec<(PartitionToOpen, Arc<str>)>,
+    pub displaced: Vec<PathBuf>,
+}
+
+/// Blocks. A shortage that one partition has met is not looked for again by the others.
+pub(super) fn open_all(
+    wanted: Vec<(PartitionToOpen, Result<TopicConfig, OpenError>)>,
+    log_dir: &LogDir,
+    now_ns: u64,
+) -> Opened {
+    let mut opened = Opened {
+        hosted: Vec::with_capacity(wanted.len()),
+        failed: Vec::new(),
+        displaced: Vec::new(),
+    };
+    let mut hosted_of = Vec::with_capacity(wanted.len());
+    let mut shortage: Option<Arc<str>> = None;
+    for (partition, config) in wanted {
+        if let Some(why) = &shortage {
+            opened.failed.push((partition, why.clone()));
+            continue;
+        }
+        let found = config.and_then(|config| {
+            partition.open(log_dir.path(), config, now_ns, &mut opened.displaced)
+        });
+        match found {
+            Ok(found) => {
+                opened.hosted.push(found);
+                hosted_of.push(partition);
+            }
+            Err(error) => {
+                let why: Arc<str> = error.to_string().into();
+                if error.is_of_a_broken_disk() {
+                    log_dir.fail(&error);
+                } else if error.is_shortage() {
+                    shortage = Some(why.clone());
+                }
+                opened.failed.push((partition, why));
+            }
+        }
+    }
+    if (opened.hosted.is_empty() && opened.displaced.is_empty()) || log_dir.failure().is_some() {
+        return opened;
+    }
+    if let Err(error) = sync_opened(log_dir.path(), &opened.hosted) {
+        // In a shortage nothing was asked of the disk: they are tried again.
+        if error.shortage().is_none() {
+            log_dir.fail(&error);
+        }
+        let why: Arc<str> = error.to_string().into();
+        opened.hosted.clear();
+        let failed = hosted_of.into_iter().map(|it| (it, why.clone()));
+        opened.failed.extend(failed);
+    }
+    opened
+}

@@ -1,0 +1,102 @@
+//! A role for the simulation: a leader whose follower has gone silent. It appends, rolls and checkpoints and confirms nothing; then it
+//! resigns and truncates somewhere above its high watermark, as it would under a new leader. A release never starts it.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::{executor, random};
+use crate::metadata::Partition;
+use crate::model::NodeId;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::hosting::Hosting;
+use crate::shard::lifecycle::roles::Roles;
+use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
+use crate::storage::recovery::truncation::TruncationError;
+
+/// How long a copy plays the role at the most.
+const UNCONFIRMED_MS_MAX: u64 = 2_000;
+
+const SILENT_FOLLOWER: NodeId = NodeId(i32::MAX);
+
+pub struct TestRole {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    roles: Rc<Roles>,
+    hosting: Rc<Hosting>,
+    truncator: Rc<Truncator>,
+}
+
+impl TestRole {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        roles: &Rc<Roles>,
+        hosting: &Rc<Hosting>,
+        truncator: &Rc<Truncator>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            roles: roles.clone(),
+            hosting: hosting.clone(),
+            truncator: truncator.clone(),
+        })
+    }
+
+    /// Runs as long as the shard does, with one partition about once in `interval`.
+    pub async fn run(self: Rc<Self>, interval: Duration) {
+        while !self.context.is_stopping() {
+            executor::sleep(Duration::from_millis(random::up_to(
+                2 * interval.as_millis() as u64,
+            )))
+            .await;
+            if let Some(partition) = self.begin().await {
+                executor::sleep(Duration::from_millis(random::up_to(UNCONFIRMED_MS_MAX))).await;
+                self.end(&partition).await;
+            }
+        }
+    }
+
+    async fn begin(&self) -> Option<Rc<HostedPartition>> {
+        let _turn = self.hosting.turn().await;
+        let mut all = self.table.all();
+        let last = all.len().checked_sub(1)?;
+        let partition = all.swap_remove(random::up_to(last as u64) as usize);
+        let mut state = self.state_of(&partition);
+        state.isr.push(SILENT_FOLLOWER);
+        self.roles.assume(&partition, &state);
+        Some(partition)
+    }
+
+    async fn end(&self, partition: &Rc<HostedPartition>) {
+        let turn = self.hosting.turn().await;
+        if partition.is_gone() {
+            return;
+        }
+        self.roles.resign(partition, &PartitionError::NotLeader);
+        let end_of = |it: &HostedPartition| it.replica.borrow().log().end().offset;
+        let confirmed = partition.replica.borrow().high_watermark();
+        let to = confirmed.plus(random::up_to(end_of(partition).since(confirmed) as u64) as i64);
+        match self.truncator.truncate_to(partition, to, &turn).await {
+            Ok(end) => {
+                assert!(
+                    (confirmed..=to).contains(&end),
+                    "a log cut at {to}, above {confirmed}, ends at {end}"
+                );
+            }
+            Err(NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_))) => {}
+            Err(error) => panic!("a sound log was not truncated: {error}"),
+        }
+        if !partition.is_gone() {
+            self.roles.assume(partition, &self.state_of(partition));
+        }
+    }
+
+    fn state_of(&self, partition: &HostedPartition) -> Partition {
+        let state = self.context.image().partition(partition.partition).cloned();
+        state.expect("a hosted partition is in the image")
+    }
+}

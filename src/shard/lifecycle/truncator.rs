@@ -1,0 +1,238 @@
+//! Cuts the end of a partition's log off.
+//!
+//! ```text
+//! the copy has resigned, so nothing more is appended
+//!   -> a checkpoint: the writes in flight have completed, and all is synced and sealed
+//!     -> the partition is let go of: its appender, cached chunks, open files and blocks read go, and every task on it ends
+//!       -> the files are cut, durably (`storage::recovery::truncation`)
+//!         -> the log is opened at the new recovery point, under a new `LogId`, in the role that the image names
+//! ```
+//!
+//! So nothing in memory can know of what is gone, and nothing is written at its positions before the cut survives a power loss.
+
+use std::rc::Rc;
+
+use crate::io::turns::Turn;
+use crate::metrics::Counter;
+use crate::model::Offset;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::hosting::Hosting;
+use crate::shard::lifecycle::opening::PartitionToOpen;
+use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::storage::directory::partition_directory::WithoutId;
+use crate::storage::recovery::truncation;
+use crate::storage::recovery::truncation::{TruncationError, TruncationRules};
+
+#[derive(Debug, thiserror::Error)]
+pub enum NotTruncated {
+    /// Nothing was cut.
+    #[error(transparent)]
+    Refused(#[from] PartitionError),
+    /// Some of it may be cut; the next attempt does the rest.
+    #[error(transparent)]
+    Failed(#[from] TruncationError),
+}
+
+pub struct Truncator {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    checkpointer: Rc<Checkpointer>,
+    hosting: Rc<Hosting>,
+}
+
+impl Truncator {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        checkpointer: &Rc<Checkpointer>,
+        hosting: &Rc<Hosting>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            checkpointer: checkpointer.clone(),
+            hosting: hosting.clone(),
+        })
+    }
+
+    /// Completes when the log ends at `to`, or before the batch that holds it, also after a power loss; returns that end. If anything was
+    /// cut, the table has another `HostedPartition` for it, or it is pending. `_turn` is that of [`Hosting::turn`]. Panics if the copy leads.
+    pub async fn truncate_to(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        _turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        assert!(
+            partition.leader_epoch().is_err(),
+            "a leader never truncates"
+        );
+        let end = partition.replica.borrow().log().end().offset;
+        if to >= end {
+            return Ok(end);
+        }
+        match self
+            .checkpointer
+            .checkpoint(partition, SyncBy::Request)
+            .await
+        {
+            // The log is synced and sealed all the same, and the cut may make the room that is missing.
+            Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
+            settled => settled?,
+        }
+        let (id, without_id) = (partition.partition, WithoutId::Adopt);
+        self.table
+            .set_pending(id, without_id, PartitionError::NotLeader);
+        let turn = self
+            .hosting
+            .let_go(partition, &PartitionError::NotLeader)
+            .await;
+        let (producers, config) = (
+            partition.replica.borrow().producers().clone(),
+            partition.config.get(),
+        );
+        let rules = TruncationRules {
+            index_interval_bytes: config.index_interval_bytes,
+            is_compacted: config.cleanup_policy.compact,
+        };
+        let cut = turn
+            .change(move |dir| truncation::truncate_to(dir, to, producers, rules))
+            .await;
+        let (topic, index) = (&partition.topic, id.partition);
+        match &cut {
+            Ok(to) => {
+                self.context.metrics().count(Counter::LogTruncations, 1);
+                tracing::info!(%topic, partition = %index, from = %end, %to, "a log was truncated");
+            }
+            Err(TruncationError::File(error)) if error.shortage().is_none() => {
+                self.context.log_dir().fail(error)
+            }
+            Err(error) => {
+                tracing::warn!(%topic, partition = %index, %error, "a log was not truncated")
+            }
+        }
+        if let Some(why) = self.context.log_dir().failure() {
+            self.table
+                .set_pending(id, without_id, PartitionError::LogDirOffline(why));
+        } else {
+            let topic = self.context.image().topic_by_id(id.topic).cloned();
+            let topic = topic.expect("no topic is deleted during this turn");
+            self.hosting
+                .open(vec![PartitionToOpen {
+                    topic,
+                    partition: id,
+                    without_id,
+                }])
+                .await;
+        }
+        Ok(cut?)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::executor;
+    use crate::io::simulation::DiskFaults;
+    use crate::shard::command::DeleteBefore;
+    use crate::shard::test_shard::{TestShard, file_count, sequenced, stored_checkpoint};
+    use std::time::Duration;
+
+    async fn truncate(
+        shard: &TestShard,
+        partition: &Rc<HostedPartition>,
+        to: i64,
+    ) -> Result<Offset, NotTruncated> {
+        let turn = shard.parts.hosting.turn().await;
+        shard
+            .parts
+            .roles
+            .resign(partition, &PartitionError::NotLeader);
+        shard
+            .parts
+            .truncator
+            .truncate_to(partition, Offset(to), &turn)
+            .await
+    }
+
+    #[test]
+    fn of_writes_in_flight_those_below_the_cut_stay_and_the_others_never_come_back() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            shard.disk.set_faults(DiskFaults {
+                stalls: 1.0,
+                stall: Duration::from_secs(2),
+                ..DiskFaults::default()
+            });
+            let _unconfirmed = [5_000; 4].map(|bytes| shard.produce(&partition, bytes));
+            executor::sleep(Duration::from_millis(1)).await;
+            shard.disk.set_faults(DiskFaults::default());
+            assert!(!partition.replica.borrow().log().is_all_written());
+            assert_eq!(truncate(&shard, &partition, 2).await.unwrap(), Offset(2));
+            assert_eq!(shard.produce(&partition, 5_000).await.unwrap(), Offset(2));
+            shard.pass(5).await;
+            assert_eq!(
+                shard.restart().await.offsets(&partition, 0).await.unwrap(),
+                [0, 1, 2]
+            );
+        });
+    }
+
+    #[test]
+    fn a_cut_in_a_sealed_segment_takes_segments_cache_epochs_producers_and_checkpoint_back() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            for sequence in 0..5 {
+                shard
+                    .append(&partition, sequenced(sequence, 400_000))
+                    .await
+                    .unwrap();
+                shard.elect(&partition, Some(TestShard::NODE)).await;
+            }
+            assert_eq!(file_count(&partition, ".log"), 3);
+            assert_eq!(truncate(&shard, &partition, 1).await.unwrap(), Offset(1));
+            assert_eq!(
+                (
+                    file_count(&partition, ".log"),
+                    file_count(&partition, ".producers")
+                ),
+                (1, 1)
+            );
+            assert_eq!(shard.parts.cache.bytes(), 0);
+            assert_eq!(
+                stored_checkpoint(&partition).high_watermark.offset,
+                Offset(1)
+            );
+            let partition = shard.parts.table.get(partition.partition).unwrap();
+            assert_eq!(partition.replica.borrow().log().epochs().entries().len(), 1);
+            assert!(shard.append(&partition, sequenced(2, 10)).await.is_err());
+            shard.append(&partition, sequenced(1, 10)).await.unwrap();
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
+        });
+    }
+
+    #[test]
+    fn a_cut_at_the_end_costs_nothing_and_one_below_the_start_harms_nothing() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 2).await;
+            shard
+                .parts
+                .retention
+                .delete_before(partition.partition, DeleteBefore::Offset(Offset(1)))
+                .await
+                .unwrap();
+            assert_eq!(truncate(&shard, &partition, 9).await.unwrap(), Offset(2));
+            assert!(!partition.is_gone());
+            assert!(matches!(
+                truncate(&shard, &partition, 0).await,
+                Err(NotTruncated::Failed(TruncationError::BelowStart { .. }))
+            ));
+            assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(2));
+        });
+    }
+}

@@ -1,0 +1,180 @@
+//! The parts of a shard, wired together. Each knows only parts that are made before it.
+
+use std::rc::Rc;
+
+use crate::shard::command::PartitionError;
+use crate::shard::context::{ShardContext, ShardSetup};
+use crate::shard::groups::host::GroupHost;
+use crate::shard::hosted::cache::Cache;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::deleter::TopicDeleter;
+use crate::shard::lifecycle::follower::MetadataFollower;
+use crate::shard::lifecycle::hosting::Hosting;
+use crate::shard::lifecycle::roles::Roles;
+use crate::shard::lifecycle::truncator::Truncator;
+use crate::shard::read::lookups::Lookups;
+use crate::shard::read::polls::Polls;
+use crate::shard::read::reader::Reader;
+use crate::shard::upkeep::cleaner::Cleaner;
+use crate::shard::upkeep::remover::Remover;
+use crate::shard::upkeep::retention::Retention;
+use crate::shard::upkeep::strays::Strays;
+use crate::shard::upkeep::swapper::Swapper;
+use crate::shard::write::activity::Activity;
+use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::flusher::Flusher;
+use crate::shard::write::intake::Intake;
+use crate::shard::write::preparer::Preparer;
+use crate::shard::write::sealer::Sealer;
+use crate::shard::write::syncer::Syncer;
+
+pub struct Parts {
+    pub context: Rc<ShardContext>,
+    pub table: Rc<PartitionTable>,
+    pub cache: Rc<Cache>,
+    pub replies: Rc<Replies>,
+    pub syncer: Rc<Syncer>,
+    pub checkpointer: Rc<Checkpointer>,
+    pub activity: Rc<Activity>,
+    pub flusher: Rc<Flusher>,
+    pub intake: Rc<Intake>,
+    pub reader: Rc<Reader>,
+    pub polls: Rc<Polls>,
+    pub lookups: Rc<Lookups>,
+    pub remover: Rc<Remover>,
+    pub strays: Rc<Strays>,
+    pub retention: Rc<Retention>,
+    pub cleaner: Rc<Cleaner>,
+    pub groups: Rc<GroupHost>,
+    pub roles: Rc<Roles>,
+    pub hosting: Rc<Hosting>,
+    pub truncator: Rc<Truncator>,
+    pub follower: Rc<MetadataFollower>,
+}
+
+impl Parts {
+    pub fn new(setup: ShardSetup) -> Rc<Self> {
+        let cache = Cache::new(setup.cache_budget.share());
+        let context = ShardContext::new(setup);
+        let table = Rc::new(PartitionTable::default());
+        let replies = Replies::new(&context);
+
+        let syncer = Syncer::new(&context, &replies);
+        let checkpointer = Checkpointer::new(&context, &syncer);
+        let sealer = Sealer::new(&context, &replies, &checkpointer);
+        let activity = Activity::new(&context, &checkpointer, &sealer);
+        let flusher = Flusher::new(&context, &replies, &cache, &syncer, &sealer, &activity);
+        let preparer = Preparer::new(&context, &replies, &cache, &sealer, &flusher);
+        let intake = Intake::new(&context, &table, &replies, &cache, &preparer, &flusher);
+
+        let reader = Reader::new(&context, &table);
+        let polls = Polls::new(&table, &replies);
+        let lookups = Lookups::new(&context, &table);
+
+        let remover = Remover::new(&context);
+        let strays = Strays::new(&context);
+        let retention = Retention::new(&context, &table, &checkpointer, &preparer, &remover);
+        let swapper = Swapper::new(&context, &replies, &remover);
+        let cleaner = Cleaner::new(&context, &table, &checkpointer, &preparer, &swapper);
+
+        let groups = GroupHost::new(&context, &table, &intake);
+        let roles = Roles::new(&context, &replies, &syncer, &groups);
+        let hosting = Hosting::new(
+            &context, &table, &cache, &syncer, &activity, &roles, &strays,
+        );
+        let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
+        let truncator = Truncator::new(&context, &table, &checkpointer, &hosting);
+        let follower = MetadataFollower::new(&context, &table, &groups, &roles, &hosting, &deleter);
+        Rc::new(Self {
+            context,
+            table,
+            cache,
+            replies,
+            syncer,
+            checkpointer,
+            activity,
+            flusher,
+            intake,
+            reader,
+            polls,
+            lookups,
+            remover,
+            strays,
+            retention,
+            cleaner,
+            groups,
+            roles,
+            hosting,
+            truncator,
+            follower,
+        })
+    }
+
+    /// Completes when every partition's appended batches are on disk, synced and checkpointed.
+    pub async fn stop(&self) -> Result<(), String> {
+        self.context.set_stopping();
+        self.groups.stop().await;
+        let mut first_failure = Ok(());
+        for partition in self.table.all() {
+            // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
+            // more is admitted.
+            let is_quiet = |it: &HostedPartition| {
+                !it.preparation.is_under_way.get()
+                    && !self.retention.is_deleting(it)
+                    && !it.parked.is_checking()
+            };
+            drop(partition.until(is_quiet).await);
+            self.replies
+                .refuse_parked(&partition, &PartitionError::Stopping);
+            if partition.is_behind()
+                && let Err(error) = self
+                    .checkpointer
+                    .checkpoint(&partition, SyncBy::Request)
+                    .await
+            {
+                if partition.is_gone() {
+                    continue;
+                }
+                first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic)));
+                continue;
+            }
+            if partition.places.active.is_taken()
+                && let Some(turn) = partition.directory.turn().await
+            {
+                self.activity.put_to_rest(&partition, turn).await;
+            }
+        }
+        for partition in self.table.all() {
+            // Long polls are answered with what there is; no batch waits any more, unless its write failed.
+            self.replies.give_up(&partition, &PartitionError::Stopping);
+        }
+        first_failure
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Offset;
+    use crate::shard::test_shard::{TestShard, stored_checkpoint};
+
+    #[test]
+    fn a_stop_confirms_what_was_appended_and_leaves_nothing_to_recover() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let under_way = shard.produce(&partition, 10);
+            shard.parts.stop().await.unwrap();
+            assert_eq!(under_way.await.unwrap(), Offset(0));
+            assert_eq!(
+                stored_checkpoint(&partition).recovery_point.offset,
+                Offset(1)
+            );
+            assert!(matches!(
+                shard.produce(&partition, 10).await,
+                Err(PartitionError::Stopping)
+            ));
+        });
+    }
+}

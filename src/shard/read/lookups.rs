@@ -1,0 +1,261 @@
+//! Questions about a partition's log: offsets by time, ends of epochs, sizes, producers.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use crate::shard::check_slots::CheckSlots;
+use crate::shard::command::{
+    EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
+    OffsetAt, PartitionError, ProducersReply,
+};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::read::reader::check_epoch;
+use crate::storage::log::SegmentKey;
+use crate::storage::reading::newest_record::{NewestOf, newest_timestamp};
+use crate::storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
+
+/// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
+/// answered with none.
+const MISLEADING_BATCHES_MAX: usize = 8;
+
+/// Why a lookup gave no answer.
+enum LookUpError {
+    Refused(PartitionError),
+    /// A segment left the log meanwhile, or is just being replaced by a cleaned one: to be tried again.
+    SegmentReplaced(SegmentKey),
+}
+
+impl From<PartitionError> for LookUpError {
+    fn from(why: PartitionError) -> Self {
+        Self::Refused(why)
+    }
+}
+
+pub struct Lookups {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    /// Lookups by time inflate batches; each holds its largest record beside the window.
+    slots: CheckSlots,
+}
+
+impl Lookups {
+    pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            slots: CheckSlots::default(),
+        })
+    }
+
+    pub async fn list_offset(&self, item: ListOffsetsItem) -> ListOffsetsReply {
+        loop {
+            let partition = self.table.led(item.partition)?;
+            match self.look_up(&partition, item).await {
+                Err(LookUpError::SegmentReplaced(key)) => partition.segment_replaced(key).await?,
+                Err(LookUpError::Refused(why)) => return Err(why),
+                Ok(found) => return Ok(found),
+            }
+        }
+    }
+
+    async fn look_up(
+        &self,
+        partition: &HostedPartition,
+        item: ListOffsetsItem,
+    ) -> Result<Option<ListedOffset>, LookUpError> {
+        let epoch = partition.leader_epoch().map_err(PartitionError::from)?;
+        check_epoch(epoch, item.current_epoch)?;
+        let without_time = |offset| TimestampedOffset {
+            timestamp: TimestampMs::NONE,
+            offset,
+        };
+        let found = match item.at {
+            OffsetAt::Nowhere => None,
+            OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
+            OffsetAt::Latest => Some(without_time(partition.replica.borrow().high_watermark())),
+            OffsetAt::Timestamp(timestamp) => self.first_at(partition, timestamp).await?.record,
+            OffsetAt::MaxTimestamp => self.newest(partition).await?,
+        };
+        let replica = partition.replica.borrow();
+        let epochs = replica.log().epochs();
+        Ok(found.map(|found| ListedOffset {
+            timestamp: found.timestamp,
+            offset: found.offset,
+            leader_epoch: epochs.epoch_of(found.offset).unwrap_or(epoch),
+        }))
+    }
+
+    /// The first record that consumers may see whose timestamp is `timestamp` or later.
+    async fn first_at(
+        &self,
+        partition: &HostedPartition,
+        timestamp: TimestampMs,
+    ) -> Result<FoundByTime, LookUpError> {
+        // Each holds a codec's window and its largest record while others have their turn.
+        let _slot = self.slots.take().await;
+        let (views, from, below) = {
+            let replica = partition.replica.borrow();
+            let log = replica.log();
+            (
+                log.plan_time_lookup(timestamp),
+                log.start(),
+                replica.high_watermark(),
+            )
+        };
+        let keys = views.iter().map(|view| view.key).collect();
+        let found = find_by_time(
+            views,
+            timestamp,
+            from,
+            below,
+            self.context.inflate_bounds(),
+            self.context.read_ahead(),
+        )
+        .await;
+        found.map_err(|error| self.lookup_failed(partition, keys, error))
+    }
+
+    /// The record with the largest timestamp of those that consumers may see, the first of several.
+    async fn newest(
+        &self,
+        partition: &HostedPartition,
+    ) -> Result<Option<TimestampedOffset>, LookUpError> {
+        // The log's largest is the answer as long as it is not one that was deleted, or is not confirmed yet.
+        let of_log = partition.replica.borrow().log().max_timestamp();
+        if of_log == TimestampMs::NONE {
+            return Ok(None);
+        }
+        let mut found = self.first_at(partition, of_log).await?;
+        let mut misleading = Vec::new();
+        while found.record.is_none() {
+            misleading.append(&mut found.misleading);
+            if misleading.len() > MISLEADING_BATCHES_MAX {
+                break;
+            }
+            let slot = self.slots.take().await;
+            let (segments, start, below) = {
+                let replica = partition.replica.borrow();
+                let below = replica.high_watermark();
+                let log = replica.log();
+                (log.plan_newest(below, &misleading), log.start(), below)
+            };
+            let keys = segments.iter().filter_map(NewestOf::key).collect();
+            let newest = newest_timestamp(
+                segments,
+                start,
+                below,
+                &misleading,
+                self.context.inflate_bounds(),
+                self.context.read_ahead(),
+            );
+            let newest = newest.await;
+            drop(slot);
+            let newest = newest.map_err(|error| self.lookup_failed(partition, keys, error))?;
+            if newest == TimestampMs::NONE {
+                break;
+            }
+            found = self.first_at(partition, newest).await?;
+            found.misleading.retain(|it| !misleading.contains(it));
+            if found.misleading.is_empty() {
+                // If there is none now, the log's start has moved past it meanwhile.
+                break;
+            }
+        }
+        Ok(found.record)
+    }
+
+    fn lookup_failed(
+        &self,
+        partition: &HostedPartition,
+        keys: Vec<SegmentKey>,
+        error: ReadError,
+    ) -> LookUpError {
+        if let Some(key) = keys
+            .into_iter()
+            .find(|key| self.context.files().is_retired(*key))
+        {
+            return LookUpError::SegmentReplaced(key);
+        }
+        tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "lookup by time failed");
+        LookUpError::Refused(PartitionError::Read(Arc::new(error)))
+    }
+
+    /// The largest epoch up to the one asked for, and where it ends (KIP-101, 279).
+    pub fn epoch_end(&self, item: EpochEndItem) -> EpochEndReply {
+        let partition = self.table.led(item.partition)?;
+        let current = partition.leader_epoch()?;
+        check_epoch(current, item.current_epoch)?;
+        if item.epoch > current || !item.epoch.is_known() {
+            return Ok((LeaderEpoch::UNKNOWN, Offset::UNKNOWN));
+        }
+        let replica = partition.replica.borrow();
+        let (epochs, log_end) = (replica.log().epochs(), replica.log().end().offset);
+        // The log knows an epoch only from its first record on; those without one end where the log does.
+        let Some(latest) = epochs.latest().filter(|_| item.epoch < current) else {
+            return Ok((item.epoch, log_end));
+        };
+        let end = epochs.end_offset_for(item.epoch.min(latest.epoch), log_end);
+        Ok((end.epoch, end.end_offset))
+    }
+
+    pub fn log_size(partition: &HostedPartition) -> LogSize {
+        LogSize {
+            partition: partition.partition,
+            size_bytes: partition.replica.borrow().log().size_bytes(),
+        }
+    }
+
+    pub fn active_producers(&self, id: TopicPartition) -> ProducersReply {
+        let partition = self.table.led(id)?;
+        Ok(partition.replica.borrow().producers().active_producers())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn an_epoch_without_records_ends_where_the_one_before_does() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            for epoch in 0..4 {
+                if epoch % 2 == 0 {
+                    shard.produce(&partition, 10).await.unwrap();
+                }
+                shard.elect(&partition, Some(TestShard::NODE)).await;
+            }
+            let ends = [0, 1, 2, 3, 4, 5].map(|epoch| {
+                let item = EpochEndItem {
+                    partition: partition.partition,
+                    current_epoch: LeaderEpoch(4),
+                    epoch: LeaderEpoch(epoch),
+                };
+                let (epoch, end) = shard.parts.lookups.epoch_end(item).unwrap();
+                (epoch.0, end.0)
+            });
+            assert_eq!(ends, [(0, 1), (0, 1), (2, 2), (2, 2), (4, 2), (-1, -1)]);
+        });
+    }
+
+    #[test]
+    fn a_time_is_found_in_a_sealed_segment() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 1).await;
+            let at = OffsetAt::Timestamp(shard.parts.context.clock().now());
+            shard.fill_segments(&partition, 2).await;
+            let item = ListOffsetsItem {
+                partition: partition.partition,
+                current_epoch: LeaderEpoch::UNKNOWN,
+                at,
+            };
+            let found = shard.parts.lookups.list_offset(item).await.unwrap();
+            assert_eq!(found.map(|it| it.offset), Some(Offset(1)));
+        });
+    }
+}

@@ -1,0 +1,315 @@
+//! The parts of one shard in a simulated world, for their unit tests. Writes are flushed and the metadata is followed; nothing else
+//! happens unless the test asks for it.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use crate::config::BrokerConfig;
+use crate::io::clock::{Clock, Monotonic};
+use crate::io::simulation::{TestDisk, run_alone};
+use crate::io::{dir, executor, fs, mesh, random};
+use crate::metadata::{
+    ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Partition,
+};
+use crate::metrics::{MetricsRegistry, ShardFigures};
+use crate::model::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId};
+use crate::record::encode::BatchBuilder;
+use crate::record::header::RecordBatchHeader;
+use crate::shard::cache_budget::CacheBudget;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{
+    AppendItem, AppendRequest, MetadataApplied, PartitionError, ReadBounds, ReadItem, ReadRequest,
+};
+use crate::shard::context::ShardSetup;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::log_dir::LogDir;
+use crate::shard::memory_share::MemoryShare;
+use crate::shard::parts::Parts;
+use crate::shard::router::Router;
+use crate::storage::checkpoint::PartitionCheckpoint;
+use crate::storage::directory::partition_directory::WithoutId;
+
+const DATA: &str = "/data";
+
+type Settings<'a> = &'a [(&'a str, &'a str)];
+
+pub struct TestShard {
+    pub parts: Rc<Parts>,
+    pub disk: TestDisk,
+    pub figures: Arc<ShardFigures>,
+    /// The last update that the shard was sent.
+    sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
+}
+
+impl TestShard {
+    pub const NODE: NodeId = NodeId(1);
+    pub const CACHE_BYTES: usize = 2 << 20;
+    /// A value of which a segment holds one.
+    pub const LARGE_BYTES: usize = 600_000;
+
+    pub fn run(test: impl AsyncFnOnce(Self) + Copy + 'static) {
+        run_alone(async move |disk| {
+            dir::create_dir_all(Path::new(DATA)).unwrap();
+            test(Self::start(disk, Arc::new(MetadataImage::new(ClusterId::from_bits(1)))).await)
+                .await;
+        });
+    }
+
+    async fn start(disk: TestDisk, image: Arc<MetadataImage>) -> Self {
+        let settings = [("node.id", "1"), ("log.segment.bytes", "1048576")];
+        let metrics = MetricsRegistry::new(1);
+        let plenty = 8 << 20;
+        let parts = Parts::new(ShardSetup {
+            router: Router::new(ShardId(0), 1, mesh::seats(1).remove(0).join().await.outbox),
+            clock: Clock::system(),
+            metrics: metrics.shard(ShardId(0)),
+            log_dir: LogDir::new(DATA.into()),
+            image: image.clone(),
+            config: Arc::new(
+                BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap(),
+            ),
+            cache_budget: CacheBudget::new(Self::CACHE_BYTES, 1),
+            memory: MemoryShare {
+                read_blocks_bytes: plenty,
+                free_chunks_bytes: plenty,
+                free_buffers_bytes: plenty,
+                request_bytes: plenty,
+                reply_bytes: plenty,
+                group_bytes: plenty,
+                inflate_window_bytes: plenty,
+                cleaner_key_bytes: plenty,
+            },
+            open_files_max: 32,
+        });
+        for (id, _) in image.topics().flat_map(|it| it.partitions_from(0)) {
+            parts
+                .table
+                .set_pending(id, WithoutId::Adopt, PartitionError::NotLeader);
+        }
+        parts.hosting.open_pending().await;
+        executor::spawn_local(parts.flusher.clone().run()).detach();
+        executor::spawn_local(parts.follower.clone().run()).detach();
+        Self {
+            parts,
+            disk,
+            figures: metrics.shards()[0].clone(),
+            sent: RefCell::new((MetadataVersion::default(), image)),
+        }
+    }
+
+    /// Stops it, and starts another on the same directory.
+    pub async fn restart(self) -> Self {
+        self.parts.stop().await.unwrap();
+        Self::start(self.disk, self.parts.context.image()).await
+    }
+
+    /// Lets virtual time pass.
+    pub async fn pass(&self, seconds: u64) {
+        executor::sleep(Duration::from_secs(seconds)).await;
+    }
+
+    /// Sends the update at once; the future is the shard's report.
+    pub fn apply(&self, record: MetadataRecord) -> impl Future<Output = MetadataApplied> + use<> {
+        let (version, before) = self.sent.borrow().clone();
+        let (version, image) = (version.next(), Arc::new(before.apply(&[record]).unwrap()));
+        self.sent.replace((version, image.clone()));
+        let delta = Arc::new(image.delta_since(&before));
+        let (report, applied) = ReplyTo::outside();
+        self.parts.follower.push(
+            MetadataUpdate {
+                version,
+                image,
+                delta,
+            },
+            report,
+        );
+        async { applied.await.unwrap() }
+    }
+
+    /// Of a topic with one partition.
+    pub fn creation(name: &str, settings: Settings) -> MetadataRecord {
+        MetadataRecord::TopicCreated {
+            topic_id: random::uuid().as_u128(),
+            name: name.into(),
+            partitions: vec![(&Partition::new(vec![Self::NODE])).into()],
+            settings: owned(settings),
+        }
+    }
+
+    pub async fn create(&self, name: &str, settings: Settings<'_>) -> Rc<HostedPartition> {
+        self.apply(Self::creation(name, settings)).await;
+        self.parts
+            .table
+            .all()
+            .into_iter()
+            .find(|it| it.topic.as_str() == name)
+            .unwrap()
+    }
+
+    pub fn delete(
+        &self,
+        partition: &HostedPartition,
+    ) -> impl Future<Output = MetadataApplied> + use<> {
+        self.apply(MetadataRecord::TopicDeleted {
+            topic_id: partition.partition.topic.0.as_u128(),
+        })
+    }
+
+    pub async fn configure(&self, partition: &HostedPartition, settings: Settings<'_>) {
+        self.apply(MetadataRecord::TopicSettingsReplaced {
+            topic_id: partition.partition.topic.0.as_u128(),
+            settings: owned(settings),
+        })
+        .await;
+    }
+
+    pub async fn change_partition(
+        &self,
+        partition: &HostedPartition,
+        change: impl FnOnce(&mut Partition),
+    ) {
+        let id = partition.partition;
+        let mut state = self.sent.borrow().1.partition(id).unwrap().clone();
+        change(&mut state);
+        self.apply(MetadataRecord::PartitionChanged {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            partition: Box::new((&state).into()),
+        })
+        .await;
+    }
+
+    /// A new epoch.
+    pub async fn elect(&self, partition: &HostedPartition, leader: Option<NodeId>) {
+        self.change_partition(partition, |it| {
+            it.leader = leader;
+            it.leader_epoch.0 += 1;
+        })
+        .await;
+    }
+
+    /// From now on nothing is confirmed.
+    pub async fn add_silent_follower(&self, partition: &HostedPartition) {
+        self.change_partition(partition, |it| it.isr.push(NodeId(2)))
+            .await;
+    }
+
+    /// Hands the batch over at once; the future is its answer, with the base offset.
+    pub fn append(
+        &self,
+        partition: &HostedPartition,
+        records: Bytes,
+    ) -> impl Future<Output = Result<Offset, PartitionError>> + use<> {
+        let items = vec![AppendItem {
+            partition: partition.partition,
+            records,
+            needs_all: true,
+        }];
+        let (reply, replies) = ReplyTo::outside();
+        self.parts.intake.append(
+            AppendRequest {
+                items,
+                sent_at: Monotonic::ZERO,
+            },
+            reply,
+        );
+        async { replies.await.unwrap().remove(0).map(|it| it.base_offset) }
+    }
+
+    pub fn produce(
+        &self,
+        partition: &HostedPartition,
+        value_bytes: usize,
+    ) -> impl Future<Output = Result<Offset, PartitionError>> + use<> {
+        self.append(partition, batch(value_bytes))
+    }
+
+    /// One record into each of `count` segments, with a second after each for seal and checkpoint.
+    pub async fn fill_segments(&self, partition: &HostedPartition, count: usize) {
+        for _ in 0..count {
+            self.produce(partition, Self::LARGE_BYTES).await.unwrap();
+            self.pass(1).await;
+        }
+    }
+
+    /// The offsets of the records that a consumer is shown from `from` on.
+    pub async fn offsets(
+        &self,
+        partition: &HostedPartition,
+        from: i64,
+    ) -> Result<Vec<i64>, PartitionError> {
+        let (mut offsets, mut offset) = (Vec::new(), Offset(from));
+        loop {
+            let request = ReadRequest {
+                items: vec![ReadItem {
+                    partition: partition.partition,
+                    offset,
+                    max_bytes: 1,
+                    current_epoch: LeaderEpoch::UNKNOWN,
+                }],
+                bounds: ReadBounds::Whole { max_bytes: 1 },
+                min_bytes: 0,
+                max_pieces: 100,
+                sent_at: Monotonic::ZERO,
+            };
+            let (reply, replies) = ReplyTo::outside();
+            self.parts.reader.read(request, reply);
+            let records = replies.await.unwrap().remove(0)?.records.concat();
+            if records.is_empty() {
+                return Ok(offsets);
+            }
+            let header = RecordBatchHeader::parse(&records).unwrap();
+            offsets.extend((header.record_count > 0).then_some(header.base_offset.0));
+            offset = header.next_offset();
+        }
+    }
+}
+
+/// One record, always of the same key.
+pub fn builder(value_bytes: usize) -> BatchBuilder {
+    BatchBuilder::new().record(
+        Clock::system().now(),
+        Some(b"k"),
+        Some(&vec![7; value_bytes]),
+    )
+}
+
+pub fn batch(value_bytes: usize) -> Bytes {
+    builder(value_bytes).build().into()
+}
+
+/// Of an idempotent producer.
+pub fn sequenced(sequence: i32, value_bytes: usize) -> Bytes {
+    builder(value_bytes)
+        .producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence))
+        .build()
+        .into()
+}
+
+pub fn stored_checkpoint(partition: &HostedPartition) -> PartitionCheckpoint {
+    PartitionCheckpoint::read(partition.directory.path())
+        .unwrap()
+        .unwrap()
+}
+
+/// How many files of the partition's directory have a name that ends so.
+pub fn file_count(partition: &HostedPartition, suffix: &str) -> usize {
+    let names = fs::read_dir(partition.directory.path())
+        .unwrap()
+        .map(|it| it.unwrap().file_name());
+    names
+        .filter(|it| it.to_string_lossy().ends_with(suffix))
+        .count()
+}
+
+fn owned(settings: Settings) -> Vec<(String, String)> {
+    settings
+        .iter()
+        .map(|&(name, value)| (name.into(), value.into()))
+        .collect()
+}

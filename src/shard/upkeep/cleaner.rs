@@ -1,0 +1,417 @@
+//! Compaction of the shard's logs, one at a time, in the queue for what may wait: which log, and how fast.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+
+use crate::config::TopicConfig;
+use crate::io::clock::Monotonic;
+use crate::io::{blocking, executor};
+use crate::metrics::{Counter, Gauge};
+use crate::model::limits::CLEANED_BATCH_WINDOWS;
+use crate::model::{Offset, TimestampMs};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::upkeep::swapper::Swapper;
+use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::preparer::Preparer;
+use crate::storage::cleaner::checkpoint;
+use crate::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
+use crate::storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
+use crate::storage::cleaner::pace::{Pace, Spent};
+use crate::storage::cleaner::segment_group::SegmentGroup;
+use crate::storage::cleaner::segment_source::SegmentSource;
+use crate::storage::log::LogId;
+use crate::storage::segment::sealed_segment::SealedSegment;
+
+/// How long a log is left alone whose compaction failed.
+const CLEANING_RETRY_MS: u64 = 10_000;
+
+/// What the cleaner knows of a partition.
+#[derive(Default)]
+struct CleanerState {
+    /// `None` until the checkpoint was read.
+    first_dirty: Cell<Option<Offset>>,
+    /// After a failure: not before this.
+    retry_at: Cell<Monotonic>,
+    /// The base offset of the first dirty segment, and how old it is, where that was asked for.
+    dirty_since: Cell<Option<(Offset, TimestampMs)>>,
+}
+
+pub struct Cleaner {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    checkpointer: Rc<Checkpointer>,
+    preparer: Rc<Preparer>,
+    swapper: Rc<Swapper>,
+    /// Of the logs that were compacted ones at the last look.
+    states: RefCell<FxHashMap<LogId, Rc<CleanerState>>>,
+    pace: RefCell<Pace>,
+}
+
+impl Cleaner {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        checkpointer: &Rc<Checkpointer>,
+        preparer: &Rc<Preparer>,
+        swapper: &Rc<Swapper>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            checkpointer: checkpointer.clone(),
+            preparer: preparer.clone(),
+            swapper: swapper.clone(),
+            states: RefCell::default(),
+            pace: RefCell::new(Pace::starting(context.clock().monotonic())),
+        })
+    }
+
+    /// Runs as long as the shard does: a round every `log.cleaner.backoff.ms`.
+    pub async fn run(self: Rc<Self>) {
+        while !self.context.is_stopping() {
+            executor::sleep(Duration::from_millis(
+                self.context.config().cleaner_backoff_ms,
+            ))
+            .await;
+            self.round().await;
+        }
+    }
+
+    /// Completes when no log needs cleaning.
+    async fn round(&self) {
+        let clock = self.context.clock();
+        self.pace.borrow_mut().begin_round(clock.monotonic());
+        let mut has_cleaned = true;
+        while std::mem::take(&mut has_cleaned) {
+            for partition in self.due_logs().await {
+                // The log has changed while those before it were cleaned.
+                if self.swapper.check_may_clean(&partition).is_ok()
+                    && let Some(dirtiness) = self.dirtiness(&partition).await
+                    && !dirtiness.is_clean()
+                {
+                    self.clean(&partition, dirtiness).await;
+                    has_cleaned = true;
+                }
+            }
+        }
+        self.pace.borrow_mut().end_round(clock.monotonic());
+    }
+
+    /// The logs that need cleaning, the dirtiest first.
+    async fn due_logs(&self) -> Vec<Rc<HostedPartition>> {
+        let mut compacted = self.table.all();
+        compacted.retain(|it| self.swapper.check_may_clean(it).is_ok());
+        let states = compacted
+            .iter()
+            .map(|it| (it.log_id(), self.state(it)))
+            .collect();
+        self.states.replace(states);
+        let mut due = Vec::new();
+        let mut ratio_max: f64 = 0.0;
+        for partition in compacted {
+            executor::yield_if_needed().await;
+            let is_aged = |it: &HostedPartition| {
+                it.replica
+                    .borrow()
+                    .log()
+                    .is_active_aged(self.context.judging_time())
+            };
+            self.preparer.roll_if(&partition, is_aged).await;
+            let Some(dirtiness) = self.dirtiness(&partition).await else {
+                continue;
+            };
+            ratio_max = ratio_max.max(dirtiness.ratio());
+            let is_due = !dirtiness.is_clean()
+                && self.context.clock().monotonic() >= self.state(&partition).retry_at.get()
+                && (dirtiness.ratio() > partition.config.get().min_cleanable_dirty_ratio
+                    || self.is_overdue(&partition, &dirtiness).await);
+            if is_due {
+                due.push((dirtiness.ratio(), partition));
+            }
+        }
+        self.context.metrics().set_gauge(
+            Gauge::CleanerDirtyPercentMax,
+            (ratio_max * 100.0).round() as u64,
+        );
+        due.sort_by(|(one, _), (other, _)| other.total_cmp(one));
+        due.into_iter().map(|(_, partition)| partition).collect()
+    }
+
+    fn state(&self, partition: &HostedPartition) -> Rc<CleanerState> {
+        self.states
+            .borrow_mut()
+            .entry(partition.log_id())
+            .or_default()
+            .clone()
+    }
+
+    /// `None` if it cannot be told now: the checkpoint does not read, or a segment is being sealed.
+    async fn dirtiness(&self, partition: &HostedPartition) -> Option<Dirtiness> {
+        let state = self.state(partition);
+        if state.first_dirty.get().is_none() {
+            if partition.replica.borrow().log().sealed().is_empty() {
+                return None;
+            }
+            let directory = partition.directory.path().to_owned();
+            let read = blocking::run(move || checkpoint::read(&directory)).await;
+            let first_dirty = match read {
+                Ok(Some(Ok(offset))) => offset,
+                Ok(None) => Offset::ZERO,
+                Ok(Some(Err(damage))) => {
+                    tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, %damage, "the cleaner's checkpoint is of no use: the whole log counts as dirty");
+                    Offset::ZERO
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "the cleaner's checkpoint was not read");
+                    return None;
+                }
+            };
+            state.first_dirty.set(Some(first_dirty));
+        }
+        let replica = partition.replica.borrow();
+        let log = replica.log();
+        if !log.is_sealed_up() {
+            return None;
+        }
+        let active = log.active().base_offset();
+        // An offset from another time of this log is of no use.
+        let first_dirty = state.first_dirty.get().filter(|offset| *offset <= active);
+        let bounds = CleaningBounds {
+            first_dirty: first_dirty.unwrap_or(Offset::ZERO).max(log.start()),
+            below: replica.high_watermark().min(log.synced().offset),
+            min_lag_ms: partition.config.get().min_compaction_lag_ms,
+            now: self.context.judging_time(),
+        };
+        Some(Dirtiness::of(log.sealed().iter(), bounds))
+    }
+
+    /// Whether the first dirty segment is older than `max.compaction.lag.ms`.
+    async fn is_overdue(&self, partition: &HostedPartition, dirtiness: &Dirtiness) -> bool {
+        let max_lag_ms = partition.config.get().max_compaction_lag_ms;
+        if max_lag_ms == TopicConfig::NEVER {
+            return false;
+        }
+        let segment = {
+            let replica = partition.replica.borrow();
+            replica.log().sealed().find(dirtiness.first_dirty).cloned()
+        };
+        let Some(segment) = segment else {
+            return false;
+        };
+        let since = match self.state(partition).dirty_since.get() {
+            Some((base_offset, since)) if base_offset == segment.base_offset() => since,
+            _ => {
+                let source =
+                    SegmentSource::open(&segment, partition.log_id(), self.context.files()).await;
+                let Ok(mut source) = source else {
+                    return false;
+                };
+                let Ok(Some((header, _))) = source.next_batch().await else {
+                    return false;
+                };
+                let since = header.max_timestamp;
+                self.state(partition)
+                    .dirty_since
+                    .set(Some((segment.base_offset(), since)));
+                since
+            }
+        };
+        let age_ms = self.context.judging_time().0.saturating_sub(since.0);
+        since > TimestampMs::NONE && u64::try_from(age_ms).is_ok_and(|age| age > max_lag_ms)
+    }
+
+    async fn clean(&self, partition: &Rc<HostedPartition>, dirtiness: Dirtiness) {
+        let started = self.context.clock().monotonic();
+        let before_bytes = partition.replica.borrow().log().size_bytes();
+        let (topic, index) = (&partition.topic, partition.partition.partition);
+        let cleaned = self.clean_log(partition, dirtiness).await;
+        let took = self.context.clock().monotonic().since(started);
+        self.context
+            .metrics()
+            .count(Counter::CleanerMs, took.as_millis() as u64);
+        let is_gone = partition.is_gone() || self.context.is_stopping();
+        match cleaned {
+            Ok(()) => {
+                let after_bytes = partition.replica.borrow().log().size_bytes();
+                self.context.metrics().count(Counter::CleanerRuns, 1);
+                tracing::info!(%topic, partition = %index, before_bytes, after_bytes, took_ms = took.as_millis() as u64, "compacted");
+            }
+            Err(CleaningError::Ended) => {
+                self.leave_alone(partition, self.context.config().cleaner_backoff_ms)
+            }
+            // Whatever it was: its files are gone with it.
+            Err(_) if is_gone => {}
+            Err(error) => {
+                self.context.metrics().count(Counter::CleanerFailures, 1);
+                tracing::error!(%topic, partition = %index, %error, "compaction failed; it is tried again later");
+                if error.is_device_failure() {
+                    self.context.log_dir().fail(&error);
+                }
+                self.leave_alone(partition, CLEANING_RETRY_MS);
+            }
+        }
+    }
+
+    fn leave_alone(&self, partition: &HostedPartition, ms: u64) {
+        let retry_at = self.context.clock().monotonic() + Duration::from_millis(ms);
+        self.state(partition).retry_at.set(retry_at);
+    }
+
+    /// Cleans up to where `dirtiness` says, in as many passes as the keys need.
+    async fn clean_log(
+        &self,
+        partition: &Rc<HostedPartition>,
+        dirtiness: Dirtiness,
+    ) -> Result<(), CleaningError> {
+        // A start must not look for its recovery point in a segment that is replaced, so the point moves on to the active one.
+        self.checkpointer
+            .checkpoint(partition, SyncBy::Request)
+            .await
+            .map_err(|_| CleaningError::Ended)?;
+        let map_bytes = self.context.config().cleaner_dedupe_buffer_bytes
+            / usize::from(self.context.router().shard_count());
+        let map_bytes = map_bytes.min(self.context.memory().cleaner_key_bytes);
+        let mut first_dirty = dirtiness.first_dirty;
+        let mut supervisor = async |work: Work| self.supervise(partition, work).await;
+        while first_dirty < dirtiness.first_uncleanable {
+            let config = partition.config.get();
+            let cleaning = Cleaning {
+                log: partition.log_id(),
+                dir: partition.directory.path(),
+                files: self.context.files(),
+                pool: self.context.pool(),
+                index_interval_bytes: config.index_interval_bytes,
+                judging: self.context.judging_time(),
+                stamping: self.context.stamping_time(),
+                delete_retention_ms: config.delete_retention_ms,
+                bounds: self.context.inflate_bounds().kept_in(CLEANED_BATCH_WINDOWS),
+            };
+            let (segments, last_of_producers) = {
+                let replica = partition.replica.borrow();
+                let sealed = replica.log().sealed().iter();
+                let cleanable = sealed
+                    .take_while(|it| it.next_offset() <= dirtiness.first_uncleanable)
+                    .cloned();
+                let segments: Vec<Rc<SealedSegment>> = cleanable.collect();
+                (segments, replica.producers().last_offsets())
+            };
+            let map = cleaning
+                .map_keys(&segments, first_dirty, map_bytes, &mut supervisor)
+                .await?;
+            if map.end() <= first_dirty {
+                return Err(CleaningError::Ended);
+            }
+            let reached = segments.partition_point(|it| it.base_offset() < map.end());
+            for group in SegmentGroup::divide(&segments[..reached], config.segment_bytes) {
+                let cleaned = cleaning
+                    .clean(&group, &map, &last_of_producers, &mut supervisor)
+                    .await;
+                match cleaned {
+                    Ok(Some(cleaned)) => self.swapper.replace(partition, &group, cleaned).await?,
+                    Ok(None) => self.swapper.discard(partition, &group).await,
+                    Err(error) => {
+                        self.swapper.discard(partition, &group).await;
+                        return Err(error);
+                    }
+                }
+            }
+            first_dirty = map.end();
+            self.note_cleaned(partition, first_dirty).await?;
+        }
+        Ok(())
+    }
+
+    /// Counts what a cleaning did, keeps it waiting, and ends it where it may not go on.
+    async fn supervise(
+        &self,
+        partition: &HostedPartition,
+
+        work: Work,
+    ) -> Result<(), CleaningError> {
+        let metrics = self.context.metrics();
+        metrics.count(Counter::CleanerReadBytes, work.read_bytes);
+        metrics.count(Counter::CleanerWriteBytes, work.written_bytes);
+        metrics.count(Counter::CleanerRecordsRemoved, work.removed_records);
+        let limit = self.context.config().cleaner_io_bytes_per_second;
+        let spent = Spent {
+            bytes: work.read_bytes + work.written_bytes,
+            limit_bytes_per_second: limit / f64::from(self.context.router().shard_count()),
+            served_count: self.context.served_count(),
+        };
+        let wait = self
+            .pace
+            .borrow_mut()
+            .spend(spent, self.context.clock().monotonic());
+        if wait >= Duration::from_millis(1) {
+            executor::sleep(wait).await;
+        } else {
+            executor::yield_if_needed().await;
+        }
+        self.swapper.check_may_clean(partition)
+    }
+
+    async fn note_cleaned(
+        &self,
+        partition: &Rc<HostedPartition>,
+        first_dirty: Offset,
+    ) -> Result<(), CleaningError> {
+        let turn = partition.directory.turn().await;
+        let turn = turn.ok_or(CleaningError::Ended)?;
+        self.swapper.check_may_clean(partition)?;
+        let written = turn
+            .change(move |dir| checkpoint::write(dir, first_dirty))
+            .await;
+        drop(turn);
+        self.state(partition).first_dirty.set(Some(first_dirty));
+        written.map_err(CleaningError::from)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::TestShard;
+
+    const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact")];
+
+    #[test]
+    fn a_round_cleans_every_dirty_log_once_and_no_other() {
+        TestShard::run(async |shard| {
+            let mut partitions = Vec::new();
+            for (name, settings) in [("a", COMPACT), ("b", COMPACT), ("kept", &[])] {
+                let partition = shard.create(name, settings).await;
+                shard.fill_segments(&partition, 3).await;
+                partitions.push(partition);
+            }
+            shard.parts.cleaner.round().await;
+            shard.parts.cleaner.round().await;
+            assert_eq!(shard.figures.counter(Counter::CleanerRuns), 2);
+            assert_eq!(shard.offsets(&partitions[0], 0).await.unwrap(), [1, 2]);
+            assert_eq!(shard.offsets(&partitions[2], 0).await.unwrap(), [0, 1, 2]);
+            shard.delete(&partitions[0]).await;
+            shard.parts.cleaner.round().await;
+            assert_eq!(shard.parts.cleaner.states.borrow().len(), 1);
+        });
+    }
+
+    #[test]
+    fn a_cleaning_that_finds_no_room_leaves_the_log_whole_and_is_tried_later() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", COMPACT).await;
+            shard.fill_segments(&partition, 3).await;
+            shard.disk.set_full(true);
+            shard.parts.cleaner.round().await;
+            shard.disk.set_full(false);
+            assert!(shard.parts.cleaner.due_logs().await.is_empty());
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1, 2]);
+            shard.pass(20).await;
+            shard.parts.cleaner.round().await;
+            assert_eq!(shard.figures.counter(Counter::CleanerRuns), 1);
+        });
+    }
+}

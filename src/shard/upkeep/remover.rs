@@ -1,0 +1,101 @@
+//! Removes the files of segments that have left their logs, when their delay is over.
+
+use std::cell::RefCell;
+use std::path::Path;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::{blocking, executor};
+use crate::model::Offset;
+use crate::shard::context::ShardContext;
+use crate::shard::disk_guard::Room;
+use crate::shard::upkeep::deleted_files::{DeletedFiles, DeletedSegment};
+use crate::shard::upkeep::slow_removal;
+use crate::storage::directory::partition_files;
+
+pub struct Remover {
+    context: Rc<ShardContext>,
+    waiting: RefCell<DeletedFiles>,
+}
+
+impl Remover {
+    pub fn new(context: &Rc<ShardContext>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            waiting: RefCell::default(),
+        })
+    }
+
+    /// These segments of `directory` were renamed for their deletion.
+    pub fn remove_after(&self, delay: Duration, directory: &Path, base_offsets: Vec<Offset>) {
+        let due = self.context.clock().monotonic() + delay;
+        for base_offset in base_offsets {
+            self.waiting.borrow_mut().push(
+                due,
+                DeletedSegment {
+                    directory: directory.to_owned(),
+                    base_offset,
+                },
+            );
+        }
+    }
+
+    /// The directory goes as a whole, and another may have its name from now on.
+    pub fn forget(&self, directory: &Path) {
+        self.waiting.borrow_mut().forget(directory);
+    }
+
+    /// Removes the files whose delay is over; all of them where space is short.
+    pub fn remove_due(&self) {
+        let mut files = self.waiting.borrow_mut();
+        let due = match self.context.log_dir().room() {
+            Room::Free => files.take_due(self.context.clock().monotonic()),
+            Room::Reserve | Room::Full => files.take_all(),
+        };
+        if due.is_empty() {
+            return;
+        }
+        let log_dir = self.context.log_dir().clone();
+        executor::spawn_background(async move {
+            for DeletedSegment {
+                directory,
+                base_offset,
+            } in due
+            {
+                let path = partition_files::deleted_log_path(&directory, base_offset);
+                let is_space_short = || log_dir.room() != Room::Free;
+                if let Err(error) = slow_removal::shrink(path, is_space_short).await {
+                    tracing::warn!(%error, "a deleted segment's file was not cut");
+                }
+                let removed =
+                    blocking::run(move || partition_files::remove_deleted(&directory, base_offset));
+                if let Err(error) = removed.await {
+                    tracing::warn!(%error, "a deleted segment's files stay until the next start");
+                }
+            }
+        })
+        .detach();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::{TestShard, file_count};
+
+    #[test]
+    fn deleted_files_wait_for_their_delay_unless_space_is_short() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("retention.bytes", "1")]).await;
+            shard.fill_segments(&partition, 2).await;
+            shard.parts.retention.expire_everywhere().await;
+            shard.pass(1).await;
+            for (room, left_count) in [(Room::Free, 1), (Room::Reserve, 0)] {
+                shard.parts.context.log_dir().set_room(room);
+                shard.parts.remover.remove_due();
+                shard.pass(1).await;
+                assert_eq!(file_count(&partition, ".log.deleted"), left_count);
+            }
+        });
+    }
+}

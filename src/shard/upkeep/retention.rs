@@ -1,0 +1,397 @@
+//! Retention: takes what is due out of the logs and deletes its files. In this order, so that a crash at any point leaves a log that
+//! starts where readers were told that it starts:
+//!
+//! ```text
+//! the checkpoint says that the log starts behind what is due; the next start removes what lies below it
+//!   -> it does: who asks for less gets OFFSET_OUT_OF_RANGE, who is reading goes on
+//!     -> nobody opens the files any more
+//!       -> the files are renamed to .deleted; the next start removes those
+//!         -> after file.delete.delay.ms they are removed
+//! ```
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustc_hash::FxHashSet;
+
+use crate::io::executor;
+use crate::io::os_error::Shortage;
+use crate::metrics::Deletion;
+use crate::model::{Offset, TopicPartition};
+use crate::shard::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
+use crate::shard::context::ShardContext;
+use crate::shard::disk_guard::Room;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::upkeep::remover::Remover;
+use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::preparer::Preparer;
+use crate::storage::directory::partition_files;
+use crate::storage::log::LogId;
+use crate::storage::reading::retired_files::Retired;
+use crate::storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
+use crate::storage::segment::sealed_segment::SealedSegment;
+
+/// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
+const GUARDED_RETENTION_MS: u64 = 5_000;
+
+/// How long a deletion that finds no room for its checkpoint waits before it tries again.
+const DELETION_RETRY_MS: u64 = 1_000;
+
+pub struct Retention {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    checkpointer: Rc<Checkpointer>,
+    preparer: Rc<Preparer>,
+    remover: Rc<Remover>,
+    /// The logs of which a task deletes what is due.
+    deleting: RefCell<FxHashSet<LogId>>,
+    /// The logs whose oldest segment had a timestamp in the future at the last look.
+    held_by_future: RefCell<FxHashSet<LogId>>,
+}
+
+impl Retention {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        checkpointer: &Rc<Checkpointer>,
+        preparer: &Rc<Preparer>,
+        remover: &Rc<Remover>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            checkpointer: checkpointer.clone(),
+            preparer: preparer.clone(),
+            remover: remover.clone(),
+            deleting: RefCell::default(),
+            held_by_future: RefCell::default(),
+        })
+    }
+
+    /// How long after one look for what is due the next one follows.
+    pub fn interval(&self) -> Duration {
+        let interval_ms = self.context.config().retention_check_interval_ms;
+        Duration::from_millis(match self.context.log_dir().room() {
+            Room::Free => interval_ms,
+            Room::Reserve | Room::Full => interval_ms.min(GUARDED_RETENTION_MS),
+        })
+    }
+
+    pub fn is_deleting(&self, partition: &HostedPartition) -> bool {
+        self.deleting.borrow().contains(&partition.log_id())
+    }
+
+    /// Forgets the producers that have expired, and begins to delete what is due, in every partition.
+    pub async fn expire_everywhere(self: &Rc<Self>) {
+        let now = self.context.clock().monotonic();
+        let expiration_ns = self
+            .context
+            .config()
+            .producer_id_expiration_ms
+            .saturating_mul(1_000_000);
+        let told = self.held_by_future.take();
+        for partition in self.table.all() {
+            executor::yield_if_needed().await;
+            partition
+                .replica
+                .borrow_mut()
+                .producers_mut()
+                .expire(now.as_ns(), expiration_ns);
+            self.tell_of_future(&partition, &told);
+            self.delete_due_segments(&partition);
+        }
+    }
+
+    /// DeleteRecords. Completes when the new log start offset would survive a crash.
+    pub async fn delete_before(
+        self: &Rc<Self>,
+        id: TopicPartition,
+        before: DeleteBefore,
+    ) -> DeleteRecordsReply {
+        let partition = self.table.led(id)?;
+        partition.check_usable()?;
+        let policy = partition.config.get().cleanup_policy;
+        if policy.compact && !policy.delete {
+            return Err(PartitionError::OnlyCompacted);
+        }
+        let start = {
+            let mut replica = partition.replica.borrow_mut();
+            let end = replica.high_watermark();
+            let start = replica.log().start();
+            let offset = match before {
+                DeleteBefore::Offset(offset) => offset,
+                DeleteBefore::HighWatermark => end,
+            };
+            if offset < Offset::ZERO || offset > end {
+                return Err(PartitionError::OffsetOutOfRange { offset, start, end });
+            }
+            replica.log_mut().plan_start(offset);
+            offset
+        };
+        self.checkpointer
+            .checkpoint(&partition, SyncBy::Request)
+            .await?;
+        let start = {
+            let mut replica = partition.replica.borrow_mut();
+            replica.log_mut().raise_start(start);
+            replica.log().start()
+        };
+        self.delete_due_segments(&partition);
+        Ok(start)
+    }
+
+    /// Takes the segments that are due out of the log and deletes their files, in the background; one such task for each partition.
+    fn delete_due_segments(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        if self.is_deleting(partition) || !self.has_due(partition) {
+            return;
+        }
+        self.deleting.borrow_mut().insert(partition.log_id());
+        let (retention, partition) = (self.clone(), partition.clone());
+        executor::spawn_background(async move {
+            // DeleteRecords may make more due meanwhile.
+            while retention.has_due(&partition) && retention.delete_due(&partition).await {}
+            retention.deleting.borrow_mut().remove(&partition.log_id());
+            partition.changes.notify();
+        })
+        .detach();
+    }
+
+    fn has_due(&self, partition: &HostedPartition) -> bool {
+        partition.check_usable().is_ok()
+            && !self.context.is_stopping()
+            && !self.due(partition).is_empty()
+    }
+
+    fn due(&self, partition: &HostedPartition) -> DueSegments {
+        let replica = partition.replica.borrow();
+        let below = replica.high_watermark();
+        DueSegments::of(
+            replica.log(),
+            rules_of(partition),
+            below,
+            self.context.judging_time(),
+        )
+    }
+
+    /// One round; false where it came to nothing, so that the next look tries again.
+    async fn delete_due(&self, partition: &Rc<HostedPartition>) -> bool {
+        self.preparer
+            .roll_if(partition, |it| self.due(it).is_active_due())
+            .await;
+        let due = self.due(partition);
+        partition
+            .replica
+            .borrow_mut()
+            .log_mut()
+            .plan_start(due.start());
+        if due.reasons().is_empty() || !self.store_start(partition, due.bases()).await {
+            return false;
+        }
+        let dropped = partition
+            .replica
+            .borrow_mut()
+            .log_mut()
+            .drop_below(due.start());
+        self.count_deleted(due.reasons(), &dropped);
+        self.delete_files(partition, &dropped).await;
+        true
+    }
+
+    /// Completes when the planned start would survive a crash; false where it never will. `bases` are the segments that lie below it.
+    async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
+        let mut bases = Some(bases.to_vec());
+        loop {
+            match self
+                .checkpointer
+                .checkpoint(partition, SyncBy::Request)
+                .await
+            {
+                Ok(()) => return true,
+                Err(_) if self.context.is_stopping() => return false,
+                Err(PartitionError::Checkpoint(error)) => match error.shortage() {
+                    Some(Shortage::Space) => {}
+                    Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {
+                        executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await;
+                        continue;
+                    }
+                    None => return false,
+                },
+                Err(_) => return false,
+            }
+            // The page that the checkpoint needs is found where nothing is lost: in indexes, which recovery would make anew.
+            match bases.take() {
+                Some(bases) => {
+                    // Once the partition is gone its path may be another's.
+                    let Some(turn) = partition.directory.turn().await else {
+                        return false;
+                    };
+
+                    let removed = turn.change(move |directory| {
+                        bases
+                            .iter()
+                            .try_for_each(|base| partition_files::remove_indexes(directory, *base))
+                    });
+                    if let Err(error) = removed.await {
+                        tracing::warn!(%error, "the indexes of old segments were not removed");
+                    }
+                    drop(turn);
+                }
+                None => executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await,
+            }
+        }
+    }
+
+    async fn delete_files(&self, partition: &Rc<HostedPartition>, dropped: &[Rc<SealedSegment>]) {
+        let log = partition.log_id();
+        for segment in dropped {
+            self.context
+                .files()
+                .retire(Retired::Segment(segment.key(log)))
+                .await;
+        }
+        let (topic, index) = (&partition.topic, partition.partition.partition);
+        let start = partition.replica.borrow().log().start();
+        tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "old segments are deleted");
+        let Some(turn) = partition.directory.turn().await else {
+            return;
+        };
+
+        let bases = bases_of(dropped);
+        let renamed = turn.change(move |directory| {
+            bases.iter().try_for_each(|base| {
+                match partition_files::rename_deleted(directory, *base) {
+                    // A longer name may need a block of the directory's, and on a full disk there is none: so without the delay.
+                    Err(error) if error.is_disk_full() => {
+                        partition_files::remove_segment(directory, *base)
+                    }
+                    renamed => renamed,
+                }
+            })
+        });
+        let renamed = renamed.await;
+        drop(turn);
+        if let Err(error) = renamed {
+            tracing::warn!(%error, "old segments were not deleted; the next start tries again");
+        }
+        let delay = Duration::from_millis(partition.config.get().file_delete_delay_ms);
+        self.remover
+            .remove_after(delay, partition.directory.path(), bases_of(dropped));
+        if delay.is_zero() {
+            self.remover.remove_due();
+        }
+    }
+
+    fn count_deleted(&self, due: &[Due], dropped: &[Rc<SealedSegment>]) {
+        for (why, segment) in due.iter().zip(dropped) {
+            let why = match why {
+                Due::LogStart => Deletion::DeleteRecords,
+                Due::Size => Deletion::RetentionBytes,
+                Due::Age => Deletion::RetentionMs,
+            };
+            self.context
+                .metrics()
+                .count_deleted(why, 1, segment.size().0);
+        }
+    }
+
+    /// Says once that a timestamp in the future keeps a log from being deleted by age.
+    fn tell_of_future(&self, partition: &HostedPartition, told: &FxHashSet<LogId>) {
+        let has_limit = rules_of(partition).ms.is_some();
+        let newest = oldest_newest(partition.replica.borrow().log());
+        let is_future = has_limit && newest > self.context.clock().now();
+        if is_future && !told.contains(&partition.log_id()) {
+            let (topic, index) = (&partition.topic, partition.partition.partition);
+            tracing::warn!(%topic, partition = %index, timestamp = %newest, "the oldest segment has a timestamp in the future: nothing is deleted by age until retention.ms after it");
+        }
+        if is_future {
+            self.held_by_future.borrow_mut().insert(partition.log_id());
+        }
+    }
+}
+
+/// Kafka's rule: without the policy `delete` nothing goes by age or size.
+fn rules_of(partition: &HostedPartition) -> RetentionRules {
+    let config = partition.config.get();
+    let deletes = config.cleanup_policy.delete;
+    RetentionRules {
+        bytes: config.retention_bytes.filter(|_| deletes),
+        ms: config.retention_ms.filter(|_| deletes),
+    }
+}
+
+fn bases_of(segments: &[Rc<SealedSegment>]) -> Vec<Offset> {
+    segments
+        .iter()
+        .map(|segment| segment.base_offset())
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::{TestShard, file_count, stored_checkpoint};
+
+    fn start(partition: &HostedPartition) -> Offset {
+        partition.replica.borrow().log().start()
+    }
+
+    #[test]
+    fn a_new_start_is_shown_only_when_it_is_stored() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("retention.bytes", "1")]).await;
+            shard.fill_segments(&partition, 3).await;
+            let turn = partition.directory.turn().await;
+            shard.parts.retention.expire_everywhere().await;
+            shard.pass(5).await;
+            assert_eq!(
+                (start(&partition), file_count(&partition, ".log")),
+                (Offset(0), 3)
+            );
+            drop(turn);
+            shard.pass(5).await;
+            assert_eq!(
+                (start(&partition), file_count(&partition, ".log")),
+                (Offset(2), 1)
+            );
+            assert_eq!(stored_checkpoint(&partition).log_start_offset, Offset(2));
+        });
+    }
+
+    #[test]
+    fn a_log_that_has_expired_as_a_whole_continues_at_its_end() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("retention.ms", "10000")]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            for expected in [0, 1] {
+                shard.pass(6).await;
+                shard.parts.retention.expire_everywhere().await;
+                shard.pass(1).await;
+                assert_eq!(start(&partition), Offset(expected));
+            }
+            assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(1));
+        });
+    }
+
+    #[test]
+    fn records_are_deleted_up_to_the_high_watermark_and_no_further() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            shard.add_silent_follower(&partition).await;
+            let _unconfirmed = shard.produce(&partition, 10);
+            let delete = |before| {
+                shard
+                    .parts
+                    .retention
+                    .delete_before(partition.partition, before)
+            };
+            assert!(delete(DeleteBefore::Offset(Offset(2))).await.is_err());
+            assert_eq!(
+                delete(DeleteBefore::HighWatermark).await.unwrap(),
+                Offset(1)
+            );
+        });
+    }
+}

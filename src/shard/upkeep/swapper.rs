@@ -1,0 +1,253 @@
+//! Puts a cleaned segment in the place of those that it was made from, or throws it away.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::io::file_error::FileError;
+use crate::io::os_error::Shortage;
+use crate::metrics::Counter;
+use crate::model::Offset;
+use crate::model::limits::SHORTAGE_RETRY_MS;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::directory::DirectoryTurn;
+use crate::shard::hosted::partition::{HostedPartition, HostedReplica};
+use crate::shard::hosted::replies::Replies;
+use crate::shard::upkeep::remover::Remover;
+use crate::storage::cleaner::cleaned_file::CleanedSegment;
+use crate::storage::cleaner::cleaning::CleaningError;
+use crate::storage::cleaner::segment_group::SegmentGroup;
+use crate::storage::cleaner::swap;
+use crate::storage::cleaner::swap::Swap;
+use crate::storage::directory::partition_files;
+use crate::storage::reading::retired_files::Retired;
+use crate::storage::segment::segment_name::CLEANED_SUFFIX;
+
+pub struct Swapper {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    remover: Rc<Remover>,
+}
+
+impl Swapper {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        remover: &Rc<Remover>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            remover: remover.clone(),
+        })
+    }
+
+    pub fn check_may_clean(&self, partition: &HostedPartition) -> Result<(), CleaningError> {
+        let may = !self.context.is_stopping()
+            && !partition.is_gone()
+            && partition.config.get().cleanup_policy.compact
+            && self.context.log_dir().failure().is_none();
+        may.then_some(()).ok_or(CleaningError::Ended)
+    }
+
+    /// Puts a cleaned segment in the place of its group: on disk, then for whoever reads from here on.
+    pub async fn replace(
+        &self,
+        partition: &Rc<HostedPartition>,
+        group: &SegmentGroup,
+        cleaned: CleanedSegment,
+    ) -> Result<(), CleaningError> {
+        let turn = partition.directory.turn().await;
+        let turn = turn.ok_or(CleaningError::Ended)?;
+        // Retention may have been faster.
+        let has_begun = self.check_may_clean(partition).is_ok()
+            && partition.replica.borrow_mut().log_mut().begin_swap(group);
+        if !has_begun {
+            drop(turn);
+            self.discard(partition, group).await;
+            return Err(CleaningError::Ended);
+        }
+        let index_tail = cleaned.index_tail();
+        let stored = turn.change(move |dir| index_tail.write_with_suffix(dir, CLEANED_SUFFIX));
+        if let Err(error) = stored.await {
+            self.give_up_swap(partition, group, turn).await;
+            return Err(error.into());
+        }
+        let swap = Arc::new(Swap::new(turn.path(), &group.base_offsets()));
+        let mut taken = 0;
+        // This leaves the old files alone, so on a full disk they just stay.
+        let decided = self
+            .swap(partition, &turn, &swap, &mut taken, Swap::DECIDING_STEPS)
+            .await;
+        if let Err(error) = decided {
+            if error.shortage().is_some() && Swap::is_undecided(taken) {
+                self.give_up_swap(partition, group, turn).await;
+            } else {
+                self.replies.fail(partition, &error);
+            }
+            return Err(error.into());
+        }
+        // From here on nobody opens the old files any more; who wants to read them waits for the cleaned one.
+        let log = partition.log_id();
+        for segment in group.segments() {
+            self.context
+                .files()
+                .retire(Retired::Segment(segment.key(log)))
+                .await;
+            segment.retire().await;
+        }
+        let replaced = group.base_offsets();
+        let linked = turn.change(move |directory| {
+            // Without the second name its space is freed at once, which is all.
+            let is_linked = |base_offset: &Offset| {
+                matches!(
+                    partition_files::link_deleted(directory, *base_offset),
+                    Ok(true)
+                )
+            };
+            replaced.into_iter().filter(is_linked).collect()
+        });
+        let linked = linked.await;
+        let step_count = swap.steps().len();
+        if let Err(error) = self
+            .swap(partition, &turn, &swap, &mut taken, step_count)
+            .await
+        {
+            if error.shortage().is_some() && self.context.is_stopping() {
+                // The next start takes the steps that are left.
+                return Err(CleaningError::Ended);
+            }
+            // How far it came is only known to the next start.
+            self.replies.fail(partition, &error);
+            return Err(error.into());
+        }
+        self.remover
+            .remove_after(Duration::ZERO, turn.path(), linked);
+        let removed_bytes = group.size_bytes().saturating_sub(cleaned.size.0);
+        partition.checkpoints.on_removed(removed_bytes);
+        partition
+            .replica
+            .borrow_mut()
+            .log_mut()
+            .end_swap(group, Some(cleaned));
+        partition.changes.notify();
+        drop(turn);
+        if !partition.places.active.is_taken() {
+            // Nobody puts it to rest again.
+            partition.replica.borrow_mut().log_mut().release_memory();
+        }
+        for segment in group.segments() {
+            self.context.read_ahead().forget_segment(segment.key(log));
+        }
+        self.context.files().close(group.cleaned_key(log));
+        Ok(())
+    }
+
+    /// Takes the steps of the swap `until` so many are taken, and waits for descriptors where one needs them and there are none.
+    async fn swap(
+        &self,
+        partition: &HostedPartition,
+        turn: &DirectoryTurn,
+        swap: &Arc<Swap>,
+        taken: &mut usize,
+        until: usize,
+    ) -> Result<(), FileError> {
+        let mut is_told = false;
+        loop {
+            let (steps, mut taken_now) = (swap.clone(), *taken);
+            let run = turn.change(move |_| {
+                let result = steps.run_on(&mut taken_now, until);
+                (taken_now, result)
+            });
+            let (taken_now, result) = run.await;
+            *taken = taken_now;
+            let shortage = result.as_ref().err().and_then(FileError::shortage);
+            // On a full disk an undecided swap is given up, which leaves the old files as they are.
+            let may_pass = match shortage {
+                Some(Shortage::Space) => !Swap::is_undecided(*taken),
+                Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => true,
+                None => false,
+            };
+            match result {
+                Err(error) if may_pass && !self.context.is_stopping() && !partition.is_gone() => {
+                    if !is_told {
+                        tracing::warn!(%error, "cleaned segments wait to take the place of the old ones");
+                        is_told = true;
+                    }
+                    // Those who wait for this turn's end are told, since it may take long.
+                    let why = PartitionError::Shortage(Arc::new(error.into()));
+                    self.replies.refuse_parked(partition, &why);
+                    self.context.metrics().count(Counter::ShortageRetries, 1);
+                    executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+                }
+                result => return result,
+            }
+        }
+    }
+
+    /// The old files stay, and what was cleaned goes.
+    async fn give_up_swap(
+        &self,
+        partition: &Rc<HostedPartition>,
+        group: &SegmentGroup,
+        turn: DirectoryTurn,
+    ) {
+        let end_swap = |replica: &mut HostedReplica| replica.log_mut().end_swap(group, None);
+        end_swap(&mut partition.replica.borrow_mut());
+        drop(turn);
+        self.discard(partition, group).await;
+    }
+
+    /// Removes what was cleaned of a group and is not to take its place.
+    pub async fn discard(&self, partition: &Rc<HostedPartition>, group: &SegmentGroup) {
+        self.context
+            .files()
+            .close(group.cleaned_key(partition.log_id()));
+        let Some(turn) = partition.directory.turn().await else {
+            return;
+        };
+        let base_offset = group.base_offset();
+        let removed = turn.change(move |directory| swap::remove_cleaned(directory, base_offset));
+        if let Err(error) = removed.await {
+            tracing::warn!(%error, "what was cleaned in vain stays until the next start");
+        }
+        drop(turn);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::simulation::DiskFaults;
+    use crate::shard::test_shard::{TestShard, file_count};
+
+    #[test]
+    fn readers_find_the_newest_record_at_every_moment_of_a_swap() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("cleanup.policy", "compact")]).await;
+            shard.fill_segments(&partition, 6).await;
+            shard.disk.set_faults(DiskFaults {
+                stalls: 0.3,
+                stall: Duration::from_millis(50),
+                ..DiskFaults::default()
+            });
+            let _cleaner = executor::spawn_local(shard.parts.cleaner.clone().run());
+            shard
+                .pass(shard.parts.context.config().cleaner_backoff_ms / 1_000)
+                .await;
+            while shard.figures.counter(Counter::CleanerRuns) == 0 {
+                shard.parts.context.read_ahead().forget(partition.log_id());
+                assert!(
+                    shard
+                        .offsets(&partition, 0)
+                        .await
+                        .unwrap()
+                        .ends_with(&[4, 5])
+                );
+            }
+            assert_eq!(file_count(&partition, CLEANED_SUFFIX), 0);
+        });
+    }
+}

@@ -1,0 +1,179 @@
+//! The partitions that were appended to lately: each is checkpointed now and then, and put to rest when it goes idle. The others cost nothing.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::disk::OpenMode;
+use crate::io::{executor, fs};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::directory::DirectoryTurn;
+use crate::shard::hosted::list::PartitionList;
+use crate::shard::hosted::partition::{HostedPartition, Spare};
+use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::sealer::Sealer;
+use crate::storage::segment::segment_name;
+
+/// A partition that was not appended to for this long gives back its prepared space, chunks and open files.
+const IDLE_AFTER_MS: u64 = 10_000;
+
+/// Checkpoints that one shard starts in one tick; the others wait for the next.
+const CHECKPOINTS_PER_TICK_MAX: usize = 8;
+
+/// Bytes of one shard's logs that no checkpoint covers, which is what a recovery reads. Above it the partition that has most of them
+/// is checkpointed, whatever its last checkpoint's age.
+const UNCHECKPOINTED_BYTES_PER_SHARD_MAX: u64 = 2 * 1024 * 1024 * 1024;
+
+pub struct Activity {
+    context: Rc<ShardContext>,
+    checkpointer: Rc<Checkpointer>,
+    sealer: Rc<Sealer>,
+    active: PartitionList<HostedPartition>,
+}
+
+impl Activity {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        checkpointer: &Rc<Checkpointer>,
+        sealer: &Rc<Sealer>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            checkpointer: checkpointer.clone(),
+            sealer: sealer.clone(),
+            active: PartitionList::new(|it| &it.places.active),
+        })
+    }
+
+    /// Has the partition looked after until it is idle.
+    pub fn mark_active(&self, partition: &Rc<HostedPartition>) {
+        if !partition.is_gone() {
+            self.active.add(partition);
+        }
+    }
+
+    pub fn set_inactive(&self, partition: &HostedPartition) {
+        self.active.remove(partition);
+    }
+
+    /// Looks at the partitions appended to lately: checkpoints those whose last one is old, puts to rest those that went idle.
+    pub async fn look_after_active(&self) {
+        let now = self.context.clock().monotonic();
+        let interval = Duration::from_millis(self.context.config().checkpoint_interval_ms);
+        let mut checkpoints_left = CHECKPOINTS_PER_TICK_MAX;
+        let mut uncovered_bytes = 0;
+        let mut farthest_behind: Option<(u64, Rc<HostedPartition>)> = None;
+        for partition in self.active.members() {
+            let is_idle =
+                now.since(partition.last_append.get()) >= Duration::from_millis(IDLE_AFTER_MS);
+            if !partition.is_behind() {
+                // Where others change its files just now, it is not idle.
+                if is_idle && let Some(turn) = partition.directory.free_turn() {
+                    self.put_to_rest(&partition, turn).await;
+                }
+                continue;
+            }
+            let behind_bytes = partition.behind_bytes();
+            uncovered_bytes += behind_bytes;
+            let checkpoints = &partition.checkpoints;
+            let waits = checkpoints.not_before() > now;
+            if waits || checkpoints.is_under_way() || checkpoints_left == 0 {
+                continue;
+            }
+            if is_idle || now.since(checkpoints.last().at) >= interval {
+                checkpoints_left -= 1;
+                self.checkpoint_in_background(&partition);
+            } else if farthest_behind
+                .as_ref()
+                .is_none_or(|(most, _)| behind_bytes > *most)
+            {
+                farthest_behind = Some((behind_bytes, partition));
+            }
+        }
+        if uncovered_bytes > UNCHECKPOINTED_BYTES_PER_SHARD_MAX
+            && let Some((_, partition)) = farthest_behind
+        {
+            self.checkpoint_in_background(&partition);
+        }
+    }
+
+    fn checkpoint_in_background(&self, partition: &Rc<HostedPartition>) {
+        let (checkpointer, partition) = (self.checkpointer.clone(), partition.clone());
+        executor::spawn_background(async move {
+            drop(checkpointer.checkpoint(&partition, SyncBy::FlushMs).await);
+        })
+        .detach();
+    }
+
+    /// Frees what an idle partition holds: prepared space, open files, what of its memory is not cache.
+    pub async fn put_to_rest(&self, partition: &Rc<HostedPartition>, turn: DirectoryTurn) {
+        let to_cut = {
+            let mut replica = partition.replica.borrow_mut();
+            let log = replica.log_mut();
+            if !log.is_all_written() || !log.is_sealed_up() {
+                return;
+            }
+            let end = log.active().size();
+            let (key, path) = (log.active_key(), log.active().path().to_owned());
+            // From here on nothing has room: what comes waits for this turn's end.
+            let gives_back = log.space().give_back(end);
+            log.release_memory();
+            self.sealer
+                .store_indexes(partition, log.sealed().with_unstored_indexes());
+            gives_back.then_some((key, path, end))
+        };
+        self.set_inactive(partition);
+        if let Spare::Ready(_) = partition.preparation.spare.take() {
+            let _ = turn
+                .change(|dir| fs::remove_file(dir.join(segment_name::spare_file())))
+                .await;
+        }
+        if let Some((key, path, end)) = to_cut {
+            let cut = async {
+                self.context
+                    .files()
+                    .get(key, &path, OpenMode::Existing)
+                    .await?
+                    .truncate(end.0)
+                    .await
+            };
+            if let Err(error) = cut.await {
+                tracing::warn!(%error, "unused space was not given back");
+            }
+        }
+        drop(turn);
+        if !partition.preparation.is_under_way.get() {
+            self.context.files().close_log(partition.log_id());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Offset;
+    use crate::shard::test_shard::{TestShard, batch};
+
+    #[test]
+    fn an_idle_partition_is_checkpointed_gives_back_space_and_files_and_is_not_looked_at_again() {
+        TestShard::run(async |shard| {
+            let (partition, _untouched) =
+                (shard.create("t", &[]).await, shard.create("u", &[]).await);
+            let activity = &shard.parts.activity;
+            shard.produce(&partition, 100).await.unwrap();
+            activity.look_after_active().await;
+            assert_eq!(activity.active.members().len(), 1);
+            for _ in 0..2 {
+                shard.pass(40).await;
+                activity.look_after_active().await;
+            }
+            assert!(activity.active.members().is_empty() && !partition.is_behind());
+            assert!(shard.parts.context.files().is_empty());
+            let path = partition.replica.borrow().log().segment_path(Offset(0));
+            assert_eq!(
+                fs::metadata(path).unwrap().size_bytes(),
+                batch(100).len() as u64
+            );
+            shard.produce(&partition, 100).await.unwrap();
+        });
+    }
+}

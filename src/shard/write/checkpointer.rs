@@ -1,0 +1,201 @@
+//! Checkpoints: what a recovery needs to start where the log was when they were taken.
+//!
+//! ```text
+//! a snapshot of the log's end is taken, in one go
+//!   -> the log is synced up to there
+//!     -> in the directory's turn, unless a later one was faster: it is written
+//! ```
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::io::planted::Planted;
+use crate::model::Offset;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::checkpoints::{Checkpointed, SavedPoint};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::write::syncer::Syncer;
+use crate::storage::snapshot::Snapshot;
+
+/// How long a checkpoint that nobody waits for leaves the fdatasync to `flush.ms`. After that it asks for one.
+const CHECKPOINT_AWAITS_FLUSH_MS: u64 = 30_000;
+
+/// How long a checkpoint that nobody waits for, and that finds no room, waits before it is tried again.
+const CHECKPOINT_RETRY_MS: u64 = 1_000;
+
+/// Where the fdatasync comes from that a checkpoint needs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum SyncBy {
+    /// It is asked for now: somebody waits.
+    Request,
+    /// The next one that `flush.ms` brings will do; asked for only when that is far away.
+    FlushMs,
+}
+
+pub struct Checkpointer {
+    context: Rc<ShardContext>,
+    syncer: Rc<Syncer>,
+}
+
+impl Checkpointer {
+    pub fn new(context: &Rc<ShardContext>, syncer: &Rc<Syncer>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            syncer: syncer.clone(),
+        })
+    }
+
+    /// Completes when a checkpoint of everything appended so far, or of more, is on disk.
+    pub async fn checkpoint(
+        &self,
+        partition: &Rc<HostedPartition>,
+        sync_by: SyncBy,
+    ) -> Result<(), PartitionError> {
+        let checkpoints = &partition.checkpoints;
+        let _under_way = checkpoints.begin();
+        partition.until(HostedPartition::is_sealed_up).await?;
+        let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
+        // Of the moment of the snapshot: what is appended while it waits for its fdatasync, it does not cover.
+        let checkpointed = Checkpointed {
+            offset: snapshot.offset(),
+            at: self.context.clock().monotonic(),
+            size_bytes: partition.replica.borrow().log().size_bytes(),
+        };
+        if !Planted::CheckpointAhead.is_here() {
+            self.await_sync(partition, snapshot.offset(), sync_by)
+                .await?;
+        }
+        if Planted::ProducerSnapshotAhead.is_here() {
+            // Much is appended meanwhile, as where others use the directory for long.
+            executor::sleep(Duration::from_millis(500)).await;
+            snapshot.take_producers_again(partition.replica.borrow().producers());
+        }
+        let turn = partition.directory.turn().await;
+        let turn = turn.ok_or_else(|| partition.why_gone())?;
+        partition.check_usable()?;
+        let (segment, saved) = snapshot.saves();
+        let point = SavedPoint {
+            offset: snapshot.offset(),
+            segment,
+            log_start: snapshot.log_start(),
+            high_watermark: snapshot
+                .raise_high_watermark(partition.replica.borrow().confirmed_end()),
+        };
+        if !checkpoints.is_news(number, point) {
+            return Ok(());
+        }
+        if !partition.replica.borrow().log().may_save_indexes(segment) {
+            // Sealed meanwhile, and its index files are whole.
+            snapshot.leave_indexes();
+        }
+        let before = checkpoints.last().offset;
+        let written = turn.change(move |dir| snapshot.write(dir, before)).await;
+        match written {
+            Ok(()) => {
+                let mut replica = partition.replica.borrow_mut();
+                replica.log_mut().on_indexes_saved(segment, saved);
+                checkpoints.on_written(number, point, checkpointed);
+                drop(turn);
+                Ok(())
+            }
+            Err(_) if partition.is_gone() => Err(partition.why_gone()),
+            Err(error) => {
+                if error.shortage().is_none() {
+                    self.context.log_dir().fail(&error);
+                }
+                let retry_at =
+                    self.context.clock().monotonic() + Duration::from_millis(CHECKPOINT_RETRY_MS);
+                checkpoints.put_off(retry_at);
+                Err(PartitionError::Checkpoint(Arc::new(error)))
+            }
+        }
+    }
+
+    /// Completes when the log is synced up to `offset`.
+    async fn await_sync(
+        &self,
+        partition: &Rc<HostedPartition>,
+        offset: Offset,
+        sync_by: SyncBy,
+    ) -> Result<(), PartitionError> {
+        let is_written =
+            |it: &HostedPartition| it.replica.borrow().log().written().offset >= offset;
+        partition.until(is_written).await?;
+        let is_synced = |it: &HostedPartition| it.replica.borrow().log().synced().offset >= offset;
+        if sync_by == SyncBy::FlushMs {
+            let patience = Duration::from_millis(CHECKPOINT_AWAITS_FLUSH_MS);
+            let synced = executor::timeout(patience, partition.until(is_synced));
+            if let Ok(result) = synced.await {
+                return result;
+            }
+        }
+        if !is_synced(partition) {
+            self.syncer.request(partition);
+        }
+        partition.until(is_synced).await
+    }
+}
+
+fn snapshot_of(partition: &HostedPartition) -> Snapshot {
+    let replica = partition.replica.borrow();
+    Snapshot::take(
+        partition.partition,
+        replica.log(),
+        replica.producers(),
+        replica.confirmed_end(),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::{TestShard, stored_checkpoint};
+
+    #[test]
+    fn a_checkpoint_syncs_the_log_and_stores_the_high_watermark_apart_from_the_end() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 100).await.unwrap();
+            shard.add_silent_follower(&partition).await;
+            let _unconfirmed = shard.produce(&partition, 100);
+            shard
+                .parts
+                .checkpointer
+                .checkpoint(&partition, SyncBy::Request)
+                .await
+                .unwrap();
+            assert_eq!(partition.replica.borrow().log().synced().offset, Offset(2));
+            let stored = stored_checkpoint(&partition);
+            assert_eq!(
+                (stored.high_watermark.offset, stored.recovery_point.offset),
+                (Offset(1), Offset(2))
+            );
+        });
+    }
+
+    #[test]
+    fn a_checkpoint_that_finds_no_room_is_put_off_and_breaks_nothing() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 100).await.unwrap();
+            let checkpoint = || {
+                shard
+                    .parts
+                    .checkpointer
+                    .checkpoint(&partition, SyncBy::Request)
+            };
+            shard.disk.set_full(true);
+            assert!(matches!(
+                checkpoint().await,
+                Err(PartitionError::Checkpoint(_))
+            ));
+            assert!(partition.checkpoints.not_before() > shard.parts.context.clock().monotonic());
+            shard.disk.set_full(false);
+            checkpoint().await.unwrap();
+            assert!(!partition.is_behind());
+        });
+    }
+}

@@ -1,0 +1,357 @@
+//! Produce: a partition's batches are checked and appended in the order in which they came, and answered when they are confirmed.
+//!
+//! A batch that must wait, for a long check or for room in the log, is *parked*, and so is every later batch of its partition.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+
+use crate::io::executor;
+use crate::metrics::{Counter, Stage};
+use crate::model::api_key::PRODUCE;
+use crate::partition::checked_batch::CheckedBatch;
+use crate::partition::replica::Outcome;
+use crate::shard::call::{Call, ReplyTo};
+use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, PartitionError};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::cache::Cache;
+use crate::shard::hosted::parked::{BatchSource, Parked, UncheckedBatch};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::hosted::token::AppendToken;
+use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
+use crate::shard::write::checker::Checker;
+use crate::shard::write::flusher::Flusher;
+use crate::shard::write::preparer::Preparer;
+use crate::storage::log::Admission;
+
+/// What the checks of one produce request's batches cost at once, in bytes of a CRC: less than a millisecond. What costs more, or cannot be
+/// known before, as with compressed batches, is checked in steps; the batches of its partition that come after it wait for it.
+const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+pub struct Intake {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    replies: Rc<Replies>,
+    cache: Rc<Cache>,
+    preparer: Rc<Preparer>,
+    flusher: Rc<Flusher>,
+    checker: Checker,
+}
+
+impl Intake {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        replies: &Rc<Replies>,
+        cache: &Rc<Cache>,
+        preparer: &Rc<Preparer>,
+        flusher: &Rc<Flusher>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            replies: replies.clone(),
+            cache: cache.clone(),
+            preparer: preparer.clone(),
+            flusher: flusher.clone(),
+            checker: Checker::new(context),
+        })
+    }
+
+    pub fn append(self: &Rc<Self>, request: AppendRequest, reply: ReplyTo<Vec<AppendReply>>) {
+        let AppendRequest { items, sent_at } = request;
+        let started = self.context.clock().monotonic();
+        let metrics = self.context.metrics();
+        metrics.record_stage(
+            PRODUCE,
+            Stage::Queue,
+            started.since(sent_at).as_nanos() as u64,
+        );
+
+        match ReplyGroup::open(items.len(), reply) {
+            Ok(slots) => {
+                let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
+                for (item, slot) in items.into_iter().zip(slots) {
+                    let token = AppendToken::new(slot, &self.context);
+                    match self.admit(&item) {
+                        Ok(partition) => {
+                            let batch = UncheckedBatch {
+                                records: item.records,
+                                source: BatchSource::Producer,
+                                token,
+                            };
+                            self.append_unchecked(&partition, batch, &mut at_once_bytes);
+                        }
+                        Err(why) => self.replies.refuse(token, why),
+                    }
+                }
+            }
+            Err(Complete { reply, replies }) => self.context.router().answer(reply, replies),
+        }
+        let executed = self.context.clock().monotonic().since(started);
+        metrics.record_stage(PRODUCE, Stage::Execute, executed.as_nanos() as u64);
+    }
+
+    /// Appends a batch that the broker itself wrote, if its partition can take one; what a topic asks of its producers does not hold
+    /// for it. A shard that stops still appends what it has begun.
+    pub fn append_own(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        records: Bytes,
+    ) -> Call<Vec<AppendReply>> {
+        let (reply, call) = self.context.router().open_call();
+
+        let token = AppendToken::new(ReplySlot::of_one(reply), &self.context);
+        let source = BatchSource::Broker;
+        match self.checker.check_takes(partition, source) {
+            Err(why) => self.replies.refuse(token, why),
+            Ok(()) => {
+                let batch = UncheckedBatch {
+                    records,
+                    source,
+                    token,
+                };
+                let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
+                self.append_unchecked(partition, batch, &mut at_once_bytes);
+            }
+        }
+        call
+    }
+
+    /// The item's partition, if it takes a producer's batch at present.
+    fn admit(&self, item: &AppendItem) -> Result<Rc<HostedPartition>, PartitionError> {
+        if self.context.is_stopping() {
+            return Err(PartitionError::Stopping);
+        }
+        let partition = self.table.led(item.partition)?;
+        self.checker
+            .check_takes(&partition, BatchSource::Producer)?;
+        if let Some(why) = partition.write_shortage() {
+            return Err(PartitionError::Shortage(why));
+        }
+        let in_sync_count = partition.replica.borrow().leader()?.in_sync_count();
+        let needed_count = partition.config.get().min_insync_replica_count;
+        if item.needs_all && in_sync_count < needed_count {
+            return Err(PartitionError::NotEnoughReplicas {
+                in_sync_count,
+                needed_count,
+            });
+        }
+        Ok(partition)
+    }
+
+    /// Checks and appends at once, or parks. `at_once_bytes`: what checks may still cost before the request gives way to others.
+    fn append_unchecked(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        batch: UncheckedBatch,
+        at_once_bytes: &mut usize,
+    ) {
+        let checked = if partition.parked.is_empty() {
+            self.checker.check_at_once(partition, &batch, at_once_bytes)
+        } else {
+            Ok(None)
+        };
+        match checked {
+            Ok(Some(valid)) => {
+                self.append_checked(
+                    partition,
+                    CheckedBatch::of(valid, batch.records),
+                    batch.token,
+                );
+                self.make_room(partition);
+            }
+            Ok(None) => {
+                partition.parked.push(Parked::Unchecked(batch));
+                self.check_parked(partition);
+            }
+            Err(why) => self.replies.refuse(batch.token, why),
+        }
+    }
+
+    /// Hands the partition's next batch to its replica. False where the log has no room: the batch is the first of the parked ones then.
+    fn append_checked(
+        &self,
+        partition: &Rc<HostedPartition>,
+        batch: CheckedBatch,
+        token: AppendToken,
+    ) -> bool {
+        let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
+        let outcome = if partition.preparation.is_rolling.get() {
+            Outcome::NotNow(Admission::AfterRoll)
+        } else {
+            self.cache
+                .counting(partition, |it| it.append(&batch, wall, now.as_ns()))
+        };
+        let mut replica = partition.replica.borrow_mut();
+        let (answer, confirm_at) = match outcome {
+            Outcome::NotNow(_) => {
+                partition.parked.put_back(batch, token);
+                return false;
+            }
+            Outcome::NotLeader => {
+                self.replies.refuse(token, PartitionError::NotLeader);
+                return true;
+            }
+            Outcome::Refused { why, confirm_at } => {
+                (Err(PartitionError::Producer(why)), confirm_at)
+            }
+            Outcome::InLog {
+                base_offset,
+                log_append_time,
+                confirm_at,
+            } => {
+                let metrics = self.context.metrics();
+                metrics.count(Counter::BatchesAppended, 1);
+                metrics.count(Counter::RecordsAppended, batch.header().record_count as u64);
+                let done = AppendDone {
+                    base_offset,
+                    log_append_time,
+                    log_start: replica.log().start(),
+                };
+                (Ok(done), confirm_at)
+            }
+        };
+        let leader = replica.leader_mut().expect("only a leader judges a batch");
+        let ready = leader.wait_for_ack(confirm_at, token.appended(answer, now));
+        drop(replica);
+        partition.last_append.set(now);
+        self.flusher.mark_dirty(partition);
+        if let Some(token) = ready {
+            token.answer(&self.context);
+        }
+        true
+    }
+
+    /// Has the batches checked that wait for it, if nobody does yet. What takes no longer than a step is appended within this call.
+    fn check_parked(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        if !partition.parked.begin_check() {
+            return;
+        }
+        let (intake, partition) = (self.clone(), partition.clone());
+        executor::spawn_local(async move {
+            while let Some(UncheckedBatch {
+                records,
+                source,
+                token,
+            }) = partition.parked.next_unchecked()
+            {
+                match intake
+                    .checker
+                    .check_in_steps(&partition, records, source)
+                    .await
+                {
+                    Ok(batch) => {
+                        intake.append_checked(&partition, batch, token);
+                    }
+                    Err(why) => {
+                        intake.replies.refuse(token, why.clone());
+                        // It passes: what came later must not be appended before this one is sent again.
+                        if matches!(why, PartitionError::NoRoom(_)) {
+                            intake.replies.refuse_parked(&partition, &why);
+                        }
+                    }
+                }
+            }
+            partition.changes.notify();
+            intake.make_room(&partition);
+        })
+        .detach();
+    }
+
+    /// Has space prepared if the partition needs some and nobody prepares it yet, and appends what waits for it.
+    fn make_room(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        let is_under_way = &partition.preparation.is_under_way;
+        if is_under_way.get() || !self.lacks_room(partition) {
+            return;
+        }
+        is_under_way.set(true);
+        let (intake, partition) = (self.clone(), partition.clone());
+        executor::spawn_local(async move {
+            if let Err(why) = intake.prepare_and_append(&partition).await {
+                intake.replies.refuse_parked(&partition, &why);
+            }
+            partition.preparation.is_under_way.set(false);
+            partition.changes.notify();
+        })
+        .detach();
+    }
+
+    async fn prepare_and_append(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+    ) -> Result<(), PartitionError> {
+        loop {
+            self.preparer.prepare(partition).await?;
+            partition.check_usable()?;
+            while let Some((batch, token)) = partition.parked.take_checked() {
+                if !self.append_checked(partition, batch, token) {
+                    break;
+                }
+            }
+            self.check_parked(partition);
+            if !self.lacks_room(partition) {
+                return Ok(());
+            }
+        }
+    }
+
+    fn lacks_room(&self, partition: &HostedPartition) -> bool {
+        partition.parked.first_checked().is_some() || self.preparer.has_work(partition)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metrics::Gauge;
+    use crate::model::Offset;
+    use crate::record::Codec;
+    use crate::shard::disk_guard::Room;
+    use crate::shard::test_shard::{TestShard, batch, builder};
+
+    #[test]
+    fn batches_keep_their_order_through_long_checks_and_waits_for_room() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let compressed = builder(900_000).codec(Codec::Lz4).build().into();
+            let large = batch(TestShard::LARGE_BYTES);
+            let batches = [compressed, batch(10), large.clone(), large, batch(10)];
+            for (ack, offset) in batches
+                .map(|it| shard.append(&partition, it))
+                .into_iter()
+                .zip(0..)
+            {
+                assert_eq!(ack.await.unwrap(), Offset(offset));
+            }
+            assert_eq!(shard.figures.gauge(Gauge::AcksWaiting), 0);
+        });
+    }
+
+    #[test]
+    fn batches_after_one_that_found_the_disk_full_are_refused_with_it() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let acks = [10; 3].map(|bytes| shard.produce(&partition, bytes));
+            shard.parts.context.log_dir().set_room(Room::Reserve);
+            let [checked_before, second, third] = acks;
+            assert!(checked_before.await.is_ok());
+            assert!(matches!(second.await, Err(PartitionError::NoRoom(_))));
+            shard.parts.context.log_dir().set_room(Room::Free);
+            assert!(matches!(third.await, Err(PartitionError::NoRoom(_))));
+        });
+    }
+
+    #[test]
+    fn acks_all_is_refused_below_min_insync_replicas() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("min.insync.replicas", "2")]).await;
+            assert!(matches!(
+                shard.produce(&partition, 10).await,
+                Err(PartitionError::NotEnoughReplicas { .. })
+            ));
+        });
+    }
+}

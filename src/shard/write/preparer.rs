@@ -1,0 +1,409 @@
+//! Space ahead of the log's end, made in the background: the next step of the active segment, or the next segment.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::io::disk::{DiskError, OpenMode};
+use crate::io::file_error::FileError;
+use crate::io::os_error::Shortage;
+use crate::io::planted::Planted;
+use crate::io::{dir, executor, fs};
+use crate::model::FilePosition;
+use crate::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::cache::Cache;
+use crate::shard::hosted::directory::DirectoryTurn;
+use crate::shard::hosted::partition::{HostedPartition, Spare};
+use crate::shard::hosted::replies::Replies;
+use crate::shard::write::flusher::Flusher;
+use crate::shard::write::sealer::Sealer;
+use crate::storage::log::{Admission, SegmentKey};
+use crate::storage::segment::next_segment::NextSegment;
+use crate::storage::segment::segment_name;
+
+/// See `let_seals_catch_up`.
+const ROLL_AWAITS_SEAL_MS: u64 = 500;
+
+/// What a partition needs before it can take what waits, or soon.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Need {
+    Step(FilePosition),
+    Segment {
+        first_bytes: u64,
+    },
+    /// The active segment is half full: the next one is made ready.
+    Spare,
+}
+
+pub struct Preparer {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    cache: Rc<Cache>,
+    sealer: Rc<Sealer>,
+    flusher: Rc<Flusher>,
+}
+
+impl Preparer {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        cache: &Rc<Cache>,
+        sealer: &Rc<Sealer>,
+        flusher: &Rc<Flusher>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            cache: cache.clone(),
+            sealer: sealer.clone(),
+            flusher: flusher.clone(),
+        })
+    }
+
+    pub fn has_work(&self, partition: &HostedPartition) -> bool {
+        !partition.is_gone() && self.need(partition).is_some()
+    }
+
+    /// Completes when the partition has the next thing that it needs. The error is what the batches that wait for room are to be told.
+    pub async fn prepare(&self, partition: &Rc<HostedPartition>) -> Result<(), PartitionError> {
+        self.let_seals_catch_up(partition).await;
+        let turn = partition.directory.turn().await;
+        let turn = turn.ok_or_else(|| partition.why_gone())?;
+        let state = &partition.preparation;
+        // What it needs may have changed while others had their turn.
+        let prepared = match self.need(partition) {
+            None => return Ok(()),
+            Some(Need::Step(to)) => self.prepare_step(partition, to, &turn).await,
+            Some(Need::Segment { first_bytes }) => {
+                state.is_rolling.set(true);
+                let prepared = self.prepare_segment(partition, first_bytes, &turn).await;
+                state.is_rolling.set(false);
+                prepared
+            }
+            Some(Need::Spare) => {
+                self.prepare_spare(partition, &turn).await;
+                return Ok(());
+            }
+        };
+        if partition.is_gone() {
+            return Err(partition.why_gone());
+        }
+        let Err(error) = prepared else {
+            state.is_out_of_space.set(false);
+            return Ok(());
+        };
+        let why = self.space_error(error);
+        let is_told = matches!(why, PartitionError::Shortage(_));
+        if !is_told && !state.is_out_of_space.replace(true) {
+            let (topic, index) = (&partition.topic, partition.partition.partition);
+            tracing::warn!(%topic, partition = %index, reason = %why, "no space: batches are refused");
+        }
+        Err(why)
+    }
+
+    /// The log goes on in a new segment, which has no space until something is appended, if `is_due` when nobody else changes its files.
+    /// Completes when the one before is sealed. In memory first: a start that finds no file of the new segment lets the log end in the one
+    /// before, at the same offset.
+    pub async fn roll_if(
+        &self,
+        partition: &Rc<HostedPartition>,
+        is_due: impl Fn(&HostedPartition) -> bool,
+    ) {
+        if !is_due(partition) {
+            return;
+        }
+        let Some(turn) = partition.directory.turn().await else {
+            return;
+        };
+        if partition.is_gone() || !is_due(partition) {
+            return;
+        }
+        self.roll(partition, FilePosition::ZERO);
+        let path = partition.replica.borrow().log().active().path().to_owned();
+        let made = turn.change(move |directory| {
+            // An empty file says where the log goes on, should the checkpoint be lost.
+            fs::File::create(&path).map_err(FileError::of("create", &path))?;
+            dir::sync_dir(directory)
+        });
+        let made = made.await;
+        // What is appended from here on waits for space.
+        drop(turn);
+        match made {
+            Ok(()) => {}
+            // What is appended next makes the file, and has its directory synced.
+            Err(error) if error.shortage().is_some() => {
+                tracing::debug!(%error, "no file was made for the segment that follows an expired one");
+            }
+            Err(error) => self.replies.fail(partition, &error),
+        }
+
+        drop(partition.until(HostedPartition::is_sealed_up).await);
+    }
+
+    /// Where segments fill faster than they are sealed, a log would never be sealed up, and never have a checkpoint. So a roll waits while
+    /// somebody wants one, though not for ever: the system may be short of what a seal needs.
+    async fn let_seals_catch_up(&self, partition: &HostedPartition) {
+        let is_roll = matches!(self.need(partition), Some(Need::Segment { .. }));
+        if is_roll && partition.checkpoints.is_under_way() {
+            let patience = Duration::from_millis(ROLL_AWAITS_SEAL_MS);
+            let waited =
+                executor::timeout(patience, partition.until(HostedPartition::is_sealed_up)).await;
+            drop(waited);
+        }
+    }
+
+    fn need(&self, partition: &HostedPartition) -> Option<Need> {
+        let replica = partition.replica.borrow();
+        let log = replica.log();
+        let space = &log.active().space;
+        if let Some(first) = partition.parked.first_checked() {
+            let batch_bytes = first.size_bytes() as u64;
+            if log.admission(first.header(), self.context.append_time()) == Admission::AfterRoll {
+                return Some(Need::Segment {
+                    first_bytes: batch_bytes,
+                });
+            }
+            let end = log.active().size().plus(batch_bytes);
+            return space.next_step(end).map(Need::Step);
+        }
+        let end = log.active().size();
+        if let Some(to) = space.next_step(end) {
+            return Some(Need::Step(to));
+        }
+        let is_half_full = end.0 >= partition.config.get().segment_bytes / 2;
+
+        (is_half_full && partition.preparation.spare.get() == Spare::Absent).then_some(Need::Spare)
+    }
+
+    async fn prepare_step(
+        &self,
+        partition: &HostedPartition,
+        to: FilePosition,
+        _turn: &DirectoryTurn,
+    ) -> Result<(), DiskError> {
+        let (key, path) = {
+            let replica = partition.replica.borrow();
+            let log = replica.log();
+            (log.active_key(), log.active().path().to_owned())
+        };
+        let is_new = self.context.files().opened(key).is_none()
+            && partition.replica.borrow().log().active().size() == FilePosition::ZERO;
+        let before = partition.replica.borrow().log().active().space.prepared();
+        let result = async {
+            let file = self
+                .context
+                .files()
+                .get(key, &path, OpenMode::Create)
+                .await?;
+            let allocated = file.allocate(to.0).await;
+            if allocated.is_err() {
+                // The file may have got longer all the same, up to the last block of the disk. Nothing was appended there.
+                let _ = file.truncate(before.0).await;
+            }
+            allocated
+        }
+        .await;
+        if is_new {
+            partition.new_names.on_made();
+        }
+        result?;
+        partition.replica.borrow_mut().log_mut().space().on_step(to);
+        Ok(())
+    }
+
+    /// Makes the next segment, of the spare file if there is one, and rolls to it. Its file has a segment's name only once nothing more can
+    /// fail: else the name would stay where the log goes on in the segment before, see [`NextSegment`].
+    async fn prepare_segment(
+        &self,
+        partition: &Rc<HostedPartition>,
+        first_bytes: u64,
+        turn: &DirectoryTurn,
+    ) -> Result<(), DiskError> {
+        let (key, next) = {
+            let replica = partition.replica.borrow();
+            let (log, base_offset) = (replica.log(), replica.log().end().offset);
+            (
+                SegmentKey::appended(log.id(), base_offset),
+                NextSegment::new(log.directory(), base_offset),
+            )
+        };
+        let prepared = match self
+            .make_next(partition, key, &next, first_bytes, turn)
+            .await
+        {
+            Ok(prepared) => prepared,
+            Err(error) => {
+                self.context.files().close(key);
+                turn.change(move |_| {
+                    if Planted::FailedRollStays.is_here() {
+                        drop(next.put_in_place());
+                    } else {
+                        next.give_up();
+                    }
+                })
+                .await;
+                return Err(error);
+            }
+        };
+        if partition.is_gone() {
+            // Deleted meanwhile: the file goes with its directory.
+            return Ok(());
+        }
+        partition.new_names.on_made();
+        let end = partition.replica.borrow().log().end().offset;
+        assert_eq!(
+            end, key.segment,
+            "what comes while the next segment is made waits for it"
+        );
+        self.roll(partition, prepared);
+        Ok(())
+    }
+
+    fn roll(&self, partition: &Rc<HostedPartition>, prepared: FilePosition) {
+        self.cache
+            .counting(partition, |it| it.log_mut().roll(prepared));
+        // What the roll closed is written, and the full segment sealed, though nothing may follow in the new one.
+        self.flusher.mark_dirty(partition);
+        self.sealer.seal_written(partition);
+    }
+
+    /// The next segment's file: open, with space, under its name. The space it has.
+    async fn make_next(
+        &self,
+        partition: &HostedPartition,
+        key: SegmentKey,
+        next: &NextSegment,
+        first_bytes: u64,
+        turn: &DirectoryTurn,
+    ) -> Result<FilePosition, DiskError> {
+        let spare = partition.preparation.spare.replace(Spare::Failed);
+        let file = self
+            .context
+            .files()
+            .get(key, next.spare_path(), OpenMode::Create);
+        let file = file.await?;
+        let prepared = match spare {
+            Spare::Ready(prepared) if prepared.0 >= first_bytes => prepared,
+            _ => {
+                let prepared = segment_space(partition, first_bytes);
+                file.allocate(prepared.0).await?;
+                prepared
+            }
+        };
+        let names = next.clone();
+        // A power cut that kept this name and lost that of the segment before would leave a log that begins here.
+        let has_unsynced_names = partition.new_names.are_there();
+        let renamed = turn.change(move |directory| {
+            if has_unsynced_names {
+                dir::sync_dir(directory)?;
+            }
+            names.put_in_place()
+        });
+        renamed.await?;
+        file.note_renamed(next.segment_path());
+        partition.preparation.spare.set(Spare::Absent);
+        Ok(prepared)
+    }
+
+    /// Makes the file that will become the next segment. It is only a help: without it the roll makes one.
+    async fn prepare_spare(&self, partition: &HostedPartition, turn: &DirectoryTurn) {
+        let path = turn.path().join(segment_name::spare_file());
+        let prepared = segment_space(partition, 0);
+        let made = async {
+            let file = self
+                .context
+                .files()
+                .open_apart(&path, OpenMode::Create)
+                .await?;
+            file.allocate(prepared.0).await
+        };
+        match made.await {
+            Ok(()) => partition.preparation.spare.set(Spare::Ready(prepared)),
+            Err(error) => {
+                tracing::debug!(%error, "no file was prepared as the next segment");
+                partition.preparation.spare.set(Spare::Failed);
+                let _ = turn.change(move |_| fs::remove_file(&path)).await;
+            }
+        }
+    }
+
+    /// What a refusal for want of space says; a full disk is not a broken one, nor is a process without descriptors.
+    fn space_error(&self, error: DiskError) -> PartitionError {
+        match error.shortage() {
+            Some(Shortage::Space) => PartitionError::DiskFull(Arc::new(error)),
+            Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {
+                PartitionError::Shortage(Arc::new(error))
+            }
+            None => {
+                self.context.log_dir().fail(&error);
+                PartitionError::LogDirOffline(error.to_string().into())
+            }
+        }
+    }
+}
+
+/// The space that a new segment starts with: one that follows a full segment is likely to fill as well.
+fn segment_space(partition: &HostedPartition, first_bytes: u64) -> FilePosition {
+    let prepared = partition
+        .config
+        .get()
+        .segment_bytes
+        .min(PREPARE_STEP_BYTES_MAX)
+        .max(first_bytes);
+    FilePosition(prepared.next_multiple_of(PREPARE_STEP_BYTES_MIN))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::Offset;
+    use crate::shard::test_shard::{TestShard, file_count};
+
+    #[test]
+    fn a_full_disk_refuses_a_batch_before_it_has_an_offset() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.disk.set_full(true);
+            assert!(matches!(
+                shard.produce(&partition, 100).await,
+                Err(PartitionError::DiskFull(_))
+            ));
+            shard.disk.set_full(false);
+            assert_eq!(shard.produce(&partition, 100).await.unwrap(), Offset(0));
+        });
+    }
+
+    #[test]
+    fn a_half_full_segment_has_a_spare_so_that_its_roll_needs_no_space() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 1).await;
+            assert!(matches!(partition.preparation.spare.get(), Spare::Ready(_)));
+            shard.disk.set_full(true);
+            shard.fill_segments(&partition, 1).await;
+            assert_eq!(file_count(&partition, ".log"), 2);
+        });
+    }
+
+    #[test]
+    fn nothing_is_appended_during_a_roll_though_the_batch_that_asked_for_it_was_refused() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 1).await;
+            let large = shard.produce(&partition, TestShard::LARGE_BYTES);
+            assert!(partition.preparation.is_rolling.get());
+            shard
+                .parts
+                .replies
+                .refuse_parked(&partition, &PartitionError::NotLeader);
+            assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(1));
+            assert!(large.await.is_err());
+            assert_eq!(
+                partition.replica.borrow().log().active().base_offset(),
+                Offset(1)
+            );
+        });
+    }
+}

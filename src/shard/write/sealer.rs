@@ -1,0 +1,202 @@
+//! Sealing: a segment whose last write has completed gets its exact length and its index files.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::disk::{DiskError, OpenMode};
+use crate::io::executor;
+use crate::metrics::Counter;
+use crate::model::limits::SHORTAGE_RETRY_MS;
+use crate::shard::context::ShardContext;
+use crate::shard::disk_guard::Room;
+use crate::shard::hosted::directory::DirectoryTurn;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::storage::directory::partition_files;
+use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::storage::segment::sealed_segments::ToSeal;
+
+pub struct Sealer {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    checkpointer: Rc<Checkpointer>,
+}
+
+impl Sealer {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        checkpointer: &Rc<Checkpointer>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            checkpointer: checkpointer.clone(),
+        })
+    }
+
+    /// Begins to seal every segment that is ready for it, in the background.
+    pub fn seal_written(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        let to_seal = partition.replica.borrow_mut().log_mut().take_to_seal();
+        for segment in to_seal {
+            let (sealer, partition) = (self.clone(), partition.clone());
+            executor::spawn_background(async move { sealer.seal(&partition, segment).await })
+                .detach();
+        }
+    }
+
+    /// Cuts a full segment to its exact length, stores its indexes, and then a checkpoint that says so. A start that comes between two of
+    /// these finds zeros at the segment's end, or no whole indexes; both it puts right from the batches, since its recovery point still lies
+    /// in this segment or before it.
+    async fn seal(&self, partition: &Rc<HostedPartition>, segment: ToSeal) {
+        let turn = loop {
+            // What takes long is done before the turn.
+            let synced = self.sync_full(&segment).await;
+            let Some(turn) = partition.directory.turn().await else {
+                return;
+            };
+            let cut = match synced {
+                Ok(()) => self.cut(&segment, &turn).await,
+                Err(error) => Err(error),
+            };
+            let Err(error) = cut else {
+                break turn;
+            };
+            drop(turn);
+            if error.shortage().is_none() {
+                return self.replies.fail(partition, &error);
+            }
+            if partition.check_usable().is_err() {
+                return;
+            }
+            // Until then the file is longer than its batches, which a start would cut as well.
+            self.context.metrics().count(Counter::ShortageRetries, 1);
+            executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+        };
+        let index_tail = segment.index_tail;
+        let base_offset = segment.key.segment;
+        let stored = turn.change(move |directory| {
+            let stored = index_tail.write_if_there_is_space(directory);
+            if stored.is_err() {
+                // Nobody knows what they hold; missing ones are made anew.
+                let _ = partition_files::remove_indexes(directory, base_offset);
+            }
+            stored
+        });
+        let stored = stored.await;
+        let shown = segment.path.display();
+        match &stored {
+            Ok(true) => {}
+            Ok(false) => {
+                tracing::warn!(segment = %shown, "the disk has no room for a segment's indexes: they stay in memory");
+            }
+            Err(error) => {
+                tracing::warn!(segment = %shown, %error, "a segment's indexes were not stored: they stay in memory");
+            }
+        }
+        partition
+            .replica
+            .borrow_mut()
+            .log_mut()
+            .on_sealed(base_offset, matches!(stored, Ok(true)));
+        drop(turn);
+        partition.changes.notify();
+        self.context.metrics().count(Counter::SegmentsSealed, 1);
+        // Where others are still to be sealed, the last one of them sees to it.
+        if partition.is_sealed_up() {
+            drop(
+                self.checkpointer
+                    .checkpoint(partition, SyncBy::Request)
+                    .await,
+            );
+        }
+    }
+
+    async fn sync_full(&self, segment: &ToSeal) -> Result<(), DiskError> {
+        let file = self
+            .context
+            .files()
+            .get(segment.key, &segment.path, OpenMode::Existing);
+        file.await?.fdatasync().await
+    }
+
+    async fn cut(&self, segment: &ToSeal, _turn: &DirectoryTurn) -> Result<(), DiskError> {
+        let file = self
+            .context
+            .files()
+            .get(segment.key, &segment.path, OpenMode::Existing)
+            .await?;
+        file.truncate(segment.size.0).await?;
+        file.fdatasync().await
+    }
+
+    /// Writes the indexes that only memory has, in the background, if there is space by now.
+    pub fn store_indexes(&self, partition: &Rc<HostedPartition>, unstored: Vec<Rc<SealedSegment>>) {
+        if unstored.is_empty() || self.context.log_dir().room() != Room::Free {
+            return;
+        }
+        let partition = partition.clone();
+        executor::spawn_background(async move {
+            for segment in unstored {
+                let Some(turn) = partition.directory.turn().await else {
+                    return;
+                };
+                let is_here = |it: &Rc<SealedSegment>| Rc::ptr_eq(it, &segment);
+                let is_left = partition.replica.borrow().log().sealed().iter().any(is_here);
+                let Some(indexes) = segment.unstored_indexes().filter(|_| is_left) else {
+                    continue;
+                };
+                let files = indexes.to_files();
+                let stored =
+                    turn.change(move |directory| files.write_if_there_is_space(directory)).await;
+                drop(turn);
+                match stored {
+                    Ok(true) => {
+                        segment.note_indexes_stored();
+                        segment.release_indexes();
+                    }
+                    Ok(false) => return,
+                    Err(error) => {
+                        let shown = segment.path().display();
+                        tracing::warn!(segment = %shown, %error, "a segment's indexes stay in memory");
+                        return;
+                    }
+                }
+            }
+        })
+        .detach();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::io::fs;
+    use crate::model::Offset;
+    use crate::shard::test_shard::{TestShard, file_count, stored_checkpoint};
+
+    #[test]
+    fn a_full_segment_is_cut_to_its_batches_and_the_recovery_point_leaves_it() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 2).await;
+            let sealed = partition
+                .replica
+                .borrow()
+                .log()
+                .sealed()
+                .find(Offset(0))
+                .cloned()
+                .unwrap();
+            assert_eq!(
+                fs::metadata(sealed.path()).unwrap().size_bytes(),
+                sealed.size().0
+            );
+            assert_eq!(file_count(&partition, "00.timeindex"), 1);
+            assert_eq!(
+                stored_checkpoint(&partition).recovery_point.segment,
+                Offset(1)
+            );
+        });
+    }
+}

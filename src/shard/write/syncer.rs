@@ -1,0 +1,321 @@
+//! Group commit: one round of fdatasyncs covers every partition that asked before it began.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::config::TopicConfig;
+use crate::io::clock::Monotonic;
+use crate::io::disk::{DiskError, OpenMode};
+use crate::io::file_error::FileError;
+use crate::io::os_error::Shortage;
+use crate::io::{blocking, dir, executor};
+use crate::metrics::Counter;
+use crate::model::limits::SHORTAGE_RETRY_MS;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::list::PartitionList;
+use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
+use crate::shard::hosted::replies::Replies;
+use crate::storage::log::{LogId, SegmentKey};
+
+/// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
+const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
+
+/// Written bytes of one shard that no fdatasync covers, above which one is begun before `flush.ms` is over. A device keeps writes waiting
+/// while it empties its cache, for as long as there is something in it.
+const SYNC_AHEAD_BYTES: u64 = 256 * 1024;
+
+/// Between two syncs of a shard that are begun before `flush.ms` is over.
+const SYNC_AHEAD_INTERVAL_MS: u128 = 4;
+
+/// A longer `flush.ms` counts as this: a year.
+const FLUSH_MS_MAX: u64 = 365 * 24 * 3_600_000;
+
+/// What ended a sync. Unless it was a shortage nobody knows what is on disk.
+#[derive(Debug, thiserror::Error)]
+enum SyncError {
+    #[error(transparent)]
+    File(#[from] DiskError),
+    #[error(transparent)]
+    Directory(#[from] FileError),
+}
+
+impl SyncError {
+    /// What was short before anything was asked of the disk.
+    fn shortage(&self) -> Option<Shortage> {
+        match self {
+            Self::File(error) => error.shortage(),
+            Self::Directory(error) => error.shortage(),
+        }
+    }
+}
+
+pub struct Syncer {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    /// Those that the next round covers.
+    waiting: PartitionList<HostedPartition>,
+    /// Partitions with written bytes that no fdatasync covers yet, by the end of their `flush.ms`.
+    unsynced: RefCell<BTreeMap<(Monotonic, LogId), Rc<HostedPartition>>>,
+    /// What was written since an fdatasync last began, which takes whatever lies in the device's cache with it.
+    unsynced_bytes: Cell<u64>,
+    /// When the last sync ahead of its time was asked for.
+    last_ahead: Cell<Option<Monotonic>>,
+    is_running: Cell<bool>,
+}
+
+impl Syncer {
+    pub fn new(context: &Rc<ShardContext>, replies: &Rc<Replies>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            waiting: PartitionList::new(|it| &it.places.wants_sync),
+            unsynced: RefCell::default(),
+            unsynced_bytes: Cell::new(0),
+            last_ahead: Cell::new(None),
+            is_running: Cell::new(false),
+        })
+    }
+
+    /// Puts the partition into the next round.
+    pub fn request(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        self.waiting.add(partition);
+        if !self.is_running.replace(true) {
+            executor::spawn_local(self.clone().run_rounds()).detach();
+        }
+    }
+
+    /// Answers those whose wait is over, and asks for the sync that the others wait for.
+    pub fn on_progress(self: &Rc<Self>, partition: &Rc<HostedPartition>, progress: HostedProgress) {
+        partition.changes.notify();
+        let needs_sync = progress.needs_sync;
+        self.replies.confirm(progress);
+        if needs_sync {
+            self.request(partition);
+        }
+    }
+
+    /// A write has completed: the partition's `flush.ms` begins, unless it runs already.
+    pub fn on_written(
+        &self,
+        partition: &Rc<HostedPartition>,
+        written_bytes: usize,
+        now: Monotonic,
+    ) {
+        self.unsynced_bytes
+            .set(self.unsynced_bytes.get() + written_bytes as u64);
+        if partition.places.sync_due.get().is_none() {
+            self.schedule(partition, now);
+        }
+    }
+
+    /// A shorter `flush.ms` also holds for what is written already.
+    pub fn on_reconfigured(&self, partition: &Rc<HostedPartition>) {
+        let replica = partition.replica.borrow();
+        if replica.log().written().offset > replica.log().synced().offset {
+            self.schedule(partition, self.context.clock().monotonic());
+        }
+    }
+
+    fn schedule(&self, partition: &Rc<HostedPartition>, now: Monotonic) {
+        let Some(wait) = flush_interval(partition).filter(|_| !partition.is_gone()) else {
+            return;
+        };
+        let before = self.unschedule(partition);
+        let due = before.map_or(now + wait, |before| before.min(now + wait));
+        partition.places.sync_due.set(Some(due));
+        self.unsynced
+            .borrow_mut()
+            .insert((due, partition.log_id()), partition.clone());
+    }
+
+    /// Ends the partition's wait for `flush.ms`; when that would have been over.
+    pub fn unschedule(&self, partition: &HostedPartition) -> Option<Monotonic> {
+        let due = partition.places.sync_due.take()?;
+        self.unsynced
+            .borrow_mut()
+            .remove(&(due, partition.log_id()));
+        Some(due)
+    }
+
+    /// Asks for a sync of every partition whose `flush.ms` is over; then also of the next ones whose `flush.ms` is half over, since one round
+    /// of many costs less than many rounds.
+    pub fn sync_what_is_due(self: &Rc<Self>) {
+        let now = self.context.clock().monotonic();
+        let unsynced = self.unsynced.borrow();
+        if unsynced
+            .first_key_value()
+            .is_none_or(|((due, _), _)| *due > now)
+        {
+            return;
+        }
+        let soon = unsynced
+            .iter()
+            .take_while(|((due, _), it)| *due <= now + flush_interval(it).unwrap_or_default() / 2);
+        let round: Vec<_> = soon.map(|(_, it)| it.clone()).collect();
+        drop(unsynced);
+        round.iter().for_each(|it| self.request(it));
+    }
+
+    /// Asks for a sync of the partition that is due next, once enough is written. A device with a write cache keeps writes waiting while
+    /// it empties the cache: for 50 ms after a second of 50 MB/s, for a second after one at full load, for 5 ms after 2 MiB. The interval
+    /// keeps the number of syncs, and of commits of the file system's journal, from growing with the load.
+    pub fn sync_ahead(self: &Rc<Self>, now: Monotonic) {
+        let has_passed = |last| now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
+        if self.unsynced_bytes.get() < SYNC_AHEAD_BYTES
+            || self.is_running.get()
+            || !self.last_ahead.get().is_none_or(has_passed)
+        {
+            return;
+        }
+        let next = self.unsynced.borrow().values().next().cloned();
+        if let Some(next) = next {
+            self.last_ahead.set(Some(now));
+            self.request(&next);
+        }
+    }
+
+    async fn run_rounds(self: Rc<Self>) {
+        loop {
+            let round = self.waiting.take();
+            if round.is_empty() {
+                return self.is_running.set(false);
+            }
+            for together in round.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
+                let begin = |it| executor::spawn_local(self.clone().sync(it));
+                let tasks: Vec<_> = together.iter().cloned().map(begin).collect();
+                for task in tasks {
+                    task.await;
+                }
+            }
+        }
+    }
+
+    /// Completes when everything that was written when it began survives a power cut, and those who waited for that were told.
+    async fn sync(self: Rc<Self>, partition: Rc<HostedPartition>) {
+        self.unschedule(&partition);
+        let (mark, files) = partition.replica.borrow().log().unsynced();
+        if files.is_empty() || partition.check_usable().is_err() {
+            return;
+        }
+        let started = self.context.clock().monotonic();
+        self.unsynced_bytes.set(0);
+        match self.sync_files(&partition, &files).await {
+            Ok(()) => {
+                let took = self.context.clock().monotonic().since(started);
+                self.context
+                    .metrics()
+                    .record_fdatasync(took.as_nanos() as u64);
+                let progress = partition.replica.borrow_mut().on_synced(mark);
+                self.on_progress(&partition, progress);
+            }
+            Err(error) if error.shortage().is_some() => self.sync_later(partition),
+            Err(error) => self.replies.fail(&partition, &error),
+        }
+    }
+
+    /// The system was short of something before the disk was asked: asks again soon.
+    fn sync_later(self: Rc<Self>, partition: Rc<HostedPartition>) {
+        self.context.metrics().count(Counter::ShortageRetries, 1);
+        executor::spawn_local(async move {
+            executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+            self.request(&partition);
+        })
+        .detach();
+    }
+
+    async fn sync_files(
+        &self,
+        partition: &HostedPartition,
+        files: &[(SegmentKey, PathBuf)],
+    ) -> Result<(), SyncError> {
+        if partition.new_names.are_there() {
+            let (path, names) = (
+                partition.directory.path().to_owned(),
+                partition.new_names.mark(),
+            );
+            blocking::run(move || dir::sync_dir(&path)).await?;
+            partition.new_names.on_synced(names);
+        }
+        for (key, path) in files {
+            // What retention deletes meanwhile was synced before it left the log.
+            if self.context.files().is_retired(*key) {
+                continue;
+            }
+            self.context
+                .files()
+                .get(*key, path, OpenMode::Existing)
+                .await?
+                .fdatasync()
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
+    let flush_ms = partition.config.get().flush_ms;
+    (flush_ms != TopicConfig::NEVER).then(|| Duration::from_millis(flush_ms.min(FLUSH_MS_MAX)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::simulation::DiskFaults;
+    use crate::shard::command::PartitionError;
+    use crate::shard::test_shard::TestShard;
+
+    fn synced(partition: &HostedPartition) -> i64 {
+        partition.replica.borrow().log().synced().offset.0
+    }
+
+    #[test]
+    fn a_round_takes_what_is_due_or_half_due_and_leaves_the_rest() {
+        TestShard::run(async |shard| {
+            let mut partitions = Vec::new();
+            for flush_ms in ["10000", "15000", "60000"] {
+                let partition = shard.create(flush_ms, &[("flush.ms", flush_ms)]).await;
+                shard.produce(&partition, 100).await.unwrap();
+                partitions.push(partition);
+            }
+            for (wait_s, expected) in [(8, [0, 0, 0]), (2, [1, 1, 0])] {
+                shard.pass(wait_s).await;
+                shard.parts.syncer.sync_what_is_due();
+                shard.pass(1).await;
+                assert!(partitions.iter().map(|it| synced(it)).eq(expected));
+            }
+            assert_eq!(shard.parts.syncer.unsynced.borrow().len(), 1);
+        });
+    }
+
+    #[test]
+    fn a_shorter_flush_ms_holds_for_what_is_written_already() {
+        TestShard::run(async |shard| {
+            let partition = shard
+                .create("t", &[("flush.ms", "9223372036854775807")])
+                .await;
+            shard.produce(&partition, 100).await.unwrap();
+            shard.configure(&partition, &[("flush.ms", "0")]).await;
+            shard.parts.syncer.sync_what_is_due();
+            partition.until(|it| synced(it) == 1).await.unwrap();
+        });
+    }
+
+    #[test]
+    fn with_flush_messages_1_an_ack_follows_its_sync_and_a_failed_sync_confirms_nothing() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("flush.messages", "1")]).await;
+            shard.produce(&partition, 100).await.unwrap();
+            assert_eq!(synced(&partition), 1);
+            shard.disk.set_faults(DiskFaults {
+                sync_fails: 1.0,
+                ..DiskFaults::default()
+            });
+            let refused = shard.produce(&partition, 100).await;
+            assert!(matches!(refused, Err(PartitionError::LogDirOffline(_))));
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0]);
+        });
+    }
+}

@@ -1,0 +1,31 @@
+//! What is known of a committed offset.
+
+use std::time::Duration;
+
+/// What `flush.ms` leaves open, with room for syncs that are slow.
+pub const SYNCED_AFTER: Duration = Duration::from_secs(8);
+
+/// Of one group and partition.
+#[derive(Clone, Debug, Default)]
+pub struct Commits {
+    pub confirmed: Option<(i64, Duration)>,
+    /// Asked for since the last start, without an answer.
+    pub possible: Vec<Option<i64>>,
+    /// Asked for at any time.
+    pub asked: Vec<i64>,
+    /// What was found after the last start, as long as nothing was confirmed since.
+    pub before: Option<(Option<i64>, Duration)>,
+    /// What was found then, and all that were confirmed since, each with its time.
+    pub settled: Vec<(i64, Duration)>,
+}
+
+impl Commits {
+    /// The least that is there after the power was lost at `at`: offsets only grow.
+    pub fn surely_kept(&self, at: Duration) -> Option<i64> {
+        let synced = self
+            .settled
+            .iter()
+            .filter(|(_, since)| *since + SYNCED_AFTER < at);
+        synced.map(|(offset, _)| *offset).max()
+    }
+}

@@ -1,0 +1,86 @@
+//! The summary of some seeds.
+
+use std::fmt;
+
+/// What was injected and done, for the summary.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Counts {
+    pub lives: u64,
+    pub kills: u64,
+    pub kills_in_start: u64,
+    pub power_losses: u64,
+    pub stops: u64,
+    pub disk_faults: u64,
+    pub full_disks: u64,
+    pub used_up_descriptors: u64,
+    pub clock_jumps: u64,
+    pub resets: u64,
+    pub link_cuts: u64,
+    pub elections: u64,
+    pub truncations: u64,
+    pub assignments: u64,
+    pub confirmed: u64,
+    pub read: u64,
+    pub admin: u64,
+    pub virtual_seconds: u64,
+    pub events: u64,
+    /// The most calls of io in one turn of a task.
+    pub turn_steps_max: u64,
+}
+
+impl Counts {
+    pub fn add(&mut self, other: &Self) {
+        self.lives += other.lives;
+        self.kills += other.kills;
+        self.kills_in_start += other.kills_in_start;
+        self.power_losses += other.power_losses;
+        self.stops += other.stops;
+        self.disk_faults += other.disk_faults;
+        self.full_disks += other.full_disks;
+        self.used_up_descriptors += other.used_up_descriptors;
+        self.clock_jumps += other.clock_jumps;
+        self.resets += other.resets;
+        self.link_cuts += other.link_cuts;
+        self.elections += other.elections;
+        self.truncations += other.truncations;
+        self.assignments += other.assignments;
+        self.confirmed += other.confirmed;
+        self.read += other.read;
+        self.admin += other.admin;
+        self.virtual_seconds += other.virtual_seconds;
+        self.events += other.events;
+        self.turn_steps_max = self.turn_steps_max.max(other.turn_steps_max);
+    }
+}
+
+impl fmt::Display for Counts {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{} lives, {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
+             {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations; \
+             {} values confirmed, {} read, {} assignments to members, {} admin steps; \
+             {} virtual seconds, {} events, at most {} steps in a turn",
+            self.lives,
+            self.kills + self.kills_in_start,
+            self.kills_in_start,
+            self.power_losses,
+            self.stops,
+            self.disk_faults,
+            self.full_disks,
+            self.used_up_descriptors,
+            self.clock_jumps,
+            self.resets,
+            self.link_cuts,
+            self.elections,
+            self.truncations,
+            self.confirmed,
+            self.read,
+            self.assignments,
+            self.admin,
+            self.virtual_seconds,
+            self.events,
+            self.turn_steps_max,
+        )
+    }
+}

@@ -8,8 +8,8 @@ mod message_schemas;
 mod request_bytes;
 
 use bytes::Bytes;
-use corelog::model::limits::REQUEST_ELEMENTS_MAX;
 use corelog::protocol::request_shapes::REQUEST_SHAPES;
+use corelog::protocol::shape::REQUEST_ELEMENTS_MAX;
 use corelog::protocol::shape::{ShapeError, walk};
 use corelog::protocol::versions::SERVED;
 use kafka_protocol::messages::ApiKey;

@@ -11,7 +11,10 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
 
-use crate::model::limits::{ADMIN_CONNECTION_LIFETIME_MS, ADMIN_CONNECTIONS_MAX};
+use crate::model::limits::ADMIN_CONNECTIONS_MAX;
+
+/// How long one connection to the admin listener may last, whatever it does. Then it is closed.
+const ADMIN_CONNECTION_LIFETIME_MS: u64 = 10_000;
 
 /// How much of the admin thread clients may hold.
 #[derive(Clone, Copy, Debug)]

@@ -17,10 +17,10 @@ use crate::api::context::ApiContext;
 use crate::api::error_code;
 use crate::api::owners::{Asked, ByOwner};
 use crate::api::reply::{PendingReply, Reply, RequestId};
+use crate::api::reply_budget::REPLY_GRANT_BYTES_MIN;
 use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use crate::io::executor;
 use crate::metrics::{Gauge, ShardMetrics, Stage};
-use crate::model::limits::REPLY_GRANT_BYTES_MIN;
 use crate::model::{LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition};
 use crate::protocol::fetch_response::{
     self, FetchResponse, FetchedPartition, FetchedTopic, Segment,

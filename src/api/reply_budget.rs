@@ -13,9 +13,11 @@ use std::future::Future;
 use std::rc::Rc;
 
 use crate::io::event::Event;
-use crate::model::limits::{
-    REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_PER_SHARD_MAX, REPLY_GRANT_BYTES_MIN,
-};
+use crate::model::limits::{REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_PER_SHARD_MAX};
+
+/// What a fetch counts as at the least while it reads and as soon as it has brought any record, since a few bytes keep the memory that they
+/// were read into. Also what is assumed of another reply whose size nobody knows before it is made.
+pub const REPLY_GRANT_BYTES_MIN: usize = 1024 * 1024;
 
 /// A grant leaves the other connections of the shard this many times as much.
 const GRANTS_OF_WHAT_IS_LEFT: usize = 4;

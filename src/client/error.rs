@@ -149,7 +149,6 @@ impl ErrorCode {
     pub const KAFKA_STORAGE_ERROR: Self = Self(56);
     pub const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub const MEMBER_ID_REQUIRED: Self = Self(79);
-    pub const GROUP_SUBSCRIBED_TO_TOPIC: Self = Self(86);
 
     pub fn is_ok(self) -> bool {
         self == Self::NONE

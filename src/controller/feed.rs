@@ -10,12 +10,15 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustc_hash::FxHashSet;
+
 use super::command::Reply;
 use super::followed::Followed;
+use crate::controller::followed::FOLLOW_METADATA_MS;
 use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
 use crate::metadata::{MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion};
-use crate::model::limits::{FOLLOW_METADATA_MS, METADATA_UPDATES_IN_FLIGHT_MAX};
+use crate::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
 use crate::model::{ShardId, TopicId, TopicName};
 
 /// Replies that wait for the shards. At the limit the oldest one is given as if its time were over.
@@ -46,6 +49,8 @@ struct WaitingReply {
     first_version: MetadataVersion,
     /// The first update that surely holds it; `None` until that is sent.
     version: Option<MetadataVersion>,
+    /// Of the topics made before it, those that are still held back; `None` until the first attempt to send.
+    held: Option<Vec<TopicId>>,
     followed: Followed,
     since: Monotonic,
     reply: Reply<Followed>,
@@ -81,6 +86,7 @@ impl MetadataFeed {
         self.replies.push_back(WaitingReply {
             first_version: self.version.next(),
             version,
+            held: None,
             followed: Followed::default(),
             since: now,
             reply,
@@ -98,18 +104,21 @@ impl MetadataFeed {
         let is_taken = |name| {
             deleted.contains(name) || self.in_flight.iter().any(|it| it.deleted.contains(name))
         };
-        let early: Vec<_> = delta
+        let held: Vec<_> = delta
             .created_topics()
-            .filter(|it| is_taken(&it.name))
-            .map(|it| MetadataRecord::TopicDeleted {
-                topic_id: it.id.0.as_u128(),
-            })
+            .filter(|it| is_taken(&it.name) && !Planted::NameReusedEarly.is_here())
+            .map(|it| it.id)
             .collect();
-        if !early.is_empty() && !Planted::NameReusedEarly.is_here() {
+        if !held.is_empty() {
             // Everything else goes ahead, in an image without these topics.
-            image = Arc::new(image.apply(&early).expect("they are in the image"));
+            let without = |id: &TopicId| MetadataRecord::TopicDeleted {
+                topic_id: id.0.as_u128(),
+            };
+            let records: Vec<_> = held.iter().map(without).collect();
+            image = Arc::new(image.apply(&records).expect("they are in the image"));
             delta = image.delta_since(&self.sent);
             if delta.topics.is_empty() && !delta.broker_settings_changed {
+                self.note_sent_but(&held);
                 return None;
             }
         }
@@ -122,14 +131,7 @@ impl MetadataFeed {
             missing,
             deleted,
         });
-        if self.is_all_sent() {
-            let unsent = self
-                .replies
-                .iter_mut()
-                .rev()
-                .take_while(|it| it.version.is_none());
-            unsent.for_each(|it| it.version = Some(version));
-        }
+        self.note_sent_but(&held);
         Some(MetadataUpdate {
             version,
             image,
@@ -191,6 +193,16 @@ impl MetadataFeed {
     pub fn lag(&self, shard: ShardId, now: Monotonic) -> Duration {
         let oldest = self.in_flight.iter().find(|it| it.missing.contains(&shard));
         oldest.map_or(Duration::ZERO, |it| now.since(it.sent_at))
+    }
+
+    /// All that was offered is sent, but for the `held` topics. A reply does not wait for those that were made after it.
+    fn note_sent_but(&mut self, held: &[TopicId]) {
+        let still_held: FxHashSet<_> = held.iter().collect();
+        for waiting in self.replies.iter_mut().filter(|it| it.version.is_none()) {
+            let own = waiting.held.get_or_insert_with(|| held.to_vec());
+            own.retain(|it| still_held.contains(it));
+            waiting.version = own.is_empty().then_some(self.version);
+        }
     }
 
     fn is_all_sent(&self) -> bool {
@@ -323,5 +335,26 @@ mod tests {
             [0, 1].map(|it| feed.lag(ShardId(it), NOW + limit)),
             [Duration::ZERO, limit]
         );
+    }
+
+    #[test]
+    fn a_client_that_reuses_names_without_end_starves_no_reply() {
+        let mut feed = feed();
+        drop((create(&mut feed, 1, "t1"), create(&mut feed, 2, "t0")));
+        let mut version = feed.next_update(NOW).unwrap().version;
+        let other = create(&mut feed, 100, "other");
+        for number in 3..10 {
+            drop(change(
+                &mut feed,
+                MetadataRecord::TopicDeleted {
+                    topic_id: number - 2,
+                },
+            ));
+            drop(create(&mut feed, number, &format!("t{}", number % 2)));
+            apply_everywhere(&mut feed, version);
+            version = feed.next_update(NOW).unwrap().version;
+            assert!(!feed.is_all_sent());
+        }
+        assert_eq!(verdict(other, 100), Ok(()));
     }
 }

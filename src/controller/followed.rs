@@ -2,7 +2,10 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::model::TopicId;
-use crate::model::limits::FOLLOW_METADATA_MS;
+
+/// How long a reply waits for the shards to follow its change before it says that the change was not done in time (REQUEST_TIMED_OUT).
+/// The change is stored by then, and a shard that is late follows it all the same, in its turn.
+pub const FOLLOW_METADATA_MS: u64 = 60_000;
 
 /// What became of a stored change at those who host partitions, which is what its client is to be told.
 #[derive(Clone, Debug, Default)]

@@ -5,7 +5,9 @@ use crate::io::checksum_frame::{BrokenFrame, NumberedFrame};
 use crate::metadata::{
     MetadataRecord, RECORD_LAYOUT_VERSION, RecordError, decode_records, encode_records,
 };
-use crate::model::limits::METADATA_BATCH_BYTES_MAX;
+
+/// One batch of metadata records, archived. A larger change is refused.
+pub const METADATA_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
 
 #[derive(Debug)]
 pub(super) struct Frame {

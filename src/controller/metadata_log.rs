@@ -3,12 +3,15 @@ use std::path::{Path, PathBuf};
 
 use super::end_checkpoint::EndCheckpoint;
 use super::frame::{self, EncodeError, Frame, FrameDefect};
+use crate::controller::frame::METADATA_BATCH_BYTES_MAX;
 use crate::io::checksum_frame::{BrokenFrame, NumberedFrame};
 use crate::io::fs::File;
 use crate::io::planted::Planted;
 use crate::io::{atomic_file, dir, fs};
 use crate::metadata::{ApplyError, MetadataImage, MetadataRecord};
-use crate::model::limits::{METADATA_BATCH_BYTES_MAX, METADATA_RESERVE_BYTES};
+
+/// Zeros that the metadata log holds ready behind its end, so that topics can still be deleted on a full disk.
+const METADATA_RESERVE_BYTES: u64 = 256 * 1024;
 
 /// The durable form of the metadata: every change in its order, as batches that apply whole or not at all.
 ///

@@ -2,9 +2,15 @@ use super::answer::GroupError;
 use super::id::GroupId;
 use super::request::{GroupRequest, HeartbeatRequest, JoinRequest, LeaveRequest, SyncRequest};
 use super::rules::GroupRules;
-use crate::model::limits::{
-    GROUP_MEMBER_METADATA_BYTES_MAX, GROUP_MEMBER_PROTOCOLS_MAX, GROUP_NAME_BYTES_MAX,
-};
+
+/// Assignors that one member of a group may name. More: INVALID_REQUEST.
+pub const GROUP_MEMBER_PROTOCOLS_MAX: usize = 64;
+
+/// Bytes that one member of a group may bring for its assignors, all together. More: INVALID_REQUEST.
+pub const GROUP_MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
+
+/// Bytes of a group's, an instance's, a client's or a protocol's name. A longer group id: INVALID_GROUP_ID. Another: INVALID_REQUEST.
+pub const GROUP_NAME_BYTES_MAX: usize = 1024;
 
 /// What of a request can be judged without its group.
 pub fn check(request: &GroupRequest, rules: &GroupRules) -> Result<(), GroupError> {

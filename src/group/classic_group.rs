@@ -13,8 +13,10 @@ use super::rules::GroupRules;
 use super::state::GroupState;
 use super::turn::Turn;
 use super::write::{GroupRecord, WriteRefused};
-use crate::model::limits::OFFSETS_PER_GROUP_MAX;
 use crate::model::{PartitionIndex, TimestampMs, TopicId, TopicName};
+
+/// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
+pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
 
 /// The longest metadata that a record can hold.
 const RECORD_STRING_BYTES_MAX: usize = i16::MAX as usize;

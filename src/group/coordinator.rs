@@ -16,8 +16,12 @@ use super::turn::Turn;
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use crate::io::clock::Monotonic;
 use crate::io::random::KeyedMap;
-use crate::model::limits::{GROUP_BYTES_PER_PARTITION_MAX, GROUPS_PER_PARTITION_MAX};
+use crate::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
 use crate::model::{TimestampMs, TopicName};
+
+/// Groups of one partition of `__consumer_offsets`, those included that only hold offsets. At the limit a join to a new one:
+/// GROUP_MAX_SIZE_REACHED, a commit to a new one: INVALID_COMMIT_OFFSET_SIZE.
+pub const GROUPS_PER_PARTITION_MAX: usize = 10_000;
 
 /// Groups that are looked through at a time for offsets that have expired.
 const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;

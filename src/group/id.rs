@@ -2,8 +2,6 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
-use crate::model::PartitionIndex;
-
 /// A name that clients choose or are given. It is data: it never becomes part of a path.
 macro_rules! name_type {
     ($(#[$doc:meta])* $name:ident) => {
@@ -57,18 +55,7 @@ name_type!(
     InstanceId
 );
 
-impl GroupId {
-    /// Which of `count` partitions of `__consumer_offsets` the group is in. Kafka's hash (Java's of a string), so that a log of
-    /// Kafka's is found to be in place.
-    pub fn partition(&self, count: i32) -> PartitionIndex {
-        assert!(count > 0, "a topic has at least one partition");
-        let hash = self.0.encode_utf16().fold(0i32, |hash, unit| {
-            hash.wrapping_mul(31).wrapping_add(i32::from(unit))
-        });
-        // Kafka's absolute value of the smallest number is 0.
-        PartitionIndex(hash.checked_abs().unwrap_or(0) % count)
-    }
-}
+impl GroupId {}
 
 impl MemberId {
     /// The member does not have its id yet, or, in a commit, is no member.

@@ -4,7 +4,6 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
-use std::time::Duration;
 
 use super::oneshot::Dropped;
 
@@ -81,18 +80,6 @@ impl<T> Answer<T> {
         state.value.take().ok_or(Dropped)
     }
 
-    /// The same, for so long at the most; `None` when the time is over.
-    pub fn wait_timeout(&self, limit: Duration) -> Option<Result<T, Dropped>> {
-        let state = self.0.lock();
-        let waited = self
-            .0
-            .filled
-            .wait_timeout_while(state, limit, |it| !it.is_closed);
-        let (mut state, _) = waited.unwrap_or_else(PoisonError::into_inner);
-        let is_closed = state.is_closed;
-        is_closed.then(|| state.value.take().ok_or(Dropped))
-    }
-
     /// Whether the value is there, or will never be.
     pub fn is_ready(&self) -> bool {
         self.0.lock().is_closed
@@ -143,13 +130,5 @@ mod tests {
         drop(sender);
         assert!(waiting.is_ready());
         assert_eq!(waiting.wait(), Err(Dropped));
-    }
-
-    #[test]
-    fn a_wait_ends_with_its_time() {
-        let (sender, waiting) = answer::<u8>();
-        assert_eq!(waiting.wait_timeout(Duration::from_millis(1)), None);
-        sender.send(3);
-        assert_eq!(waiting.wait_timeout(Duration::ZERO), Some(Ok(3)));
     }
 }

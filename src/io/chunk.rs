@@ -73,11 +73,13 @@ impl ChunkPool {
     }
 
     /// Bytes of all chunks that are open, frozen or still held by a reader anywhere.
-    pub fn bytes_in_use(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn bytes_in_use(&self) -> usize {
         self.0.in_use_bytes()
     }
 
-    pub fn free_bytes(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn free_bytes(&self) -> usize {
         self.0.free_bytes()
     }
 }
@@ -124,14 +126,8 @@ impl OpenChunk {
         self.len_bytes += bytes.len();
     }
 
-    /// Appends the parts one after the other; panics if all together do not fit.
-    pub fn append_parts(&mut self, parts: &[&[u8]]) {
-        for part in parts {
-            self.append(part);
-        }
-    }
-
-    pub fn bytes(&self) -> &[u8] {
+    #[cfg(test)]
+    pub(crate) fn bytes(&self) -> &[u8] {
         // SAFETY: the first `len_bytes` bytes were written by `append`.
         unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.len_bytes) }
     }
@@ -328,7 +324,7 @@ mod tests {
         let mut second = pool.take(CHUNK_BYTES_MIN);
         assert!(second.is_empty());
         assert_eq!(second.bytes(), b"");
-        second.append_parts(&[b"ab", b"", b"c"]);
+        second.append(b"abc");
         assert_eq!(
             (second.bytes(), second.remaining()),
             (&b"abc"[..], CHUNK_BYTES_MIN - 3)

@@ -19,7 +19,8 @@ use std::time::{Duration, Instant};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 
-use crate::model::limits::DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS;
+/// How long a start waits for the writes of a process that has ended. Longer: the start fails.
+const DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS: u64 = 30_000;
 
 /// How long a start waits for a process that lives and holds the data directory, since it may just have been killed.
 const DIR_LOCK_WAIT_FOR_LIVING_OWNER_MS: u64 = 1_000;
@@ -68,7 +69,6 @@ fn describe(owner_pid: Option<u32>) -> String {
 pub struct DirLock {
     /// The lock belongs to this open file.
     file: File,
-    directory: PathBuf,
 }
 
 impl DirLock {
@@ -97,10 +97,7 @@ impl DirLock {
                         .map_err(failed)?
                         .write_to(&mut file)
                         .map_err(failed)?;
-                    return Ok(Self {
-                        file,
-                        directory: directory.to_owned(),
-                    });
+                    return Ok(Self { file });
                 }
                 Err(Errno::WOULDBLOCK) => {}
                 Err(error) => return Err(failed(error.into())),
@@ -128,10 +125,6 @@ impl DirLock {
                 },
             });
         }
-    }
-
-    pub fn directory(&self) -> &Path {
-        &self.directory
     }
 
     /// Ties all locks of this process to every io_uring that it has: to be called once, when the executors stand and

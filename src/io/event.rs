@@ -48,7 +48,8 @@ impl Event {
         poll_fn(move |cx| seat.poll(cx))
     }
 
-    pub fn waiter_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn waiter_count(&self) -> usize {
         self.0.waiters.borrow().len()
     }
 }
@@ -108,7 +109,8 @@ impl Signal {
         }
     }
 
-    pub fn is_raised(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_raised(&self) -> bool {
         self.0.raised.get()
     }
 

@@ -87,7 +87,8 @@ impl<M: Memory> Pool<M> {
         self.free_bytes_max
     }
 
-    pub fn free_bytes(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn free_bytes(&self) -> usize {
         self.collect();
         self.free_bytes.get()
     }

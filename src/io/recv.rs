@@ -60,7 +60,8 @@ impl RecvPool {
         self.0.in_use_bytes()
     }
 
-    pub fn free_bytes(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn free_bytes(&self) -> usize {
         self.0.free_bytes()
     }
 }

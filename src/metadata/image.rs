@@ -87,7 +87,8 @@ impl MetadataImage {
         self.topic_by_id(id.topic)?.partition(id.partition)
     }
 
-    pub fn topic_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn topic_count(&self) -> usize {
         self.topics.len()
     }
 

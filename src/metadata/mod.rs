@@ -12,7 +12,7 @@ mod record;
 mod topic;
 mod update;
 
-pub use cluster_id::{ClusterId, ClusterIdError};
+pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, MetadataImage};
 pub use record::{

@@ -177,7 +177,8 @@ impl ShardMetrics {
     }
 
     /// What was written so far.
-    pub fn figures(&self) -> &ShardFigures {
+    #[cfg(test)]
+    pub(crate) fn figures(&self) -> &ShardFigures {
         &self.figures
     }
 

@@ -1,4 +1,4 @@
-//! Every bound of the product that is not a setting, with what happens at it.
+//! The bounds that several parts share, with what happens at each. A bound of one part stands in its file.
 
 /// Kafka's bound of a topic name. Longer: INVALID_TOPIC_EXCEPTION.
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;
@@ -17,10 +17,6 @@ pub const TOUCHED_AHEAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 
 /// The smallest chunk but for those of one page; sizes between are powers of two.
 pub const CHUNK_BYTES_MIN: usize = 16 * 1024;
-
-/// Batches that are remembered per idempotent producer and partition (Kafka's number). An older repeat is refused with
-/// OUT_OF_ORDER_SEQUENCE_NUMBER, or DUPLICATE_SEQUENCE_NUMBER where it is surely old.
-pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 
 /// The largest record batch header, which is also the whole of a batch's fixed part.
 pub const RECORD_BATCH_HEADER_BYTES: usize = 61;
@@ -44,44 +40,21 @@ pub const REPLY_BYTES_PER_CONNECTION_MAX: usize = 64 * 1024 * 1024;
 /// group); connections that do not take their replies are closed after `socket.request.timeout.ms`.
 pub const REPLY_BYTES_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 
-/// What a fetch counts as at the least while it reads and as soon as it has brought any record, since a few bytes keep the memory that they
-/// were read into. Also what is assumed of another reply whose size nobody knows before it is made.
-pub const REPLY_GRANT_BYTES_MIN: usize = 1024 * 1024;
-
 /// The most partitions one topic may have. More: INVALID_PARTITIONS.
 pub const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 
-/// Receive buffers come in powers of two from this size ...
+/// Receive buffers come in powers of two from this size on.
 pub const RECV_BUF_BYTES_MIN: usize = 64 * 1024;
 
 /// How often every executor wakes although it has nothing to do, which is the longest that an executor sleeps on a runnable task (once in
 /// about a million turns). A wake costs about 100 us of a core: 10 ms are 1 % of it, 2 ms would be 3 %.
 pub const TICK_MS: u64 = 10;
 
-/// The time slice after which a task that asks gives way, and the longest that a busy executor lets completions wait.
-pub const PREEMPT_AFTER_MS: u64 = 1;
-
 /// Threads of one executor for calls that block. Calls beyond these queue.
 pub const BLOCKING_THREADS_PER_EXECUTOR: usize = 2;
 
 /// Memory that each executor registers with its rings for disk reads. Reads beyond it use plain memory.
 pub const READ_MEMORY_BYTES_PER_EXECUTOR: usize = 8 * 1024 * 1024;
-
-/// Disk reads of one executor whose bytes are still held somewhere. Beyond it the bytes are copied out of the read buffer, so
-/// that the way home of these buffers can never overflow.
-pub const READ_BUFFERS_OUT_MAX: usize = 1024;
-
-/// Batches on one lane of the mesh. At the limit what was pushed stays with its sender and joins the next batch.
-pub const MESH_LANE_BATCHES_MAX: usize = 64;
-
-/// Silence on a connection after which the kernel asks whether the peer still lives.
-pub const TCP_KEEPALIVE_AFTER_S: u64 = 300;
-/// Idempotent producers that one partition remembers. At the limit the least recently written sixteenth is forgotten, as if
-/// `producer.id.expiration.ms` had passed: those may go on with any sequence, and a repeat of theirs is appended again.
-pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
-
-/// Headers of one record, which are looked through at once: some 0.3 ms. More: INVALID_RECORD.
-pub const RECORD_HEADERS_MAX: usize = 100_000;
 
 /// What one batch may inflate to where the broker must inflate it. More: MESSAGE_TOO_LARGE to a producer, an error in a tool.
 pub const INFLATED_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
@@ -93,10 +66,7 @@ pub const INFLATE_BUFFER_BYTES: usize = 16 * 1024;
 /// decoder of its own, for some microseconds.
 pub const INFLATE_READ_WORK_BYTES: usize = 4 * 1024;
 
-/// How many gzip members, zstd frames or snappy blocks of a batch may hold nothing. More: CORRUPT_MESSAGE.
-pub const EMPTY_PARTS_MAX: usize = 16;
-
-/// Every further step. After each others have their turn, if the time slice is over.
+/// A step of a long check of a batch, but for the first, in bytes of a CRC or bytes that are inflated. After each others have their turn, if the time slice is over.
 pub const CHECK_STEP_BYTES: usize = 64 * 1024;
 
 /// Checks of one shard under way that take more than their first step, and lookups by time too. Each holds the window of a codec, a lookup
@@ -112,24 +82,12 @@ pub const CLEANED_BATCH_WINDOWS: usize = 4;
 pub const INFLATE_WINDOWS_PER_SHARD: usize =
     3 * SLOW_CHECKS_PER_SHARD_MAX + 2 + CLEANED_BATCH_WINDOWS;
 
-/// Structs, strings and unknown tagged fields in one request. Each takes more memory than bytes on the wire, so this bounds what a request costs
-/// beyond its own size. More: the connection is closed.
-pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
-
 /// Partitions of one broker, over all topics. More: INVALID_PARTITIONS.
 pub const PARTITIONS_PER_BROKER_MAX: usize = 100_000;
-
-/// One batch of metadata records, archived. A larger change is refused.
-pub const METADATA_BATCH_BYTES_MAX: usize = 64 * 1024 * 1024;
-
-/// Zeros that the metadata log holds ready behind its end, so that topics can still be deleted on a full disk.
-pub const METADATA_RESERVE_BYTES: u64 = 256 * 1024;
 
 /// Connections to the admin listener at a time. At the limit it accepts no more; further ones wait in the kernel's backlog.
 pub const ADMIN_CONNECTIONS_MAX: usize = 64;
 
-/// How long one connection to the admin listener may last, whatever it does. Then it is closed.
-pub const ADMIN_CONNECTION_LIFETIME_MS: u64 = 10_000;
 /// The first step of the space prepared ahead of a segment's end; further steps double.
 pub const PREPARE_STEP_BYTES_MIN: u64 = 64 * 1024;
 
@@ -139,65 +97,24 @@ pub const PREPARE_STEP_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The unit in which a segment is read from disk.
 pub const READ_BLOCK_BYTES: usize = 1024 * 1024;
 
-/// Batch headers and pieces of memory that one read looks at before it lets others run: some 0.2 ms. The read goes on after them.
-pub const READ_STEPS_PER_SLICE: usize = 4096;
-
-/// How often a shard looks after its partitions.
-pub const HOUSEKEEPING_MS: u64 = 100;
-
-/// The most bytes that a connection lets arrive before its shard is woken for them.
-pub const WAKE_UP_BYTES_MAX: usize = 256 * 1024;
-
-/// Frames up to this size share a receive buffer, and one read takes as much; a larger frame is read into a buffer of its own.
-pub const SHARED_BUFFER_FRAME_BYTES_MAX: usize = 64 * 1024;
 /// What recovery reads of a segment at a time; also all the memory that a scan takes.
 pub const SCAN_BUFFER_BYTES: usize = 1024 * 1024;
 
 /// Updates of the metadata that the slowest shard has yet to apply. At the limit further changes gather into one update.
 pub const METADATA_UPDATES_IN_FLIGHT_MAX: usize = 32;
 
-/// How long a reply waits for the shards to follow its change before it says that the change was not done in time (REQUEST_TIMED_OUT).
-/// The change is stored by then, and a shard that is late follows it all the same, in its turn.
-pub const FOLLOW_METADATA_MS: u64 = 60_000;
-
 /// How long a stopping broker keeps connections open for answers to leave.
 pub const DRAIN_MS: u64 = 2_000;
-
-/// How often it looks again.
-pub const OPEN_FILE_RETRY_MS: u64 = 50;
 
 /// How long a step that failed for a shortage of the system's (descriptors, memory of the kernel) waits before it is tried again.
 pub const SHORTAGE_RETRY_MS: u64 = 100;
 
 /// What a tool reads of one index file at most: above what any segment below 2 GiB has.
 pub const INDEX_FILE_BYTES_MAX: u64 = 512 * 1024 * 1024;
-/// How long a start waits for the writes of a process that has ended. Longer: the start fails.
-pub const DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS: u64 = 30_000;
-
-/// Bytes of a group's, an instance's, a client's or a protocol's name. A longer group id: INVALID_GROUP_ID. Another: INVALID_REQUEST.
-pub const GROUP_NAME_BYTES_MAX: usize = 1024;
-
-/// Bytes that one member of a group may bring for its assignors, all together. More: INVALID_REQUEST.
-pub const GROUP_MEMBER_METADATA_BYTES_MAX: usize = 1024 * 1024;
-
-/// Assignors that one member of a group may name. More: INVALID_REQUEST.
-pub const GROUP_MEMBER_PROTOCOLS_MAX: usize = 64;
 
 /// Ids that were given to clients of one group who have not come back with them. At the limit a new one: GROUP_MAX_SIZE_REACHED.
 pub const GIVEN_MEMBER_IDS_PER_GROUP_MAX: usize = 10_000;
 
-/// Groups of one partition of `__consumer_offsets`, those included that only hold offsets. At the limit a join to a new one:
-/// GROUP_MAX_SIZE_REACHED, a commit to a new one: INVALID_COMMIT_OFFSET_SIZE.
-pub const GROUPS_PER_PARTITION_MAX: usize = 10_000;
-
 /// Memory for the groups of one partition of `__consumer_offsets`: about 1 KiB a member and 200 bytes a committed offset, and what they
 /// bring. At the limit whoever wants more of it has the same errors; who is there already can go on.
 pub const GROUP_BYTES_PER_PARTITION_MAX: usize = 64 * 1024 * 1024;
-
-/// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
-pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
-
-/// Lines that `corelog produce` has read and not yet put into a batch. At the limit it stops reading.
-pub const PRODUCE_LINES_AHEAD_MAX: usize = 1024;
-/// How often the log directory's file system is looked at.
-pub const DISK_GUARD_MS: u64 = 500;

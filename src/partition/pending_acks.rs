@@ -36,7 +36,8 @@ impl<T> PendingAcks<T> {
         self.waiting.drain(..).map(|(_, token)| token)
     }
 
-    pub fn is_empty(&self) -> bool {
+    #[cfg(test)]
+    pub(crate) fn is_empty(&self) -> bool {
         self.waiting.is_empty()
     }
 }

@@ -5,10 +5,12 @@
 
 use kafka_protocol::messages::ApiKey;
 
-use crate::model::limits::REQUEST_ELEMENTS_MAX;
-
 use super::request_shapes::{Field, Kind, RequestShape, shape_of};
 use super::varint;
+
+/// Structs, strings and unknown tagged fields in one request. Each takes more memory than bytes on the wire, so this bounds what a request costs
+/// beyond its own size. More: the connection is closed.
+pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
 
 /// Why a body is not the request that its header names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -76,12 +76,9 @@ impl KeptRecords {
         self.records.extend_from_slice(rest);
     }
 
-    pub fn record_count(&self) -> i32 {
-        self.record_count
-    }
-
     /// The batch with the records that were pushed; none of them: only its header, so that its offsets and sequences stay known.
-    pub fn build(self) -> io::Result<Vec<u8>> {
+    #[cfg(test)]
+    pub(crate) fn build(self) -> io::Result<Vec<u8>> {
         let mut building = self.building()?;
         while !building.step(usize::MAX)? {}
         building.finish()

@@ -2,9 +2,10 @@
 
 use std::io::{self, Read};
 
-use crate::model::limits::EMPTY_PARTS_MAX;
-
 use super::metered::{Allowance, Metered};
+
+/// How many gzip members, zstd frames or snappy blocks of a batch may hold nothing. More: CORRUPT_MESSAGE.
+pub const EMPTY_PARTS_MAX: usize = 16;
 
 /// What a gzip decoder takes before it gives something; the header of a member may be that long. More: CORRUPT_MESSAGE.
 const GZIP_INPUT_WITHOUT_OUTPUT_BYTES_MAX: usize = 68 * 1024;

@@ -1,6 +1,6 @@
 //! Walking the records inside a batch.
 
-use crate::model::limits::{INFLATE_BUFFER_BYTES, RECORD_BATCH_HEADER_BYTES, RECORD_HEADERS_MAX};
+use crate::model::limits::{INFLATE_BUFFER_BYTES, RECORD_BATCH_HEADER_BYTES};
 use crate::model::{Offset, TimestampMs};
 
 use super::compression::{Codec, UnknownCodec};
@@ -8,6 +8,9 @@ use super::header::{HeaderError, RecordBatchHeader, TimestampType};
 use super::inflate_bounds::InflateBounds;
 use super::inflater::{InflateError, Inflater};
 use super::varint;
+
+/// Headers of one record, which are looked through at once: some 0.3 ms. More: INVALID_RECORD.
+pub const RECORD_HEADERS_MAX: usize = 100_000;
 
 /// The smallest header of a record: an empty key and no value.
 pub(super) const RECORD_HEADER_BYTES_MIN: usize = 2;

@@ -1,6 +1,6 @@
 //! Snappy as Kafka's clients send it: xerial's framing (Java, and most others), or one bare block (some).
 
-use crate::model::limits::EMPTY_PARTS_MAX;
+use crate::record::members::EMPTY_PARTS_MAX;
 
 use super::inflate_bounds::InflateBounds;
 

@@ -9,8 +9,12 @@ use smallvec::SmallVec;
 
 use crate::io::net::{NetError, Reader};
 use crate::io::recv::{RecvBuf, RecvPool};
-use crate::model::limits::{RECV_BUF_BYTES_MIN, SHARED_BUFFER_FRAME_BYTES_MAX, WAKE_UP_BYTES_MAX};
+use crate::model::limits::RECV_BUF_BYTES_MIN;
 use crate::protocol::frame::{self, FrameError, Next, SIZE_PREFIX_BYTES};
+use crate::server::pace::WAKE_UP_BYTES_MAX;
+
+/// Frames up to this size share a receive buffer, and one read takes as much; a larger frame is read into a buffer of its own.
+const SHARED_BUFFER_FRAME_BYTES_MAX: usize = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ReceiveError {

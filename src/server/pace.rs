@@ -6,8 +6,10 @@
 //! first byte of a request, and then once for the rest of it: to hold it back, and to let it go again, is a system call each.
 
 use crate::io::net::LowWaterMark;
-use crate::model::limits::WAKE_UP_BYTES_MAX;
 use crate::server::response_order::ResponseOrder;
+
+/// The most bytes that a connection lets arrive before its shard is woken for them.
+pub const WAKE_UP_BYTES_MAX: usize = 256 * 1024;
 
 /// A part of what is under way that is smaller is not waited for: the connection is woken at the first byte.
 const WAKE_UP_PART_BYTES_MIN: usize = 1024;

@@ -130,14 +130,6 @@ impl Roster {
         }
     }
 
-    pub fn len(&self) -> usize {
-        self.present.borrow().len()
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.len() == 0
-    }
-
     /// Closes those that are over a limit.
     pub fn sweep(&self, now: Monotonic, limits: SweepLimits) -> Swept {
         let SweepLimits {

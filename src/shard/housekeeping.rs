@@ -6,10 +6,12 @@ use std::time::Duration;
 use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::metrics::{Counter, Gauge};
-use crate::model::limits::HOUSEKEEPING_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::parts::Parts;
+
+/// How often a shard looks after its partitions.
+const HOUSEKEEPING_MS: u64 = 100;
 
 /// At most one line in this time tells that descriptors are short.
 const SHORTAGE_LOG_INTERVAL_MS: u64 = 10_000;

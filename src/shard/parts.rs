@@ -80,7 +80,7 @@ impl Parts {
         let cleaner = Cleaner::new(&context, &table, &checkpointer, &preparer, &swapper);
 
         let groups = GroupHost::new(&context, &table, &intake);
-        let roles = Roles::new(&context, &replies, &syncer, &groups);
+        let roles = Roles::new(&context, &replies, &syncer, &activity, &groups);
         let hosting = Hosting::new(
             &context, &table, &cache, &syncer, &activity, &roles, &strays,
         );
@@ -140,7 +140,7 @@ impl Parts {
                 first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic)));
                 continue;
             }
-            if partition.places.active.is_taken()
+            if partition.places.active.get().is_some()
                 && let Some(turn) = partition.directory.turn().await
             {
                 self.activity.put_to_rest(&partition, turn).await;

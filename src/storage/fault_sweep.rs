@@ -544,12 +544,12 @@ fn a_log_cut_at_any_offset_is_the_log_that_never_grew_beyond_it_and_opens_withou
 }
 
 #[test]
-fn a_cleaned_segment_that_is_cut_stays_sealed_and_what_follows_is_dirty() {
+fn a_cleaned_segment_that_is_cut_goes_as_a_whole_and_what_follows_is_dirty() {
     use super::cleaner::checkpoint as cleaned;
     let dir = partition_directory();
     cleaned::write(dir.path(), Offset(60)).unwrap();
     truncate_to(dir.path(), Offset(50), ProducerState::default(), CUT_RULES).unwrap();
     let recovered = recover(dir.path(), partition(), &RULES).unwrap();
-    assert_eq!(recovered.active.base_offset, Offset(50));
-    assert_eq!(cleaned::read(dir.path()).unwrap(), Some(Ok(Offset(50))));
+    assert_eq!(recovered.log_end_offset, Offset(30));
+    assert_eq!(cleaned::read(dir.path()).unwrap(), Some(Ok(Offset(30))));
 }

@@ -5,11 +5,12 @@ use std::time::Duration;
 use corelog::io::executor;
 use corelog::io::simulation::tell;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
-use kafka_protocol::messages::{DescribeConfigsRequest, MetadataRequest};
+use kafka_protocol::messages::describe_producers_request::TopicRequest;
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeProducersRequest, MetadataRequest};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use crate::admin::MARKER;
+use crate::admin::{MARKER, topic_name};
 use crate::commits;
 use crate::consumer::{ends, fetch, offset_at};
 use crate::ledger::{Ending, Name, Place, ReadRecord};
@@ -232,6 +233,42 @@ async fn look_up(
     Ok(())
 }
 
+/// What the broker remembers of each idempotent producer ends where the log's records of that producer do.
+async fn producers(
+    load: &Load,
+    client: &mut Client,
+    name: &str,
+    place: Place,
+    start: i64,
+    records: &[ReadRecord],
+) -> Result<(), Lost> {
+    if load.with(|it| {
+        it.topics
+            .get(&place.topic)
+            .is_none_or(|it| it.rules.is_compacted)
+    }) {
+        return Ok(());
+    }
+    let topic = TopicRequest::default()
+        .with_name(topic_name(name))
+        .with_partition_indexes(vec![place.partition]);
+    let response = client
+        .ask(
+            0,
+            &DescribeProducersRequest::default().with_topics(vec![topic]),
+        )
+        .await?;
+    for producer in &response.topics[0].partitions[0].active_producers {
+        let (id, remembered) = (producer.producer_id.0, producer.last_sequence);
+        let mut sequences = records.iter().filter_map(|it| it.sequence);
+        let in_log = sequences.rfind(|(of, _)| of.0 == id).map(|(_, it)| it.0);
+        if in_log != Some(remembered) && (in_log.is_some() || start == 0) {
+            load.with(|it| it.violation(format!("producer {id} is remembered up to {remembered}, and {name} {place:?} has {in_log:?}")));
+        }
+    }
+    Ok(())
+}
+
 /// Reads all of a partition.
 async fn partition(
     load: &Load,
@@ -282,6 +319,7 @@ async fn partition(
             start = start_now;
         }
         look_up(load, client, name, place, start, &records).await?;
+        producers(load, client, name, place, start, &records).await?;
         let now = load.now();
         load.with(|it| it.inspect(now, ending, place, (start, end), &records));
         return Ok(());

@@ -185,7 +185,8 @@ impl Scenario {
         for _ in 0..20 {
             self.note_struck();
             if self.rng.random_bool(0.25) {
-                let after = self.rng.random_range(0..150);
+                let within = [8, 150, 150, 600][self.rng.random_range(0..4)];
+                let after = self.rng.random_range(0..within);
                 self.world.kill_at_operation(self.node, after);
             }
             let setup = self.setup();
@@ -260,7 +261,7 @@ impl Scenario {
         self.is_disk_broken = false;
         self.load.set_slow(false);
         self.load.open();
-        let rounds = self.rng.random_range(1..5);
+        let rounds = self.rng.random_range(0..6);
         for _ in 0..rounds {
             let wait_ms = self.rng.random_range(100..5_000);
             self.run_for(Duration::from_millis(wait_ms));

@@ -104,7 +104,8 @@ impl Report {
         self.status
     }
 
-    pub fn findings(&self) -> &[Finding] {
+    #[cfg(test)]
+    pub(crate) fn findings(&self) -> &[Finding] {
         &self.checks
     }
 

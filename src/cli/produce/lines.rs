@@ -3,7 +3,8 @@ use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, sync_channel};
 use std::thread;
 use std::time::Duration;
 
-use crate::model::limits::PRODUCE_LINES_AHEAD_MAX;
+/// Lines that `corelog produce` has read and not yet put into a batch. At the limit it stops reading.
+const PRODUCE_LINES_AHEAD_MAX: usize = 1024;
 
 /// The longest line that `corelog produce` takes; as much as a broker takes of a request (`socket.request.max.bytes`). Longer: it ends with an
 /// error that has the line's number.

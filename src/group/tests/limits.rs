@@ -1,15 +1,16 @@
 //! What happens at each bound.
 
 use super::stage::*;
+use crate::group::check::GROUP_MEMBER_METADATA_BYTES_MAX;
+use crate::group::check::GROUP_MEMBER_PROTOCOLS_MAX;
+use crate::group::check::GROUP_NAME_BYTES_MAX;
+use crate::group::classic_group::OFFSETS_PER_GROUP_MAX;
+use crate::group::coordinator::GROUPS_PER_PARTITION_MAX;
 use crate::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, JoinRequest, MemberId,
 };
 use crate::model::PartitionIndex;
-use crate::model::limits::{
-    GIVEN_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX, GROUP_MEMBER_METADATA_BYTES_MAX,
-    GROUP_MEMBER_PROTOCOLS_MAX, GROUP_NAME_BYTES_MAX, GROUPS_PER_PARTITION_MAX,
-    OFFSETS_PER_GROUP_MAX,
-};
+use crate::model::limits::{GIVEN_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
 
 #[test]
 fn a_group_takes_no_more_members_than_the_setting_allows() {

@@ -97,7 +97,8 @@ impl DiskError {
         }
     }
 
-    pub fn path(&self) -> &Path {
+    #[cfg(test)]
+    pub(crate) fn path(&self) -> &Path {
         match self {
             Self::File { path, .. } | Self::Range { path, .. } | Self::Short { path, .. } => path,
         }
@@ -111,10 +112,6 @@ impl DiskError {
                 no_space: false, ..
             } => OsErrorKind::Device,
         }
-    }
-
-    pub fn is_disk_full(&self) -> bool {
-        self.kind() == OsErrorKind::Shortage(Shortage::Space)
     }
 
     /// What is short, if the operation may be tried again once there is more of it. A failed fdatasync may not, whatever it failed for:
@@ -208,7 +205,8 @@ mod tests {
             path: None,
             fd: None,
         };
-        assert!(DiskError::file(DiskOperation::Write, Path::new("/x"), wrapped).is_disk_full());
+        let error = DiskError::file(DiskOperation::Write, Path::new("/x"), wrapped);
+        assert_eq!(error.shortage(), Some(Shortage::Space));
     }
 
     #[test]

@@ -262,7 +262,8 @@ impl LogFile {
         synced.map_err(|error| DiskError::file(DiskOperation::Sync, &self.path(), error))
     }
 
-    pub async fn size_bytes(&self) -> Result<u64, DiskError> {
+    #[cfg(test)]
+    pub(crate) async fn size_bytes(&self) -> Result<u64, DiskError> {
         self.size_now()
     }
 

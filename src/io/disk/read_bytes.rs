@@ -15,7 +15,9 @@ use bytes::Bytes;
 use crossbeam::queue::ArrayQueue;
 use glommio::io::ReadResult;
 
-use crate::model::limits::READ_BUFFERS_OUT_MAX;
+/// Disk reads of one executor whose bytes are still held somewhere. Beyond it the bytes are copied out of the read buffer, so
+/// that the way home of these buffers can never overflow.
+pub const READ_BUFFERS_OUT_MAX: usize = 1024;
 
 thread_local! {
     static HOME: Arc<Home> = Arc::new(Home {

@@ -8,10 +8,11 @@ use futures_lite::future::poll_once;
 
 use super::*;
 use crate::io::chunk::{Chunk, ChunkPool};
+use crate::io::disk::read_bytes::READ_BUFFERS_OUT_MAX;
 use crate::io::executor::{Core, block_on, sleep, spawn, spawn_local};
 use crate::io::os_error::OsErrorKind;
 use crate::model::FilePosition;
-use crate::model::limits::{PAGE_BYTES, READ_BUFFERS_OUT_MAX};
+use crate::model::limits::PAGE_BYTES;
 
 fn chunk_of(pool: &ChunkPool, bytes: &[u8]) -> Chunk {
     let mut open = pool.take(bytes.len());

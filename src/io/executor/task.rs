@@ -10,7 +10,9 @@ use glommio::{Latency, Shares, TaskQueueHandle};
 
 #[cfg(feature = "simulation")]
 use crate::io::simulation;
-use crate::model::limits::PREEMPT_AFTER_MS;
+
+/// The time slice after which a task that asks gives way, and the longest that a busy executor lets completions wait.
+const PREEMPT_AFTER_MS: u64 = 1;
 
 const FOREGROUND_SHARES: usize = 1000;
 const BACKGROUND_SHARES: usize = 100;

@@ -52,7 +52,6 @@ pub fn available_cores() -> Vec<usize> {
 /// A thread that runs an executor until its main task is done.
 #[derive(Debug)]
 pub struct ExecutorThread<T> {
-    name: String,
     thread: Thread<T>,
 }
 
@@ -75,18 +74,6 @@ impl<T> ExecutorThread<T> {
             #[cfg(feature = "simulation")]
             Thread::Simulated(executor) => executor.join(),
         }
-    }
-
-    pub fn is_finished(&self) -> bool {
-        match &self.thread {
-            Thread::Real(thread) => thread.is_finished(),
-            #[cfg(feature = "simulation")]
-            Thread::Simulated(executor) => executor.is_finished(),
-        }
-    }
-
-    pub fn name(&self) -> &str {
-        &self.name
     }
 }
 
@@ -130,7 +117,6 @@ where
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
         return Ok(ExecutorThread {
-            name: name.to_owned(),
             thread: Thread::Simulated(simulation::spawn_executor(name, main)),
         });
     }
@@ -170,7 +156,6 @@ where
         .recv()
         .expect("the thread gives its verdict before it does anything else")?;
     Ok(ExecutorThread {
-        name: name.to_owned(),
         thread: Thread::Real(thread),
     })
 }

@@ -39,7 +39,8 @@ impl<T: Send + 'static> Inbox<T> {
     }
 
     /// The member at the other end.
-    pub fn peer(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn peer(&self) -> usize {
         self.peer
     }
 

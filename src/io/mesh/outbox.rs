@@ -137,7 +137,8 @@ impl<T: Send + 'static> Outbox<T> {
     }
 
     /// Sends what was pushed now, with at most one wake-up per target.
-    pub fn flush(&self) {
+    #[cfg(test)]
+    pub(crate) fn flush(&self) {
         self.0.flush();
     }
 
@@ -160,7 +161,8 @@ impl<T: Send + 'static> Outbox<T> {
         self.lane(target).waiting.load(Ordering::Relaxed)
     }
 
-    pub fn member_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn member_count(&self) -> usize {
         self.0.lanes.len()
     }
 

@@ -10,7 +10,9 @@ use super::outbox::{Lane, Outbox, Sending};
 use crate::io::executor::{Task, spawn_local};
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, SimulatedLane};
-use crate::model::limits::MESH_LANE_BATCHES_MAX;
+
+/// Batches on one lane of the mesh. At the limit what was pushed stays with its sender and joins the next batch.
+pub const MESH_LANE_BATCHES_MAX: usize = 64;
 
 /// How many messages of one lane were pushed and not yet received.
 pub(super) type Waiting = Arc<AtomicUsize>;
@@ -105,7 +107,8 @@ pub struct MeshEnd<T: Send + 'static> {
 }
 
 impl<T: Send + 'static> MeshSeat<T> {
-    pub fn member(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn member(&self) -> usize {
         self.member
     }
 

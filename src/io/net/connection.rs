@@ -14,6 +14,7 @@ use socket2::SockRef;
 
 use super::error::{ConnectionOperation, NetError, io_error};
 use crate::io::executor::yield_if_needed;
+#[cfg(test)]
 use crate::io::recv::RecvBuf;
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, SimulatedStream};
@@ -123,10 +124,6 @@ impl Connection {
         })
     }
 
-    pub fn peer_addr(&self) -> SocketAddr {
-        self.stream.peer
-    }
-
     pub fn split(self) -> (Reader, Writer) {
         (
             Reader {
@@ -160,10 +157,6 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn peer_addr(&self) -> SocketAddr {
-        self.stream.peer
-    }
-
     /// Waits for bytes and copies as many as there are and fit; 0 is the end of the stream. Large buffers are cheap:
     /// what has arrived is taken by one call, and each call that empties the socket costs a poll. Panics if `buffer`
     /// is empty.
@@ -184,7 +177,8 @@ impl Reader {
     }
 
     /// Receives behind what the buffer holds. Panics if it is full.
-    pub async fn read_into(&mut self, buffer: &mut RecvBuf) -> Result<usize, NetError> {
+    #[cfg(test)]
+    pub(crate) async fn read_into(&mut self, buffer: &mut RecvBuf) -> Result<usize, NetError> {
         let received_bytes = self.read(buffer.unfilled()).await?;
         buffer.advance(received_bytes);
         Ok(received_bytes)
@@ -197,10 +191,6 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn peer_addr(&self) -> SocketAddr {
-        self.stream.peer
-    }
-
     /// Sends all slices one after the other, without joining them first. `parts` is used up: where it stands after an
     /// error is where sending stopped. `progressed` is called whenever the peer has made room for some of it.
     pub async fn write_all(

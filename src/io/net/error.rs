@@ -6,8 +6,6 @@ use std::net::SocketAddr;
 
 use glommio::GlommioError;
 
-use crate::io::os_error::Shortage;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionOperation {
     Connect,
@@ -65,14 +63,6 @@ impl NetError {
                 | TimedOut
                 | UnexpectedEof
         )
-    }
-
-    /// What the system is short of, if that is why. Accept again when there is more of it, not at once.
-    pub fn shortage(&self) -> Option<Shortage> {
-        let (Self::Accept { source, .. } | Self::Connection { source, .. }) = self else {
-            return None;
-        };
-        Shortage::of(source)
     }
 
     pub(super) fn bind(address: SocketAddr, source: io::Error) -> Self {

@@ -12,7 +12,9 @@ use super::Connection;
 use super::error::{NetError, io_error};
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, SimulatedAccepted, SimulatedListener};
-use crate::model::limits::TCP_KEEPALIVE_AFTER_S;
+
+/// Silence on a connection after which the kernel asks whether the peer still lives.
+const TCP_KEEPALIVE_AFTER_S: u64 = 300;
 
 /// Connections that one listener holds before they are accepted. Beyond it the kernel lets clients try again.
 const ACCEPT_BACKLOG: i32 = 1024;
@@ -133,7 +135,8 @@ enum Listening {
 }
 
 impl Listener {
-    pub fn local_addr(&self) -> SocketAddr {
+    #[cfg(test)]
+    pub(crate) fn local_addr(&self) -> SocketAddr {
         self.address
     }
 

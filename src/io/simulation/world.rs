@@ -353,10 +353,6 @@ impl World {
         self.shared.reset_connections(node);
     }
 
-    pub fn disk_capacity_bytes(&self, node: NodeId) -> u64 {
-        self.shared.state.borrow().node(node).disk.capacity_bytes()
-    }
-
     pub fn disk_used_bytes(&self, node: NodeId) -> u64 {
         self.shared.state.borrow().node(node).disk.used_bytes()
     }
@@ -365,10 +361,6 @@ impl World {
         let mut state = self.shared.state.borrow_mut();
         state.tell(format_args!("node {}: a disk of {bytes} bytes", node.0));
         state.node_mut(node).disk.set_capacity_bytes(bytes);
-    }
-
-    pub fn disk_operations(&self, node: NodeId) -> u64 {
-        self.shared.state.borrow().node(node).disk_operations
     }
 
     /// Since the world's beginning.

@@ -24,6 +24,9 @@ use crate::shard::hosted::table::PartitionTable;
 use crate::shard::reply_group::{Complete, ReplyGroup};
 use crate::shard::write::intake::Intake;
 
+/// How long a stop waits for commits to be confirmed. After that their clients are told NOT_COORDINATOR.
+const STOP_AWAITS_COMMITS_MS: u64 = 10_000;
+
 pub struct GroupHost {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
@@ -135,10 +138,13 @@ impl GroupHost {
     /// Completes when everything that the coordinators had to write is written and everybody who waits has been told to look for another
     /// coordinator. The shard is stopping: no request comes any more.
     pub async fn stop(&self) {
-        for groups in self.all() {
-            groups.settle().await;
-            groups.resign();
-        }
+        let settled = async {
+            for groups in self.all() {
+                groups.settle().await;
+            }
+        };
+        let _late = executor::timeout(Duration::from_millis(STOP_AWAITS_COMMITS_MS), settled).await;
+        self.all().iter().for_each(|it| it.resign());
     }
 
     fn all(&self) -> Vec<Rc<HostedGroups>> {
@@ -332,6 +338,20 @@ mod tests {
             let committing = ask(&shard, &offsets, commit(7));
             shard.parts.stop().await.unwrap();
             assert_eq!(committing.await, Ok(GroupAnswer::Commit(vec![Ok(())])));
+        });
+    }
+
+    #[test]
+    fn a_stop_gives_up_a_commit_that_is_never_confirmed() {
+        TestShard::run(async |shard| {
+            let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
+            shard.add_silent_follower(&offsets).await;
+            let committing = ask(&shard, &offsets, commit(7));
+            shard.parts.stop().await.unwrap();
+            assert_eq!(
+                committing.await,
+                Ok(commit(7).refused(GroupError::NotCoordinator))
+            );
         });
     }
 }

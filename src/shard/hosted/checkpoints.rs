@@ -24,6 +24,7 @@ pub struct Checkpoints {
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpointed {
     pub offset: Offset,
+    pub high_watermark: Offset,
     pub at: Monotonic,
     /// The log's size then, as far as it counts for how much a recovery would read.
     pub size_bytes: u64,
@@ -54,8 +55,9 @@ impl Checkpoints {
         self.last.get()
     }
 
-    pub fn not_before(&self) -> Monotonic {
-        self.not_before.get()
+    /// Whether one that nobody waits for may begin.
+    pub fn may_begin(&self, now: Monotonic) -> bool {
+        self.not_before.get() <= now && !self.is_under_way()
     }
 
     pub fn put_off(&self, until: Monotonic) {
@@ -113,6 +115,7 @@ mod tests {
     fn checkpointed(offset: i64) -> Checkpointed {
         Checkpointed {
             offset: Offset(offset),
+            high_watermark: Offset(offset),
             at: Monotonic::ZERO,
             size_bytes: 100,
         }

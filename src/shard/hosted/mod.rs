@@ -11,6 +11,7 @@ pub(super) mod list;
 pub(super) mod parked;
 pub(super) mod partition;
 pub(super) mod replies;
+pub(super) mod schedule;
 pub(super) mod table;
 pub(super) mod token;
 mod unsynced_names;

@@ -13,7 +13,6 @@ use crate::partition::replica::{NotLeader, Replica};
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::checkpoints::{Checkpointed, Checkpoints};
 use crate::shard::hosted::directory::Directory;
-use crate::shard::hosted::list::Place;
 use crate::shard::hosted::parked::ParkedBatches;
 use crate::shard::hosted::token::AppendToken;
 use crate::shard::hosted::unsynced_names::UnsyncedNames;
@@ -52,13 +51,13 @@ pub struct HostedPartition {
 #[derive(Default)]
 pub struct Places {
     /// Of those with something to write.
-    pub dirty: Place,
+    pub dirty: Cell<bool>,
     /// Of those with written bytes that no fdatasync covers: when `flush.ms` is over.
     pub sync_due: Cell<Option<Monotonic>>,
     /// Of those that the next round of fdatasyncs covers.
-    pub wants_sync: Place,
-    /// Of those that were appended to lately.
-    pub active: Place,
+    pub wants_sync: Cell<bool>,
+    /// Of those that were appended to lately: when it is looked at next.
+    pub active: Cell<Option<Monotonic>>,
 }
 
 /// How it stands with the space ahead of the log's end.
@@ -189,12 +188,13 @@ impl HostedPartition {
         }
     }
 
-    /// Whether a recovery now would have something to read.
+    /// Whether a recovery now would have something to read, or find an older high watermark.
     pub fn is_behind(&self) -> bool {
-        self.replica.borrow().log().end().offset > self.checkpoints.last().offset
+        let (replica, last) = (self.replica.borrow(), self.checkpoints.last());
+        replica.log().end().offset > last.offset || replica.high_watermark() > last.high_watermark
     }
 
-    /// How much that would be.
+    /// How much a recovery would read.
     pub fn behind_bytes(&self) -> u64 {
         let size_bytes = self.replica.borrow().log().size_bytes();
         size_bytes.saturating_sub(self.checkpoints.last().size_bytes)

@@ -47,7 +47,7 @@ impl Replies {
         }
     }
 
-    /// Refuses the batches of `waiting` and the parked ones, and wakes the long polls.
+    /// Refuses the batches of `waiting`, and wakes the long polls.
     pub fn dismiss(
         &self,
         partition: &HostedPartition,
@@ -58,7 +58,6 @@ impl Replies {
             self.refuse(token, why.clone());
         }
         waiting.waiters.iter().for_each(|it| self.wake(it));
-        self.refuse_parked(partition, why);
         partition.changes.notify();
     }
 
@@ -70,6 +69,7 @@ impl Replies {
             .leader_mut()
             .map(Leader::give_up);
         self.dismiss(partition, waiting.unwrap_or_default(), why);
+        self.refuse_parked(partition, why);
     }
 
     /// An I/O error: the log directory goes offline, and everybody who waits for this partition is dismissed.

@@ -70,9 +70,7 @@ impl Hosting {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
         let (partition, state) = found.into_hosted(id, &self.context);
         let partition = Rc::new(partition);
-        if partition.is_behind() {
-            self.activity.mark_active(&partition);
-        }
+
         self.roles.assume(&partition, &state);
         self.table.insert(partition);
     }

@@ -174,6 +174,7 @@ impl RecoveredPartition {
         );
         let checkpointed = Checkpointed {
             offset: recovered.recovery_point.offset,
+            high_watermark: recovered.high_watermark.offset,
             at: context.clock().monotonic(),
             size_bytes: log.size_bytes(),
         };

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use crate::config::TopicConfig;
 use crate::metadata::Partition;
+use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::partition::leader::Term;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
@@ -11,12 +12,14 @@ use crate::shard::groups::host::GroupHost;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::lifecycle::opening::log_settings;
+use crate::shard::write::activity::Activity;
 use crate::shard::write::syncer::Syncer;
 
 pub struct Roles {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     syncer: Rc<Syncer>,
+    activity: Rc<Activity>,
     groups: Rc<GroupHost>,
 }
 
@@ -25,25 +28,39 @@ impl Roles {
         context: &Rc<ShardContext>,
         replies: &Rc<Replies>,
         syncer: &Rc<Syncer>,
+        activity: &Rc<Activity>,
         groups: &Rc<GroupHost>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
             syncer: syncer.clone(),
+            activity: activity.clone(),
             groups: groups.clone(),
         })
     }
 
     /// The copy leads if `state` says so. A new epoch is a new role, also for a copy that led before.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
-        let leads = state.leader == Some(self.context.config().node_id);
-        let continues = leads && partition.leader_epoch() == Ok(state.leader_epoch);
-        if !continues {
+        if state.leader == Some(self.context.config().node_id) {
+            self.lead(partition, state);
+        } else {
             self.resign(partition, &PartitionError::NotLeader);
         }
-        if !leads {
-            return;
+        if partition.is_behind() {
+            self.activity.mark_active(partition);
+        }
+    }
+
+    fn lead(&self, partition: &Rc<HostedPartition>, state: &Partition) {
+        let continues = partition.leader_epoch() == Ok(state.leader_epoch);
+        if !continues {
+            self.end_role(partition, &PartitionError::NotLeader);
+            // Parked batches have no epoch yet, and keep their place; but the next coordinator knows nothing of those of the one before.
+            if partition.topic.as_str() == OFFSETS_TOPIC {
+                self.replies
+                    .refuse_parked(partition, &PartitionError::NotLeader);
+            }
         }
         let term = Term {
             epoch: state.leader_epoch,
@@ -59,6 +76,11 @@ impl Roles {
 
     /// Ends the copy's role: producers that wait are told `why`, long polls are woken, members of groups are told NOT_COORDINATOR.
     pub fn resign(&self, partition: &HostedPartition, why: &PartitionError) {
+        self.end_role(partition, why);
+        self.replies.refuse_parked(partition, why);
+    }
+
+    fn end_role(&self, partition: &HostedPartition, why: &PartitionError) {
         self.groups.on_resigned(partition.partition);
         let waiting = partition.replica.borrow_mut().resign();
         self.replies.dismiss(partition, waiting, why);
@@ -156,6 +178,25 @@ mod tests {
                 .change_partition(&partition, |it| it.isr.truncate(1))
                 .await;
             assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
+            shard.add_silent_follower(&partition).await;
+            let offsets = shard.restart().await.offsets(&partition, 0).await;
+            assert_eq!(
+                offsets.unwrap(),
+                [0, 1],
+                "it is stored also where nothing else has changed"
+            );
+        });
+    }
+
+    #[test]
+    fn a_parked_batch_keeps_its_place_when_the_same_copy_leads_in_a_new_epoch() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let turn = partition.directory.turn().await;
+            let parked = shard.produce(&partition, 10);
+            shard.elect(&partition, Some(TestShard::NODE)).await;
+            drop(turn);
+            assert_eq!(parked.await.unwrap(), Offset(0));
         });
     }
 }

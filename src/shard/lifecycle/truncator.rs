@@ -58,7 +58,7 @@ impl Truncator {
         })
     }
 
-    /// Completes when the log ends at `to`, or before the batch that holds it, also after a power loss; returns that end. If anything was
+    /// Completes when the log ends at `to`, or as near below as it can, also after a power loss; returns that end. If anything was
     /// cut, the table has another `HostedPartition` for it, or it is pending. `_turn` is that of [`Hosting::turn`]. Panics if the copy leads.
     pub async fn truncate_to(
         &self,
@@ -138,7 +138,7 @@ mod tests {
     use crate::io::executor;
     use crate::io::simulation::DiskFaults;
     use crate::shard::command::DeleteBefore;
-    use crate::shard::test_shard::{TestShard, file_count, sequenced, stored_checkpoint};
+    use crate::shard::test_shard::{TestShard, builder, file_count, sequenced, stored_checkpoint};
     use std::time::Duration;
 
     async fn truncate(
@@ -233,6 +233,55 @@ mod tests {
                 Err(NotTruncated::Failed(TruncationError::BelowStart { .. }))
             ));
             assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(2));
+        });
+    }
+
+    #[test]
+    fn a_log_is_cut_on_a_full_disk() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            for sequence in 0..8 {
+                shard
+                    .append(&partition, sequenced(sequence, 10))
+                    .await
+                    .unwrap();
+                shard.elect(&partition, Some(TestShard::NODE)).await;
+            }
+            shard
+                .parts
+                .checkpointer
+                .checkpoint(&partition, SyncBy::Request)
+                .await
+                .unwrap();
+            shard.disk.set_full(true);
+            assert_eq!(truncate(&shard, &partition, 1).await.unwrap(), Offset(1));
+            shard.disk.set_full(false);
+            assert_eq!(
+                shard.append(&partition, sequenced(1, 10)).await.unwrap(),
+                Offset(1)
+            );
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
+        });
+    }
+
+    #[test]
+    fn a_cut_in_the_batch_that_holds_the_log_start_ends_at_that_start() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let now = shard.parts.context.clock().now();
+            let three = builder(10).record(now, None, None).record(now, None, None);
+            shard
+                .append(&partition, three.build().into())
+                .await
+                .unwrap();
+            shard
+                .parts
+                .retention
+                .delete_before(partition.partition, DeleteBefore::Offset(Offset(1)))
+                .await
+                .unwrap();
+            assert_eq!(truncate(&shard, &partition, 2).await.unwrap(), Offset(1));
+            assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(1));
         });
     }
 }

@@ -84,7 +84,10 @@ impl Lookups {
         Ok(found.map(|found| ListedOffset {
             timestamp: found.timestamp,
             offset: found.offset,
-            leader_epoch: epochs.epoch_of(found.offset).unwrap_or(epoch),
+            leader_epoch: epochs
+                .epoch_of(found.offset)
+                .filter(|_| item.at != OffsetAt::Latest)
+                .unwrap_or(epoch),
         }))
     }
 
@@ -239,6 +242,13 @@ mod tests {
                 (epoch.0, end.0)
             });
             assert_eq!(ends, [(0, 1), (0, 1), (2, 2), (2, 2), (4, 2), (-1, -1)]);
+            let item = ListOffsetsItem {
+                partition: partition.partition,
+                current_epoch: LeaderEpoch(4),
+                at: OffsetAt::Latest,
+            };
+            let latest = shard.parts.lookups.list_offset(item).await.unwrap();
+            assert_eq!(latest.map(|it| it.leader_epoch), Some(LeaderEpoch(4)));
         });
     }
 

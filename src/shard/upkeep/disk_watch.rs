@@ -6,9 +6,11 @@ use std::time::Duration;
 use crate::io::disk::FileSystemSpace;
 use crate::io::{blocking, executor};
 use crate::metrics::DirectorySpace;
-use crate::model::limits::DISK_GUARD_MS;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::{DiskMarks, Room};
+
+/// How often the log directory's file system is looked at.
+const DISK_GUARD_MS: u64 = 500;
 
 pub struct DiskWatch {
     context: Rc<ShardContext>,

@@ -134,7 +134,7 @@ impl Swapper {
             .end_swap(group, Some(cleaned));
         partition.changes.notify();
         drop(turn);
-        if !partition.places.active.is_taken() {
+        if partition.places.active.get().is_none() {
             // Nobody puts it to rest again.
             partition.replica.borrow_mut().log_mut().release_memory();
         }

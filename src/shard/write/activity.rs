@@ -1,5 +1,6 @@
 //! The partitions that were appended to lately: each is checkpointed now and then, and put to rest when it goes idle. The others cost nothing.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -7,14 +8,17 @@ use crate::io::disk::OpenMode;
 use crate::io::{executor, fs};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::{HostedPartition, Spare};
+use crate::shard::hosted::schedule::Schedule;
 use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
 use crate::shard::write::sealer::Sealer;
 use crate::storage::segment::segment_name;
 
 /// A partition that was not appended to for this long gives back its prepared space, chunks and open files.
 const IDLE_AFTER_MS: u64 = 10_000;
+
+/// The shortest time between two looks at one partition.
+const LOOK_AGAIN_MS: u64 = 250;
 
 /// Checkpoints that one shard starts in one tick; the others wait for the next.
 const CHECKPOINTS_PER_TICK_MAX: usize = 8;
@@ -27,7 +31,10 @@ pub struct Activity {
     context: Rc<ShardContext>,
     checkpointer: Rc<Checkpointer>,
     sealer: Rc<Sealer>,
-    active: PartitionList<HostedPartition>,
+    active: Schedule,
+    /// How far the shard was below its bound when the partitions were last added up, and what was written since.
+    headroom_bytes: Cell<u64>,
+    written_bytes: Cell<u64>,
 }
 
 impl Activity {
@@ -40,59 +47,77 @@ impl Activity {
             context: context.clone(),
             checkpointer: checkpointer.clone(),
             sealer: sealer.clone(),
-            active: PartitionList::new(|it| &it.places.active),
+            active: Schedule::new(|it| &it.active),
+            headroom_bytes: Cell::new(0),
+            written_bytes: Cell::new(0),
         })
     }
 
     /// Has the partition looked after until it is idle.
     pub fn mark_active(&self, partition: &Rc<HostedPartition>) {
-        if !partition.is_gone() {
-            self.active.add(partition);
+        if partition.places.active.get().is_none() {
+            self.active.set(partition, self.context.clock().monotonic());
         }
+    }
+
+    pub fn on_written(&self, bytes: usize) {
+        self.written_bytes.update(|before| before + bytes as u64);
     }
 
     pub fn set_inactive(&self, partition: &HostedPartition) {
         self.active.remove(partition);
     }
 
-    /// Looks at the partitions appended to lately: checkpoints those whose last one is old, puts to rest those that went idle.
+    /// Of the partitions whose time has come, checkpoints those whose last checkpoint is old and puts to rest those that went idle.
     pub async fn look_after_active(&self) {
+        self.bound_recovery();
         let now = self.context.clock().monotonic();
         let interval = Duration::from_millis(self.context.config().checkpoint_interval_ms);
         let mut checkpoints_left = CHECKPOINTS_PER_TICK_MAX;
-        let mut uncovered_bytes = 0;
-        let mut farthest_behind: Option<(u64, Rc<HostedPartition>)> = None;
-        for partition in self.active.members() {
-            let is_idle =
-                now.since(partition.last_append.get()) >= Duration::from_millis(IDLE_AFTER_MS);
-            if !partition.is_behind() {
-                // Where others change its files just now, it is not idle.
-                if is_idle && let Some(turn) = partition.directory.free_turn() {
-                    self.put_to_rest(&partition, turn).await;
-                }
-                continue;
-            }
-            let behind_bytes = partition.behind_bytes();
-            uncovered_bytes += behind_bytes;
-            let checkpoints = &partition.checkpoints;
-            let waits = checkpoints.not_before() > now;
-            if waits || checkpoints.is_under_way() || checkpoints_left == 0 {
-                continue;
-            }
-            if is_idle || now.since(checkpoints.last().at) >= interval {
-                checkpoints_left -= 1;
-                self.checkpoint_in_background(&partition);
-            } else if farthest_behind
-                .as_ref()
-                .is_none_or(|(most, _)| behind_bytes > *most)
-            {
-                farthest_behind = Some((behind_bytes, partition));
-            }
-        }
-        if uncovered_bytes > UNCHECKPOINTED_BYTES_PER_SHARD_MAX
-            && let Some((_, partition)) = farthest_behind
+        while let Some((due, partition)) = self.active.first()
+            && due <= now
+            && checkpoints_left > 0
         {
-            self.checkpoint_in_background(&partition);
+            let until_idle = Duration::from_millis(IDLE_AFTER_MS)
+                .saturating_sub(now.since(partition.last_append.get()));
+            let until_old = interval.saturating_sub(now.since(partition.checkpoints.last().at));
+            let wait = until_idle.min(until_old);
+            self.active.set(
+                &partition,
+                now + wait.max(Duration::from_millis(LOOK_AGAIN_MS)),
+            );
+            if partition.is_behind() {
+                if wait.is_zero() && partition.checkpoints.may_begin(now) {
+                    checkpoints_left -= 1;
+                    self.checkpoint_in_background(&partition);
+                }
+            } else if until_idle.is_zero()
+                && let Some(turn) = partition.directory.free_turn()
+            {
+                self.put_to_rest(&partition, turn).await;
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+
+    /// Keeps to `UNCHECKPOINTED_BYTES_PER_SHARD_MAX`. The partitions are added up only when enough was written to have passed it.
+    fn bound_recovery(&self) {
+        if self.written_bytes.get() <= self.headroom_bytes.get() {
+            return;
+        }
+        let active = self.active.all();
+        let uncovered_bytes: u64 = active.iter().map(|it| it.behind_bytes()).sum();
+        self.written_bytes.set(0);
+        self.headroom_bytes
+            .set(UNCHECKPOINTED_BYTES_PER_SHARD_MAX.saturating_sub(uncovered_bytes));
+        let now = self.context.clock().monotonic();
+        let free = active
+            .iter()
+            .filter(|it| it.is_behind() && it.checkpoints.may_begin(now));
+        if self.headroom_bytes.get() == 0
+            && let Some(farthest_behind) = free.max_by_key(|it| it.behind_bytes())
+        {
+            self.checkpoint_in_background(farthest_behind);
         }
     }
 
@@ -161,12 +186,12 @@ mod tests {
             let activity = &shard.parts.activity;
             shard.produce(&partition, 100).await.unwrap();
             activity.look_after_active().await;
-            assert_eq!(activity.active.members().len(), 1);
+            assert_eq!(activity.active.all().len(), 1);
             for _ in 0..2 {
                 shard.pass(40).await;
                 activity.look_after_active().await;
             }
-            assert!(activity.active.members().is_empty() && !partition.is_behind());
+            assert!(activity.active.all().is_empty() && !partition.is_behind());
             assert!(shard.parts.context.files().is_empty());
             let path = partition.replica.borrow().log().segment_path(Offset(0));
             assert_eq!(

@@ -102,8 +102,8 @@ impl Checker {
             loop {
                 executor::yield_if_needed().await;
                 self.check_takes(partition, source)?;
-                if partition.leader_epoch() != Ok(epoch) {
-                    // Whoever waited with it was refused when that leader resigned.
+                if source == BatchSource::Broker && partition.leader_epoch() != Ok(epoch) {
+                    // The coordinator that wrote it has resigned.
                     return Err(PartitionError::NotLeader);
                 }
                 let passed = validation

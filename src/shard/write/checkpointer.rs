@@ -59,11 +59,8 @@ impl Checkpointer {
         partition.until(HostedPartition::is_sealed_up).await?;
         let (number, mut snapshot) = (checkpoints.on_taken(), snapshot_of(partition));
         // Of the moment of the snapshot: what is appended while it waits for its fdatasync, it does not cover.
-        let checkpointed = Checkpointed {
-            offset: snapshot.offset(),
-            at: self.context.clock().monotonic(),
-            size_bytes: partition.replica.borrow().log().size_bytes(),
-        };
+        let at = self.context.clock().monotonic();
+        let size_bytes = partition.replica.borrow().log().size_bytes();
         if !Planted::CheckpointAhead.is_here() {
             self.await_sync(partition, snapshot.offset(), sync_by)
                 .await?;
@@ -97,6 +94,12 @@ impl Checkpointer {
             Ok(()) => {
                 let mut replica = partition.replica.borrow_mut();
                 replica.log_mut().on_indexes_saved(segment, saved);
+                let checkpointed = Checkpointed {
+                    offset: point.offset,
+                    high_watermark: point.high_watermark,
+                    at,
+                    size_bytes,
+                };
                 checkpoints.on_written(number, point, checkpointed);
                 drop(turn);
                 Ok(())
@@ -192,7 +195,11 @@ mod tests {
                 checkpoint().await,
                 Err(PartitionError::Checkpoint(_))
             ));
-            assert!(partition.checkpoints.not_before() > shard.parts.context.clock().monotonic());
+            assert!(
+                !partition
+                    .checkpoints
+                    .may_begin(shard.parts.context.clock().monotonic())
+            );
             shard.disk.set_full(false);
             checkpoint().await.unwrap();
             assert!(!partition.is_behind());

@@ -33,7 +33,7 @@ pub struct Flusher {
     sealer: Rc<Sealer>,
     activity: Rc<Activity>,
     /// Those with something to write.
-    dirty: PartitionList<HostedPartition>,
+    dirty: PartitionList,
     /// Raised when something waits for the end of the turn.
     turn: Signal,
 }
@@ -54,7 +54,7 @@ impl Flusher {
             syncer: syncer.clone(),
             sealer: sealer.clone(),
             activity: activity.clone(),
-            dirty: PartitionList::new(|it| &it.places.dirty),
+            dirty: PartitionList::new(|it| &it.dirty),
             turn: Signal::new(),
         })
     }
@@ -101,6 +101,7 @@ impl Flusher {
             );
             self.syncer
                 .on_written(partition, write.chunk.padded_len(), now);
+            self.activity.on_written(write.chunk.padded_len());
             let progress = partition.replica.borrow_mut().on_written(write.id);
             self.syncer.on_progress(partition, progress);
             self.sealer.seal_written(partition);

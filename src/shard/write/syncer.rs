@@ -1,7 +1,6 @@
 //! Group commit: one round of fdatasyncs covers every partition that asked before it began.
 
-use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::cell::Cell;
 use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
@@ -18,7 +17,8 @@ use crate::shard::context::ShardContext;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
 use crate::shard::hosted::replies::Replies;
-use crate::storage::log::{LogId, SegmentKey};
+use crate::shard::hosted::schedule::Schedule;
+use crate::storage::log::SegmentKey;
 
 /// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
 const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
@@ -56,9 +56,9 @@ pub struct Syncer {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     /// Those that the next round covers.
-    waiting: PartitionList<HostedPartition>,
+    waiting: PartitionList,
     /// Partitions with written bytes that no fdatasync covers yet, by the end of their `flush.ms`.
-    unsynced: RefCell<BTreeMap<(Monotonic, LogId), Rc<HostedPartition>>>,
+    unsynced: Schedule,
     /// What was written since an fdatasync last began, which takes whatever lies in the device's cache with it.
     unsynced_bytes: Cell<u64>,
     /// When the last sync ahead of its time was asked for.
@@ -71,8 +71,8 @@ impl Syncer {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
-            waiting: PartitionList::new(|it| &it.places.wants_sync),
-            unsynced: RefCell::default(),
+            waiting: PartitionList::new(|it| &it.wants_sync),
+            unsynced: Schedule::new(|it| &it.sync_due),
             unsynced_bytes: Cell::new(0),
             last_ahead: Cell::new(None),
             is_running: Cell::new(false),
@@ -120,42 +120,32 @@ impl Syncer {
     }
 
     fn schedule(&self, partition: &Rc<HostedPartition>, now: Monotonic) {
-        let Some(wait) = flush_interval(partition).filter(|_| !partition.is_gone()) else {
-            return;
-        };
-        let before = self.unschedule(partition);
-        let due = before.map_or(now + wait, |before| before.min(now + wait));
-        partition.places.sync_due.set(Some(due));
-        self.unsynced
-            .borrow_mut()
-            .insert((due, partition.log_id()), partition.clone());
+        if let Some(wait) = flush_interval(partition)
+            && partition
+                .places
+                .sync_due
+                .get()
+                .is_none_or(|due| now + wait < due)
+        {
+            self.unsynced.set(partition, now + wait);
+        }
     }
 
-    /// Ends the partition's wait for `flush.ms`; when that would have been over.
-    pub fn unschedule(&self, partition: &HostedPartition) -> Option<Monotonic> {
-        let due = partition.places.sync_due.take()?;
-        self.unsynced
-            .borrow_mut()
-            .remove(&(due, partition.log_id()));
-        Some(due)
+    /// Ends the partition's wait for `flush.ms`.
+    pub fn unschedule(&self, partition: &HostedPartition) {
+        self.unsynced.remove(partition);
     }
 
     /// Asks for a sync of every partition whose `flush.ms` is over; then also of the next ones whose `flush.ms` is half over, since one round
     /// of many costs less than many rounds.
     pub fn sync_what_is_due(self: &Rc<Self>) {
         let now = self.context.clock().monotonic();
-        let unsynced = self.unsynced.borrow();
-        if unsynced
-            .first_key_value()
-            .is_none_or(|((due, _), _)| *due > now)
-        {
+        if self.unsynced.first().is_none_or(|(due, _)| due > now) {
             return;
         }
-        let soon = unsynced
-            .iter()
-            .take_while(|((due, _), it)| *due <= now + flush_interval(it).unwrap_or_default() / 2);
-        let round: Vec<_> = soon.map(|(_, it)| it.clone()).collect();
-        drop(unsynced);
+        let round = self
+            .unsynced
+            .earliest(|due, it| due <= now + flush_interval(it).unwrap_or_default() / 2);
         round.iter().for_each(|it| self.request(it));
     }
 
@@ -170,8 +160,7 @@ impl Syncer {
         {
             return;
         }
-        let next = self.unsynced.borrow().values().next().cloned();
-        if let Some(next) = next {
+        if let Some((_, next)) = self.unsynced.first() {
             self.last_ahead.set(Some(now));
             self.request(&next);
         }
@@ -286,7 +275,7 @@ mod tests {
                 shard.pass(1).await;
                 assert!(partitions.iter().map(|it| synced(it)).eq(expected));
             }
-            assert_eq!(shard.parts.syncer.unsynced.borrow().len(), 1);
+            assert_eq!(shard.parts.syncer.unsynced.all().len(), 1);
         });
     }
 

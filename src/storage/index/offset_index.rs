@@ -138,14 +138,6 @@ impl OffsetIndex {
         self.entries.truncate(kept);
     }
 
-    /// Drops every entry of a batch that starts at `position` or behind.
-    pub fn truncate_at(&mut self, position: FilePosition) {
-        let kept = self
-            .entries
-            .partition_point(|entry| u64::from(entry.1) < position.0);
-        self.entries.truncate(kept);
-    }
-
     /// The bytes of the file from one entry on.
     pub fn encode_from(&self, first: usize) -> Vec<u8> {
         let mut bytes = Vec::with_capacity((self.entries.len() - first) * OFFSET_INDEX_ENTRY_BYTES);
@@ -241,7 +233,7 @@ mod tests {
         assert_eq!(index.len(), 3);
         index.truncate_to(Offset(139));
         assert_eq!(index.last(), Some(entry(119, 10_000)));
-        index.truncate_at(FilePosition(10_000));
+        index.truncate_to(Offset(119));
         assert_eq!(index.last(), Some(entry(109, 5_000)));
         index.truncate_to(Offset(0));
         assert!(index.is_empty());

@@ -3,8 +3,9 @@ use std::path::Path;
 use rkyv::rancor;
 use smallvec::SmallVec;
 
-use crate::model::limits::{PRODUCER_BATCHES_REMEMBERED, PRODUCERS_PER_PARTITION_MAX};
 use crate::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use crate::storage::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
+use crate::storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 
 use super::producer_state::{ProducerEntry, ProducerState, RememberedBatch};
 use crate::io::atomic_file;

@@ -1,9 +1,16 @@
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::model::limits::{PRODUCER_BATCHES_REMEMBERED, PRODUCERS_PER_PARTITION_MAX};
 use crate::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::record::RecordBatchHeader;
+
+/// Idempotent producers that one partition remembers. At the limit the least recently written sixteenth is forgotten, as if
+/// `producer.id.expiration.ms` had passed: those may go on with any sequence, and a repeat of theirs is appended again.
+pub const PRODUCERS_PER_PARTITION_MAX: usize = 10_000;
+
+/// Batches that are remembered per idempotent producer and partition (Kafka's number). An older repeat is refused with
+/// OUT_OF_ORDER_SEQUENCE_NUMBER, or DUPLICATE_SEQUENCE_NUMBER where it is surely old.
+pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 
 /// A sequence's distance is told apart from its repeat after the wrap up to here: half of the 2^31 sequences.
 const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
@@ -125,7 +132,9 @@ impl ProducerState {
             (known.first_sequence, known.last_sequence)
                 == (batch.first_sequence, batch.last_sequence)
         };
-        if let Some(original) = entry.batches.iter().find(same) {
+        if let Some(original) = entry.batches.iter().find(same)
+            && !entry.is_placeholder()
+        {
             return Verdict::Duplicate {
                 base_offset: original.base_offset,
                 last_offset: original.last_offset,
@@ -186,11 +195,15 @@ impl ProducerState {
         before - self.producers.len()
     }
 
-    /// The log was cut at `log_end_offset`. A producer that loses every remembered batch, and had earlier ones, must continue with the first
-    /// that it lost: it has no more batches under way than are remembered, so it repeats nothing older.
-    pub fn truncate_from_end(&mut self, log_end_offset: Offset) {
+    /// The log was cut at `log_end_offset`; `first_lost` has each producer's first batch after that. A producer of which no remembered batch
+    /// is left must continue with that one: unknown, it could continue anywhere, and leave a gap.
+    pub fn truncate_from_end(
+        &mut self,
+        log_end_offset: Offset,
+        first_lost: &FxHashMap<ProducerId, ProducerBatch>,
+    ) {
         self.producers
-            .retain(|_, entry| entry.truncate_from_end(log_end_offset));
+            .retain(|id, entry| entry.truncate_from_end(log_end_offset, first_lost.get(id)));
     }
 
     pub fn len(&self) -> usize {
@@ -205,6 +218,7 @@ impl ProducerState {
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
         self.sorted()
             .into_iter()
+            .filter(|(_, entry)| !entry.is_placeholder())
             .map(|(producer_id, entry)| ActiveProducer {
                 producer_id,
                 epoch: entry.epoch,
@@ -270,7 +284,10 @@ impl ProducerEntry {
 
     fn push(&mut self, epoch: ProducerEpoch, batch: RememberedBatch, now_ns: u64) {
         // Another epoch counts anew. So does a gap: the producer was unknown in between.
-        if epoch != self.epoch || self.last().last_sequence.plus(1) != batch.first_sequence {
+        if epoch != self.epoch
+            || self.is_placeholder()
+            || self.last().last_sequence.plus(1) != batch.first_sequence
+        {
             self.batches.clear();
             self.sequences_known = 0;
         }
@@ -285,26 +302,36 @@ impl ProducerEntry {
     }
 
     /// False where nothing is left.
-    fn truncate_from_end(&mut self, log_end_offset: Offset) -> bool {
+    fn truncate_from_end(
+        &mut self,
+        log_end_offset: Offset,
+        first_lost: Option<&ProducerBatch>,
+    ) -> bool {
         while let Some(last) = self.batches.last()
             && last.last_offset >= log_end_offset
         {
             self.sequences_known = self.sequences_known.saturating_sub(last.sequence_count());
-            let (before, timestamp) = (last.first_sequence.plus(i32::MAX), last.timestamp);
             self.batches.pop();
-            if self.batches.is_empty() && self.sequences_known > 0 {
-                // Of the batch before, only its last sequence is known.
-                self.sequences_known = 1;
-                self.batches.push(RememberedBatch {
-                    first_sequence: before,
-                    last_sequence: before,
-                    base_offset: Offset::UNKNOWN,
-                    last_offset: Offset::UNKNOWN,
-                    timestamp,
-                });
-            }
+        }
+        if let Some(lost) = first_lost
+            && (self.batches.is_empty() || self.is_placeholder())
+        {
+            let before = lost.first_sequence.plus(i32::MAX);
+            (self.epoch, self.sequences_known) = (lost.epoch, 0);
+            self.batches = SmallVec::from_slice(&[RememberedBatch {
+                first_sequence: before,
+                last_sequence: before,
+                base_offset: Offset::UNKNOWN,
+                last_offset: Offset::UNKNOWN,
+                timestamp: TimestampMs::NONE,
+            }]);
         }
         !self.batches.is_empty()
+    }
+
+    /// After a truncation: its one batch is not in the log, and only says which sequence comes next.
+    fn is_placeholder(&self) -> bool {
+        self.last().last_offset == Offset::UNKNOWN
     }
 
     /// Whether the whole batch lies before the remembered ones, among sequences that were appended.

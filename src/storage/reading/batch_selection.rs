@@ -122,8 +122,8 @@ pub fn select(
 mod tests {
     use super::*;
     use crate::model::TimestampMs;
-    use crate::model::limits::READ_STEPS_PER_SLICE;
     use crate::record::encode::BatchBuilder;
+    use crate::storage::reading::read_steps::READ_STEPS_PER_SLICE;
     use bytes::Bytes;
 
     fn run_of(batches: &[(i64, usize)]) -> ByteRun {

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::io::oneshot::{OneshotSender, oneshot};
-use crate::model::limits::OPEN_FILE_RETRY_MS;
+
+/// How often a task that waits for a descriptor looks again.
+pub const OPEN_FILE_RETRY_MS: u64 = 50;
 
 #[derive(Default)]
 pub struct DescriptorQueue {

@@ -20,9 +20,9 @@ use crate::io::event::Event;
 use crate::io::executor;
 use crate::io::os_error::Shortage;
 use crate::model::Offset;
-use crate::model::limits::OPEN_FILE_RETRY_MS;
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::reading::descriptor_queue::DescriptorQueue;
+use crate::storage::reading::descriptor_queue::OPEN_FILE_RETRY_MS;
 use crate::storage::reading::retired_files::{Retired, RetiredFiles};
 
 /// How long whoever wants a segment file waits for a descriptor. After that it is told that they are short: a read is refused with

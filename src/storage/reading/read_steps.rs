@@ -1,6 +1,7 @@
 //! How much a read may look at before its core serves somebody else.
 
-use crate::model::limits::READ_STEPS_PER_SLICE;
+/// Batch headers and pieces of memory that one read looks at before it lets others run: some 0.2 ms. The read goes on after them.
+pub const READ_STEPS_PER_SLICE: usize = 4096;
 
 /// What is left of a slice of work. A step is one batch header that is looked at, or one piece of memory that is taken hold of: some
 /// tens of nanoseconds.
@@ -47,7 +48,8 @@ impl ReadSteps {
     }
 
     /// Over all slices.
-    pub fn taken(&self) -> u64 {
+    #[cfg(test)]
+    pub(crate) fn taken(&self) -> u64 {
         self.taken
     }
 }

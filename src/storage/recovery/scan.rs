@@ -102,7 +102,8 @@ pub enum BadBatch {
 ///
 /// A recycled file holds old batches behind the end of the log, whole and with valid CRCs. They are told by their base offset, which
 /// is why a file is only ever recycled within its partition: there, old offsets are lower ones.
-pub fn scan(
+#[cfg(test)]
+pub(crate) fn scan(
     source: &mut impl BufRead,
     start: ScanStart,
     segment_end: Option<Offset>,

@@ -11,22 +11,25 @@
 
 use std::path::{Path, PathBuf};
 
+use rustc_hash::FxHashMap;
+
 use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::io::fs::{self, File};
 use crate::io::planted::Planted;
 use crate::io::{atomic_file, dir, fault_point};
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset};
+use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId};
 use crate::record::RecordBatchHeader;
 use crate::storage::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
+use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 use crate::storage::cleaner::{self, swap};
 use crate::storage::directory::partition_files::{self, PartitionFiles};
 use crate::storage::index::index_builder::IndexBuilder;
 use crate::storage::index::index_files::{self, IndexTail};
 use crate::storage::index::offset_index::SegmentEnd;
-use crate::storage::leader_epochs::LeaderEpochs;
+use crate::storage::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
 use crate::storage::producers::producer_snapshot;
-use crate::storage::producers::producer_state::ProducerState;
+use crate::storage::producers::producer_state::{ProducerBatch, ProducerState};
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
@@ -76,6 +79,9 @@ struct End {
 /// Makes the log in `dir` end at `to`, or before the batch that holds it; returns that offset. The log is synced, and `producers` are those
 /// of its present end. What was cut off is gone for good when this returns. Blocks; of the log it reads the batch headers after the last
 /// index entry that stays.
+///
+/// A segment that compaction may have cleaned goes as a whole, since an active segment has no gaps. Only a cut below the high watermark
+/// reaches one, and the leader has its records.
 pub fn truncate_to(
     dir: &Path,
     to: Offset,
@@ -107,6 +113,18 @@ pub fn truncate_to(
         });
     };
 
+    let later = files.segments.range(segment.plus(1)..);
+    let first_dirty = cleaner::checkpoint::read(dir)?;
+    // The cleaner stores the high watermark before it begins, and stays below it.
+    let is_confirmed = checkpoint.is_some_and(|it| {
+        let next = later
+            .clone()
+            .next()
+            .map_or(it.recovery_point.segment, |(base_offset, _)| *base_offset);
+        segment < next && next <= it.high_watermark.offset
+    });
+    let may_have_gaps = is_confirmed && (rules.is_compacted || first_dirty.is_some());
+    let to = if may_have_gaps { segment } else { to };
     let point = checkpoint.map(|it| it.recovery_point);
     let indexes = saved_indexes_below(dir, &files, point, segment, to, rules)?;
     let end = find_end(dir, files.segments[&segment], to, indexes)?;
@@ -120,33 +138,32 @@ pub fn truncate_to(
         && checkpoint.recovery_point.offset > end_offset
     {
         if !Planted::TruncationKeepsProducers.is_here() {
-            producers.truncate_from_end(end_offset);
+            producers.truncate_from_end(end_offset, &first_lost(dir, &files, end.mark)?);
         }
         let latest = epochs.as_ref().and_then(LeaderEpochs::latest);
         let epoch = latest.map_or(LeaderEpoch::UNKNOWN, |it| it.epoch);
         lower_point(dir, checkpoint, &end, epoch, &producers)?;
     }
     if let Some(epochs) = epochs.filter(|_| are_epochs_cut) {
-        epochs.write(dir)?;
+        or_remove(epochs.write(dir), dir, LEADER_EPOCHS_FILE)?;
     }
-    let first_dirty = cleaner::checkpoint::read(dir)?;
+
     if matches!(first_dirty, Some(Ok(offset)) if offset > end_offset) {
-        cleaner::checkpoint::write(dir, end_offset)?;
+        or_remove(
+            cleaner::checkpoint::write(dir, end_offset),
+            dir,
+            CLEANER_CHECKPOINT_FILE,
+        )?;
     }
-    let later = files.segments.range(segment.plus(1)..);
-    let was_sealed = later.clone().next().is_some();
+
     for (&base_offset, _) in later.rev() {
         partition_files::remove_segment(dir, base_offset)?;
         dir::sync_dir(dir)?;
     }
     cut(&log_path(dir, segment), end.mark.position)?;
-    if was_sealed && end_offset > segment && (rules.is_compacted || first_dirty.is_some()) {
-        // Compaction may have left gaps, which only a sealed segment may have: the log continues in a new one.
-        create_empty(&log_path(dir, end_offset))?;
-        dir::sync_dir(dir)?;
-    }
     atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
-    Ok(end_offset)
+    // A log whose start lay in what is gone continues empty from that start.
+    Ok(end_offset.max(log_start_offset))
 }
 
 /// Makes what an interrupted truncation has cut stay cut. Otherwise a power loss could bring old batches back among new ones.
@@ -214,9 +231,7 @@ fn find_end(
     let file = File::open(&path).map_err(FileError::of("open", &path))?;
     while mark.offset < to && mark.position.0 < size_bytes {
         let position = mark.position;
-        let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
-        file.read_exact_at(&mut bytes, position.0)
-            .map_err(FileError::of("read", &path))?;
+
         // No checksum covers an index or a base offset, and a wrong end would cost confirmed records.
         let fits = |header: &RecordBatchHeader| {
             header.base_offset >= mark.offset
@@ -225,7 +240,7 @@ fn find_end(
                 && floor
                     .is_none_or(|it| it.position != position || it.offset == header.last_offset())
         };
-        let Some(header) = RecordBatchHeader::from_array(&bytes).ok().filter(fits) else {
+        let Some(header) = header_at(&file, &path, position)?.filter(fits) else {
             return Err(TruncationError::NoBatch { path, position });
         };
         if header.next_offset() > to {
@@ -240,6 +255,53 @@ fn find_end(
         are_indexes_saved: indexes.lengths() == saved,
         indexes,
     })
+}
+
+/// The first batch of each idempotent producer from `end` on.
+fn first_lost(
+    dir: &Path,
+    files: &PartitionFiles,
+    end: LogMark,
+) -> Result<FxHashMap<ProducerId, ProducerBatch>, FileError> {
+    let mut first_lost = FxHashMap::default();
+    let mut position = end.position;
+    for (&segment, _) in files.segments.range(end.segment..) {
+        let path = log_path(dir, segment);
+        let file = File::open(&path).map_err(FileError::of("open", &path))?;
+        while let Some(header) = header_at(&file, &path, position)? {
+            if let Some(batch) = ProducerBatch::of(&header) {
+                first_lost.entry(batch.producer_id).or_insert(batch);
+            }
+            position = position.plus(header.size_bytes() as u64);
+        }
+        position = FilePosition::ZERO;
+    }
+    Ok(first_lost)
+}
+
+/// `None` at the file's end, in prepared space, and where the bytes are damaged.
+fn header_at(
+    file: &File,
+    path: &Path,
+    position: FilePosition,
+) -> Result<Option<RecordBatchHeader>, FileError> {
+    let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+    match file.read_exact_at(&mut bytes, position.0) {
+        Ok(()) => Ok(RecordBatchHeader::from_array(&bytes).ok()),
+        Err(error) if error.kind() == std::io::ErrorKind::UnexpectedEof => Ok(None),
+        Err(error) => Err(FileError::of("read", path)(error)),
+    }
+}
+
+/// Where a full disk has no room for a file's new content, the file goes: what it says is found again by reading the whole log.
+fn or_remove(written: Result<(), FileError>, dir: &Path, name: &str) -> Result<(), FileError> {
+    match written {
+        Err(error) if error.is_disk_full() => {
+            atomic_file::remove(&dir.join(name))?;
+            dir::sync_dir(dir)
+        }
+        written => written,
+    }
 }
 
 /// A recovery point that stayed above the new end would be believed again once as much is appended.
@@ -262,7 +324,10 @@ fn lower_point(
     }
     let producer_count = u32::try_from(producers.len()).expect("producers are bounded");
     if producer_count > 0 {
-        producer_snapshot::write(dir, offset, &producer_snapshot::encode(producers, offset))?;
+        let written =
+            producer_snapshot::write(dir, offset, &producer_snapshot::encode(producers, offset));
+        let name = SegmentFileName::new(offset, SegmentFileKind::Producers);
+        or_remove(written, dir, &name.to_string())?;
     }
     let index_lengths = end.indexes.lengths();
     let lowered = PartitionCheckpoint {
@@ -278,7 +343,10 @@ fn lower_point(
         high_watermark: checkpoint.high_watermark.at_most(end.mark),
         ..checkpoint
     };
-    lowered.write(dir)?;
+    match lowered.write(dir) {
+        Err(error) if error.is_disk_full() => lowered.overwrite(dir)?,
+        written => written?,
+    }
     if end.are_indexes_saved {
         IndexTail::of(&end.indexes, index_lengths).write(dir)?;
     }

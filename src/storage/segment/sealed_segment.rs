@@ -65,11 +65,6 @@ impl SealedSegment {
         Self { generation, ..self }
     }
 
-    /// How often the files of its name were replaced before.
-    pub fn generation(&self) -> u32 {
-        self.generation
-    }
-
     pub fn key(&self, log: LogId) -> SegmentKey {
         SegmentKey {
             log,

@@ -279,30 +279,43 @@ fn at_the_limit_the_least_recently_written_are_forgotten() {
     );
 }
 
-#[test]
-fn a_batch_that_was_cut_off_is_appended_again_and_one_that_stayed_is_a_repeat() {
-    let mut state = ProducerState::default();
-    for at in 0..3 {
-        append(&mut state, batch(2 * at, 2), i64::from(2 * at));
-    }
-    state.truncate_from_end(Offset(4));
-    assert_eq!(state.check(&batch(2, 2), Offset(4)), duplicate(2, 3));
-    assert_eq!(state.check(&batch(4, 2), Offset(4)), Verdict::Append);
-    state.truncate_from_end(Offset(0));
-    assert!(state.is_empty());
+fn cut(state: &mut ProducerState, end: i64, first_lost: ProducerBatch) {
+    state.truncate_from_end(
+        Offset(end),
+        &FxHashMap::from_iter([(first_lost.producer_id, first_lost)]),
+    );
 }
 
 #[test]
-fn a_producer_whose_remembered_batches_were_all_cut_off_cannot_skip_one() {
+fn after_a_cut_however_deep_only_the_first_lost_batch_follows() {
     let mut state = ProducerState::default();
-    for at in 0..7 {
-        append(&mut state, batch(2 * at, 2), i64::from(2 * at));
+    for at in 0..12 {
+        append(&mut state, batch(at, 1), at.into());
     }
-    state.truncate_from_end(Offset(4));
-    let expected = Sequence(4);
-    assert_eq!(
-        state.check(&batch(6, 2), Offset(4)),
-        Verdict::OutOfOrder { expected }
-    );
-    assert_eq!(state.check(&batch(4, 2), Offset(4)), Verdict::Append);
+    cut(&mut state, 11, batch(11, 1));
+    assert_eq!(state.check(&batch(10, 1), WRITTEN), duplicate(10, 10));
+    for end in [7, 3, 0] {
+        cut(&mut state, end.into(), batch(end, 1));
+        for sequence in 0..12 {
+            let verdict = if sequence == end {
+                Verdict::Append
+            } else {
+                Verdict::OutOfOrder {
+                    expected: Sequence(end),
+                }
+            };
+            assert_eq!(state.check(&batch(sequence, 1), WRITTEN), verdict);
+        }
+    }
+}
+
+#[test]
+fn a_producer_whose_new_epoch_was_cut_off_begins_it_again_at_0() {
+    let mut state = ProducerState::default();
+    append(&mut state, batch(0, 1), 0);
+    append(&mut state, batch_of(7, 1, 0, 1), 1);
+    cut(&mut state, 1, batch_of(7, 1, 0, 1));
+    assert_ne!(append(&mut state, batch_of(7, 1, 1, 1), 1), Verdict::Append);
+    assert_eq!(append(&mut state, batch_of(7, 1, 0, 1), 1), Verdict::Append);
+    assert_eq!(append(&mut state, batch_of(7, 1, 0, 1), 2), duplicate(1, 1));
 }

@@ -1,0 +1,64 @@
+//! Partitions by the time at which something is due for them, so that nobody looks at those for which nothing is.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::io::clock::Monotonic;
+use crate::shard::hosted::partition::{HostedPartition, Places};
+use crate::storage::log::LogId;
+
+/// Each partition at most once; its time also stands in its [`Places`].
+pub struct Schedule {
+    by_time: RefCell<BTreeMap<(Monotonic, LogId), Rc<HostedPartition>>>,
+    due_of: fn(&Places) -> &Cell<Option<Monotonic>>,
+}
+
+impl Schedule {
+    pub fn new(due_of: fn(&Places) -> &Cell<Option<Monotonic>>) -> Self {
+        Self {
+            by_time: RefCell::default(),
+            due_of,
+        }
+    }
+
+    /// Enters or moves the partition, unless it is gone.
+    pub fn set(&self, partition: &Rc<HostedPartition>, due: Monotonic) {
+        self.remove(partition);
+        if !partition.is_gone() {
+            (self.due_of)(&partition.places).set(Some(due));
+            self.by_time
+                .borrow_mut()
+                .insert((due, partition.log_id()), partition.clone());
+        }
+    }
+
+    pub fn remove(&self, partition: &HostedPartition) {
+        if let Some(due) = (self.due_of)(&partition.places).take() {
+            self.by_time.borrow_mut().remove(&(due, partition.log_id()));
+        }
+    }
+
+    pub fn first(&self) -> Option<(Monotonic, Rc<HostedPartition>)> {
+        let by_time = self.by_time.borrow();
+        by_time
+            .first_key_value()
+            .map(|((due, _), it)| (*due, it.clone()))
+    }
+
+    /// From the earliest on, as long as `is_wanted`. They stay.
+    pub fn earliest(
+        &self,
+        is_wanted: impl Fn(Monotonic, &HostedPartition) -> bool,
+    ) -> Vec<Rc<HostedPartition>> {
+        let by_time = self.by_time.borrow();
+        let wanted = by_time
+            .iter()
+            .take_while(|((due, _), it)| is_wanted(*due, it));
+        wanted.map(|(_, it)| it.clone()).collect()
+    }
+
+    pub fn all(&self) -> Vec<Rc<HostedPartition>> {
+        self.earliest(|_, _| true)
+    }
+}

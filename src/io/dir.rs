@@ -21,10 +21,15 @@ pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
     let above = parent_of(directory);
     if !fs::is_dir(directory) {
         // A path ends at its root, or where the process works.
-        if directory.file_name().is_some() {
+        if above != directory {
             create_dir_all(above)?;
         }
-        fs::create_dir(directory).map_err(FileError::of("create the directory", directory))?;
+        match fs::create_dir(directory) {
+            // Another process was faster.
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && fs::is_dir(directory) => {
+            }
+            made => made.map_err(FileError::of("create the directory", directory))?,
+        }
         return sync_dir(above);
     }
     if Planted::DirectoryNameUnsynced.is_here() || is_root_of_its_own(directory, above) {
@@ -105,5 +110,12 @@ mod tests {
         assert_eq!(error.path, path);
         let error = sync_dir(&directory.path().join("missing")).expect_err("no directory");
         assert!(error.to_string().contains("missing"), "{error}");
+    }
+
+    #[test]
+    fn a_directory_that_is_there_by_the_time_it_is_made_is_no_error() {
+        let directory = tempfile::tempdir().expect("a directory");
+        create_dir_all(&directory.path().join("new/../data")).expect("`new/..` is there");
+        assert!(directory.path().join("data").is_dir());
     }
 }

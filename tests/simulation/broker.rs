@@ -38,8 +38,6 @@ const MEMORY: MemoryShare = MemoryShare {
 };
 
 const TAIL_CACHE_BYTES: usize = 2 << 20;
-/// What waits for its write cannot be let go of.
-const TAIL_CACHE_SLACK_BYTES: usize = 4 << 20;
 
 /// How a broker is set up, in one of its lives.
 #[derive(Clone, Debug)]
@@ -87,6 +85,7 @@ impl Broker {
         let each = [
             (Gauge::RequestBytesInFlight, MEMORY.request_bytes),
             (Gauge::ReplyBytesInFlight, MEMORY.reply_bytes),
+            (Gauge::TailCacheBytes, TAIL_CACHE_BYTES),
             (Gauge::GroupBytes, MEMORY.group_bytes),
         ];
         for (gauge, budget_bytes) in each {
@@ -95,12 +94,7 @@ impl Broker {
                 return Some(format!("{gauge:?} is {most} of {budget_bytes}"));
             }
         }
-        let tails: u64 = shards
-            .iter()
-            .map(|it| it.gauge(Gauge::TailCacheBytes))
-            .sum();
-        let is_over = tails > (TAIL_CACHE_BYTES + TAIL_CACHE_SLACK_BYTES) as u64;
-        is_over.then(|| format!("the tail cache holds {tails} of {TAIL_CACHE_BYTES} bytes"))
+        None
     }
 
     /// In its last life.
@@ -221,6 +215,10 @@ pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
         ("log.segment.delete.delay.ms", "500".to_owned()),
         ("group.initial.rebalance.delay.ms", "100".to_owned()),
     ];
+    // For the offsets topic; the others have their own.
+    if rng.random_bool(0.5) {
+        settings.push(("log.roll.ms", "3000".to_owned()));
+    }
     // Else the broker refuses batches before the disk does.
     if rng.random_bool(0.5) {
         settings.push(("log.dirs.high.watermark", "1.0".to_owned()));

@@ -21,6 +21,9 @@ use crate::wire::{Client, Lost};
 
 const GROUPS: [&str; 3] = ["g0", "g1", "g2"];
 
+/// Apart, since nobody knows the order of two clients' commits. One for each partition of the offsets topic.
+const PROBED_GROUPS: [&str; 2] = ["p0", "p1"];
+
 pub async fn run(load: Load) {
     let mut client = load.client("commits");
     while !find_coordinator(&load, &mut client).await {
@@ -47,7 +50,9 @@ pub async fn find_coordinator(load: &Load, client: &mut Client) -> bool {
     let key = StrBytes::from_static_str(GROUPS[0]);
     let request = FindCoordinatorRequest::default().with_key(key);
     let response = client.ask(3, &request).await;
-    response.is_ok_and(|it| it.error_code == 0)
+    response
+        .inspect_err(|lost| load.check_lost(*lost, "FindCoordinator"))
+        .is_ok_and(|it| it.error_code == 0)
 }
 
 async fn commit(
@@ -91,6 +96,7 @@ async fn commit(
                 }
                 let commits = it.commits.entry(key).or_default();
                 if code == 0 {
+                    it.commit_count += 1;
                     commits.settled.push((offset, now));
                     commits.confirmed = Some((offset, now));
                     // Those whose answers were lost may still be on their way, and come after this one.
@@ -112,7 +118,7 @@ pub async fn try_offsets(load: &Load, client: &mut Client) -> bool {
     if !find_coordinator(load, client).await {
         return false;
     }
-    for group in GROUPS {
+    for group in PROBED_GROUPS {
         let Some(place) = load.some_place() else {
             return true;
         };

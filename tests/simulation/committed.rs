@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-/// What `flush.ms` leaves open, with room for syncs that are slow.
-pub const SYNCED_AFTER: Duration = Duration::from_secs(8);
+/// What `flush.ms` leaves open, with room for a tick and a sync on a sound disk.
+pub const SYNCED_AFTER: Duration = Duration::from_millis(1_500);
 
 /// Of one group and partition.
 #[derive(Clone, Debug, Default)]

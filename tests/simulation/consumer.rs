@@ -185,7 +185,18 @@ async fn follow(load: &Load, client: &mut Client, place: Place) {
         match fetched.error_code {
             0 => {}
             OFFSET_OUT_OF_RANGE => {
-                position = fetched.log_start.max(0);
+                let name = load.with(|it| it.topics.get(&place.topic).map(|it| it.name.clone()));
+                let Some(name) = name else { return };
+                let Ok(Ok(start)) = offset_at(client, &name, place.partition, -2).await else {
+                    return;
+                };
+                load.with(|it| {
+    let is_same_topic = it.topics.get(&place.topic).is_some_and(|it| !it.is_going);
+    if is_same_topic && (start..=before.high_watermark).contains(&position) {
+        it.violation(format!("{position} of {place:?} is out of range, though the log starts at {start}"));
+    }
+});
+                position = start;
                 continue;
             }
             _ => return,

@@ -20,7 +20,10 @@ pub struct Counts {
     pub truncations: u64,
     pub assignments: u64,
     pub confirmed: u64,
+    pub idempotent: u64,
+    pub refused_starts: u64,
     pub read: u64,
+    pub commits: u64,
     pub admin: u64,
     pub virtual_seconds: u64,
     pub events: u64,
@@ -29,6 +32,24 @@ pub struct Counts {
 }
 
 impl Counts {
+    /// Work of which nothing succeeded. Many seeds without it have passed for no reason.
+    pub fn never_done(&self) -> Option<&'static str> {
+        let work = [
+            (
+                "plain produce",
+                self.confirmed.saturating_sub(self.idempotent),
+            ),
+            ("idempotent produce", self.idempotent),
+            ("fetch", self.read),
+            ("commit", self.commits),
+            ("assignment", self.assignments),
+            ("truncation", self.truncations),
+        ];
+        work.into_iter()
+            .find(|(_, count)| *count == 0)
+            .map(|(what, _)| what)
+    }
+
     pub fn add(&mut self, other: &Self) {
         self.lives += other.lives;
         self.kills += other.kills;
@@ -45,7 +66,10 @@ impl Counts {
         self.truncations += other.truncations;
         self.assignments += other.assignments;
         self.confirmed += other.confirmed;
+        self.idempotent += other.idempotent;
+        self.refused_starts += other.refused_starts;
         self.read += other.read;
+        self.commits += other.commits;
         self.admin += other.admin;
         self.virtual_seconds += other.virtual_seconds;
         self.events += other.events;
@@ -57,11 +81,12 @@ impl fmt::Display for Counts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} lives, {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
+            "{} lives ({} starts refused for a fault), {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
              {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations; \
-             {} values confirmed, {} read, {} assignments to members, {} admin steps; \
+             {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps; \
              {} virtual seconds, {} events, at most {} steps in a turn",
             self.lives,
+            self.refused_starts,
             self.kills + self.kills_in_start,
             self.kills_in_start,
             self.power_losses,
@@ -75,7 +100,9 @@ impl fmt::Display for Counts {
             self.elections,
             self.truncations,
             self.confirmed,
+            self.idempotent,
             self.read,
+            self.commits,
             self.assignments,
             self.admin,
             self.virtual_seconds,

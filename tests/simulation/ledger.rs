@@ -109,6 +109,9 @@ pub enum Ending {
 /// By how much a record's timestamp may be older than its sending.
 pub const LATE_MAX: Duration = Duration::from_secs(3);
 
+/// How far the broker's clock may drift from its clients' in a seed.
+const DRIFT_MAX: Duration = Duration::from_millis(500);
+
 /// A record as it was read.
 #[derive(Clone, Debug)]
 pub struct ReadRecord {
@@ -136,7 +139,9 @@ pub struct Ledger {
     /// Up to when the broker's wall clock was another one than it is now, or than that of its clients.
     clock_jumped: Option<Duration>,
     pub confirmed_count: u64,
+    pub idempotent_count: u64,
     pub read_count: u64,
+    pub commit_count: u64,
     pub admin_count: u64,
     pub assignment_count: u64,
 }
@@ -301,6 +306,12 @@ impl Ledger {
             return;
         };
         let is_compacted = topic.rules.is_compacted;
+        if let Some(why) = self.early_start(now, topic, place, marks.log_start) {
+            self.violation(format!(
+                "the log of {at} starts at {}: {why}",
+                marks.log_start
+            ));
+        }
         let mut next = from;
         let mut sequences: BTreeMap<ProducerId, Sequence> = BTreeMap::new();
         for record in records.iter().filter(|it| it.offset >= from) {
@@ -346,6 +357,30 @@ impl Ledger {
                 "the marks of {at} went back from {before:?} to {marks:?}"
             ));
         }
+    }
+
+    /// What speaks against a log's start having moved to `start`.
+    fn early_start(
+        &self,
+        now: Duration,
+        topic: &Topic,
+        place: Place,
+        start: i64,
+    ) -> Option<String> {
+        let partition = topic.partitions.get(&place.partition)?;
+        let deleted_to = partition.delete_asked.max(partition.marks.log_start);
+        let Some(retention) = topic.rules.retention else {
+            return (start > deleted_to).then(|| format!("nobody deleted beyond {deleted_to}"));
+        };
+        let mut gone = partition.known.range(deleted_to..start.max(deleted_to));
+        let (offset, _) = gone.find(|(_, id)| {
+            let sent = self.values[id].sent;
+            let is_judged = self.clock_jumped.is_none_or(|at| at < sent);
+            is_judged && now + LATE_MAX + DRIFT_MAX < sent + retention
+        })?;
+        Some(format!(
+            "{offset} is gone before its {retention:?} are over"
+        ))
     }
 
     fn check_content(&mut self, place: Place, record: &ReadRecord) {
@@ -453,32 +488,6 @@ impl Ledger {
         let has_lost = matches!(ending, Some(Ending::PowerLost { .. })) && !rules.is_durable;
         if has_lost && let Some(it) = self.partition(place) {
             it.marks.high_watermark = it.marks.high_watermark.min(end);
-        }
-        // The start moves for a reason.
-        let deleted_to = partition.delete_asked.max(partition.marks.log_start);
-        let may_start_at = match rules.retention {
-            Some(_) => end,
-            None => deleted_to,
-        };
-        if let Some(retention) = rules.retention {
-            // Nothing goes before its time, and a segment's time is that of its newest record.
-            let mut gone = partition.known.range(deleted_to..start.max(deleted_to));
-            let too_young = gone.find(|(_, id)| {
-                let sent = self.values[id].sent;
-                let is_judged = self.clock_jumped.is_none_or(|at| at < sent);
-                is_judged && now + LATE_MAX < sent + retention
-            });
-            if let Some((&offset, &id)) = too_young {
-                let sent = self.values[&id].sent;
-                self.violation(format!(
-                    "the log of {at} starts at {start}: value {id} at {offset}, sent at {sent:?}, is gone before its {retention:?} are over"
-                ));
-            }
-        }
-        if start > may_start_at {
-            self.violation(format!(
-                "the log of {at} starts at {start}, and nobody deleted beyond {may_start_at}"
-            ));
         }
         if start < partition.delete_confirmed {
             self.violation(format!(

@@ -31,6 +31,8 @@ struct Inner {
     busy_count: Cell<usize>,
     producer_count: Cell<u64>,
     last_offset: Cell<i64>,
+    /// Batches still to be sent that fill a third of a segment each.
+    large_count: Cell<u32>,
     /// Disks or networks are slow, so that nothing is expected of any time.
     is_slow: Cell<bool>,
     /// How often the power was lost: what a producer is told by sequences depends on it.
@@ -50,6 +52,7 @@ impl Load {
             busy_count: Cell::new(0),
             producer_count: Cell::new(0),
             last_offset: Cell::new(0),
+            large_count: Cell::new(if seed.is_multiple_of(4) { 8 } else { 0 }),
             is_slow: Cell::new(false),
             power_losses: Cell::new(0),
         }))
@@ -93,6 +96,14 @@ impl Load {
     pub fn next_offset(&self) -> i64 {
         self.0.last_offset.set(self.0.last_offset.get() + 1);
         self.0.last_offset.get()
+    }
+
+    /// Whether the next batch for `place` is a large one. They all go to one partition, so that its segments roll by size.
+    pub fn takes_large(&self, place: Place) -> bool {
+        let left = &self.0.large_count;
+        let takes = left.get() > 0 && self.places().first() == Some(&place);
+        left.update(|count| count - u32::from(takes));
+        takes
     }
 
     pub fn open(&self) {

@@ -9,6 +9,7 @@ mod commits;
 mod committed;
 mod consumer;
 mod counts;
+mod faults;
 mod inspection;
 mod ledger;
 mod load;

@@ -1,4 +1,5 @@
 use std::str::FromStr;
+use std::time::Duration;
 
 use clap::Parser;
 use corelog::io::planted::Planted;
@@ -10,27 +11,27 @@ use corelog::io::planted::Planted;
 )]
 pub struct Options {
     /// One seed, with its trace if it fails
-    #[arg(long)]
+    #[arg(long, group = "which")]
     pub seed: Option<u64>,
 
     /// All seeds from A up to, and without, B
-    #[arg(long, value_name = "A..B")]
+    #[arg(long, value_name = "A..B", group = "which")]
     pub seeds: Option<Range>,
 
     /// As many seeds as fit into so much time, from --from on
-    #[arg(long, value_name = "M")]
-    pub minutes: Option<f64>,
+    #[arg(long, value_name = "M", group = "which", value_parser = minutes)]
+    pub minutes: Option<Duration>,
 
     /// Where --minutes begins
     #[arg(long, value_name = "N", default_value_t = 0)]
     pub from: u64,
 
     /// Plants a fault and looks for the first seed that finds it: success is a violation. With --seed: plants it there
-    #[arg(long, value_name = "FAULT")]
+    #[arg(long, value_name = "FAULT", conflicts_with_all = ["seeds", "minutes", "all_planted"])]
     pub planted: Option<PlantedFault>,
 
     /// Plants all faults, one after the other
-    #[arg(long)]
+    #[arg(long, group = "which")]
     pub all_planted: bool,
 
     /// Runs each seed twice and compares
@@ -41,11 +42,26 @@ pub struct Options {
     #[arg(long)]
     pub trace: bool,
 
-    /// What `cargo test` may pass on, and is of no use here.
+    /// What `cargo test` may pass on.
     #[arg(hide = true)]
     pub filter: Vec<String>,
     #[arg(long, hide = true)]
     pub nocapture: bool,
+    #[arg(long, short, hide = true)]
+    pub quiet: bool,
+    #[arg(long, hide = true)]
+    pub exact: bool,
+    #[arg(long, hide = true)]
+    pub list: bool,
+    #[arg(long, hide = true)]
+    pub test_threads: Option<usize>,
+}
+
+fn minutes(text: &str) -> Result<Duration, &'static str> {
+    let minutes = text.parse().ok().filter(|it| (0.001..=1e6).contains(it));
+    minutes
+        .map(|it: f64| Duration::from_secs_f64(60.0 * it))
+        .ok_or("expected a number from 0.001 to 1000000")
 }
 
 /// Seeds from one up to another.

@@ -14,7 +14,7 @@ use rand::RngExt;
 
 use crate::ledger::{LATE_MAX, Place, ValueId, content_of};
 use crate::load::Load;
-use crate::wire::{Client, Lost};
+use crate::wire::Client;
 
 const VERSION: i16 = 13;
 const CODECS: [Codec; 5] = [
@@ -86,6 +86,11 @@ fn new_batch(load: &Load, producer: u64, is_idempotent: bool, place: Place) -> B
             late_ms,
         )
     });
+    let (count, codec, size) = if load.takes_large(place) {
+        (1, Codec::None, 300_000 + size)
+    } else {
+        (count, codec, size)
+    };
     let mut builder = BatchBuilder::new().codec(codec);
     let (wall, now) = (TimestampMs(load.wall().0 - late_ms), load.now());
     let ids = (0..count).map(|_| {
@@ -219,6 +224,9 @@ pub async fn run_plain(load: Load) {
                 Verdict::Confirmed(Some(base)) => {
                     load.with(|it| it.confirmed(now, &batch.ids, base));
                 }
+                Verdict::Refused(code) if !spoils => {
+                    load.with(|it| it.violation(format!("a good batch is refused with {code}")))
+                }
                 Verdict::Refused(_) | Verdict::Gone => load.with(|it| it.refused(&batch.ids)),
                 Verdict::Open => {}
                 Verdict::Confirmed(None) | Verdict::WrongSequence => {
@@ -346,6 +354,7 @@ async fn send_in_sequence(
                         let now = load.now();
                         load.with(|it| it.confirmed(now, &ids, base));
                     }
+                    load.with(|it| it.idempotent_count += ids.len() as u64);
                     sequence.next += ids.len() as i32;
                     // What came before this one is there, so that only a loss from here on excuses a refusal.
                     sequence.power_losses = load.power_losses();
@@ -373,7 +382,12 @@ async fn send_in_sequence(
                 }
                 Verdict::WrongSequence => {
                     // A power loss may have taken what came before.
-                    if sequence.power_losses == load.power_losses() {
+                    let is_durable = load.with(|it| {
+                        it.topics
+                            .get(&place.topic)
+                            .is_some_and(|it| it.rules.is_durable)
+                    });
+                    if is_durable || sequence.power_losses == load.power_losses() {
                         let next = sequence.next;
                         load.with(|it| {
                             it.violation(format!(
@@ -399,6 +413,7 @@ async fn send_in_sequence(
 
 async fn init(load: &Load, client: &mut Client) -> Option<(ProducerId, ProducerEpoch)> {
     let request = InitProducerIdRequest::default()
+        .with_transactional_id(None)
         .with_producer_id(WireId(-1))
         .with_producer_epoch(-1);
     match client.ask(4, &request).await {
@@ -406,8 +421,13 @@ async fn init(load: &Load, client: &mut Client) -> Option<(ProducerId, ProducerE
             ProducerId(it.producer_id.0),
             ProducerEpoch(it.producer_epoch),
         )),
-        Ok(_) => None,
-        Err(lost @ (Lost::Closed | Lost::Silent)) => {
+        // COORDINATOR_LOAD_IN_PROGRESS: no block of ids could be stored.
+        Ok(it) if it.error_code == 14 => None,
+        Ok(refusal) => {
+            load.with(|it| it.violation(format!("no producer id: {refusal:?}")));
+            None
+        }
+        Err(lost) => {
             load.check_lost(lost, "InitProducerId");
             None
         }

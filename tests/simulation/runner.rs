@@ -7,7 +7,7 @@ use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use corelog::io::planted::Planted;
 
@@ -21,6 +21,9 @@ use crate::struck::Struck;
 /// Within so many seeds a planted fault is found.
 const PLANTED_WITHIN: u64 = 500;
 
+/// Within so many seeds every kind of work succeeds.
+const ALL_WORK_WITHIN: u64 = 50;
+
 /// Of a trace, what is printed before the failure.
 const TRACE_LINES_SHOWN: usize = 60;
 const TRACE_CHARS_SHOWN: usize = 180;
@@ -31,13 +34,19 @@ pub fn run(options: &Options) -> ExitCode {
     } else if options.all_planted {
         for_all(&Planted::ALL, |fault| find(PlantedFault(fault)))
     } else if let Some(seed) = options.seed {
-        Tally::run(seed..seed + 1, options)
+        Tally::run(seed..=seed, options)
     } else if let Some(range) = options.seeds {
         Tally::run(range.from..range.to, options)
     } else if let Some(minutes) = options.minutes {
-        let until = Instant::now() + Duration::from_secs_f64(60.0 * minutes);
-        let seeds = (options.from..).take_while(|_| Instant::now() < until);
+        let until = Instant::now() + minutes;
+        let seeds = (options.from..=u64::MAX).take_while(|_| Instant::now() < until);
         Tally::run(seeds, options)
+    } else if options.list {
+        println!("simulation: test");
+        true
+    } else if options.filter.iter().any(|it| !"simulation".contains(it)) {
+        println!("simulation: filtered out; a seed is given with --seed");
+        true
     } else {
         run_pinned(options)
     };
@@ -80,7 +89,14 @@ impl Tally {
             all.failed,
             seed_count as f64 / started.elapsed().as_secs_f64()
         );
-        all.failed == 0
+        let never_done = all
+            .counts
+            .never_done()
+            .filter(|_| seed_count >= ALL_WORK_WITHIN);
+        if let Some(what) = never_done {
+            println!("FAILED: no {what} succeeded in any seed");
+        }
+        all.failed == 0 && never_done.is_none()
     }
 
     fn add(&mut self, other: &Self) {

@@ -14,10 +14,11 @@ use crate::counts::Counts;
 use crate::inspection;
 use crate::ledger::{Ending, Place};
 use crate::load::Load;
-use crate::probe;
 use crate::struck::{self, Struck};
+use crate::{faults, probe};
 
 const DISK_BYTES: u64 = 96 << 20;
+const SLOW_SYNC_MAX: Duration = Duration::from_secs(10);
 const MEMORY_LOOKED_AT_EACH: Duration = Duration::from_millis(50);
 
 /// What a task may do (reads, writes, opens, sends, spawns, sleeps) before others on its core have their turn.
@@ -47,6 +48,8 @@ struct Scenario {
     /// The disk has failed in this life: nothing is promised but that what was confirmed is there after the next start.
     is_disk_broken: bool,
     is_disk_full: bool,
+    /// Syncs may have stalled, or waited for descriptors, in this life.
+    is_disk_slow: bool,
     /// Since when nothing may have been synced any more: a directory that has failed is left alone.
     unsynced_since: Option<Duration>,
     present: Clients,
@@ -89,6 +92,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
         ending: None,
         is_disk_broken: false,
         is_disk_full: false,
+        is_disk_slow: false,
         unsynced_since: None,
         present,
     };
@@ -106,6 +110,8 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
     });
     load.with(|it| {
         counts.confirmed = it.confirmed_count;
+        counts.idempotent = it.idempotent_count;
+        counts.commits = it.commit_count;
         counts.read = it.read_count;
         counts.admin = it.admin_count;
         counts.assignments = it.assignment_count;
@@ -192,8 +198,21 @@ impl Scenario {
             let setup = self.setup();
             self.counts.lives += 1;
             self.counts.truncations += self.broker.truncation_count();
-            match self.broker.start(&self.world, &setup) {
+            let is_disturbed = self.rng.random_bool(0.15);
+            if is_disturbed {
+                self.world
+                    .set_disk_faults(self.node, faults::of_start(&mut self.rng));
+            }
+            let started = self.broker.start(&self.world, &setup);
+            self.world.set_disk_faults(self.node, DiskFaults::default());
+            match started {
                 Started::Serves => {}
+                Started::Refused(why) if is_disturbed && why.to_string().contains('/') => {
+                    // It names a file; the next start must find everything.
+                    self.counts.refused_starts += 1;
+                    self.lose_power_or_not(0.3);
+                    continue;
+                }
                 Started::Died => {
                     self.counts.kills_in_start += 1;
                     self.lose_power_or_not(0.5);
@@ -258,7 +277,7 @@ impl Scenario {
 
     /// Clients work, and things happen to the broker.
     fn live(&mut self) {
-        self.is_disk_broken = false;
+        (self.is_disk_broken, self.is_disk_slow) = (false, false);
         self.load.set_slow(false);
         self.load.open();
         let rounds = self.rng.random_range(0..6);
@@ -298,6 +317,7 @@ impl Scenario {
                         ..DiskFaults::default()
                     };
                     self.load.set_slow(true);
+                    self.is_disk_slow = true;
                     self.world.set_disk_faults(self.node, faults);
                 }
                 _ => {}
@@ -363,6 +383,7 @@ impl Scenario {
             ..DiskFaults::default()
         };
         self.counts.used_up_descriptors += 1;
+        self.is_disk_slow = true;
         self.world.set_disk_faults(self.node, faults);
         let time = Duration::from_millis(self.rng.random_range(500..5_000));
         self.run_for(time);
@@ -374,24 +395,8 @@ impl Scenario {
     fn break_disk(&mut self) {
         self.counts.disk_faults += 1;
         self.is_disk_broken = true;
-        let now = self.load.now();
-        self.unsynced_since = self.unsynced_since.or(Some(now));
-        let share = [0.0005, 0.003, 0.02][self.rng.random_range(0..3)];
-        let faults = DiskFaults {
-            fails: share,
-            sync_fails: [0.0, 0.0, 0.03][self.rng.random_range(0..3)],
-            no_space: if self.rng.random_bool(0.3) {
-                share
-            } else {
-                0.0
-            },
-            short: if self.rng.random_bool(0.3) {
-                share
-            } else {
-                0.0
-            },
-            ..DiskFaults::default()
-        };
+        self.note_unsynced();
+        let faults = faults::of_broken_disk(&mut self.rng);
         self.world.set_disk_faults(self.node, faults);
     }
 
@@ -479,7 +484,11 @@ impl Scenario {
                     self.world.kill_at_operation(self.node, after);
                 }
                 self.counts.stops += 1;
-                self.broker.stop(&self.world);
+                if self.broker.stop(&self.world) {
+                    // No allowance: after a clean stop the power takes nothing.
+                    self.world
+                        .lose_power(self.node, PowerLoss::random(&mut self.rng));
+                }
                 self.world.spare(self.node);
             }
         }
@@ -489,6 +498,7 @@ impl Scenario {
         if self.world.is_alive(self.node) {
             self.world.kill(self.node);
         }
+        self.note_unsynced();
         self.load.close();
         self.counts.kills += 1;
         self.ended(Ending::Killed);
@@ -500,6 +510,13 @@ impl Scenario {
         }
         self.world.set_disk_faults(self.node, DiskFaults::default());
         self.world.set_network_faults(NetworkFaults::default());
+    }
+
+    /// From now on nothing is synced any more.
+    fn note_unsynced(&mut self) {
+        let late = SLOW_SYNC_MAX * u32::from(self.is_disk_slow);
+        self.unsynced_since
+            .get_or_insert(self.load.now().saturating_sub(late));
     }
 
     fn lose_power_or_not(&mut self, share: f64) {

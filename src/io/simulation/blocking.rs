@@ -1,4 +1,4 @@
-//! Calls that block: each runs whole at some later moment, and a kill may strike at any file operation inside.
+//! Calls that block: each runs at some later moment. Between two of its file operations others may run, and a kill may strike at any.
 
 use std::any::Any;
 use std::cell::RefCell;
@@ -11,7 +11,7 @@ use std::time::Duration;
 use rand::RngExt;
 use rand::seq::SliceRandom;
 
-use super::context::{Here, enter, here, world};
+use super::context::{Here, enter, here, outside, world};
 use super::node::Life;
 use super::schedule::Due;
 use super::world::Shared;
@@ -21,6 +21,11 @@ const WAIT_NS_MAX: u64 = 300_000;
 /// Now and then one is late: the threads are few, and others have longer work.
 const LATE_SHARE: f64 = 0.02;
 const LATE_NS_MAX: u64 = 50_000_000;
+
+/// The share of a call's operations before which others run.
+const INTERRUPTED_SHARE: f64 = 0.1;
+/// Calls that are interrupted at a time; each keeps its stack. At the limit a call runs whole.
+const INTERRUPTED_CALLS_MAX: usize = 3;
 
 /// How far calls that were under way at a kill may have come.
 const OPERATIONS_AFTER_KILL_MAX: u64 = 12;
@@ -80,7 +85,11 @@ pub(in crate::io) fn on_blocking_thread<T: 'static>(
     let begin = move |world: &Rc<Shared>| {
         let call = world.state.borrow_mut().calls.remove(&id);
         if let Some(call) = call {
+            let mut state = world.state.borrow_mut();
+            (state.stalled_ns, state.is_in_call) = (0, true);
+            drop(state);
             world.guarded(call.here, call.work);
+            world.state.borrow_mut().is_in_call = false;
         }
     };
     state.schedule.at(at, Due::Run(Box::new(begin)));
@@ -111,6 +120,28 @@ pub(in crate::io) fn pause(duration: Duration) {
 }
 
 impl Shared {
+    /// Before a file operation of a blocking call: now and then its thread is off the core, and the rest of the world runs meanwhile.
+    pub(super) fn interrupt_call(self: &Rc<Self>) {
+        let mut state = self.state.borrow_mut();
+        let may = state.is_in_call && state.interrupted_count < INTERRUPTED_CALLS_MAX;
+        if !may || !state.rng.random_bool(INTERRUPTED_SHARE) {
+            return;
+        }
+        let (until_ns, stalled_ns) = (state.now_ns + wait_ns(&mut state.rng), state.stalled_ns);
+        state.schedule.at(until_ns, Due::Run(Box::new(|_| {})));
+        state.is_in_call = false;
+        state.interrupted_count += 1;
+        drop(state);
+        outside(|| {
+            while self.state.borrow().now_ns < until_ns {
+                self.step();
+            }
+        });
+        let mut state = self.state.borrow_mut();
+        (state.stalled_ns, state.is_in_call) = (stalled_ns, true);
+        state.interrupted_count -= 1;
+    }
+
     /// Calls that a killed process had under way: each comes some operations further, or not at all.
     pub(super) fn finish_calls_of_dead(self: &Rc<Self>, is_meant: impl Fn(Here) -> bool) {
         let calls: Vec<Call> = {

@@ -61,6 +61,12 @@ pub(super) fn enter<T>(here: Here, work: impl FnOnce() -> T) -> T {
     work()
 }
 
+/// Runs `work` as code of no node.
+pub(super) fn outside(work: impl FnOnce()) {
+    let _back = Back(HERE.take());
+    work();
+}
+
 struct Back(Option<Here>);
 
 impl Drop for Back {

@@ -269,6 +269,9 @@ impl DeviceCall {
     fn perform(&self, state: &mut State) -> io::Result<Done> {
         let operation = self.request.operation();
         let fate = state.fate(self.here, operation, &self.request.describe(&self.path));
+        if let Request::Write { bytes, .. } = &self.request {
+            state.trace.note(crc32fast::hash(bytes));
+        }
         let half = match fate {
             Fate::Happens => return self.happen(state),
             Fate::FailsAfter(error) => return self.happen(state).and(Err(error)),

@@ -173,6 +173,7 @@ fn perform_as<T>(
     effect: impl FnOnce(&mut Disk, i64) -> io::Result<T>,
 ) -> io::Result<T> {
     let world = world();
+    world.interrupt_call();
     let mut state = world.state.borrow_mut();
     let fate = state.fate(here, operation, what);
     let node = state.node_mut(here.node);
@@ -213,7 +214,7 @@ pub(in crate::io) fn stat(path: &Path) -> io::Result<Stat> {
 /// The names in a directory, in an order that is the seed's.
 pub(in crate::io) fn list(path: &Path) -> io::Result<Vec<OsString>> {
     use rand::seq::SliceRandom;
-    let mut names = perform(Operation::Look, &path.display(), |disk, _| disk.list(path))?;
+    let mut names = perform(Operation::Open, &path.display(), |disk, _| disk.list(path))?;
     names.shuffle(&mut world().state.borrow_mut().rng);
     Ok(names)
 }
@@ -358,6 +359,7 @@ impl SimulatedFile {
 
     pub fn sync(&self) -> io::Result<()> {
         let world = world();
+        world.interrupt_call();
         let mut state = world.state.borrow_mut();
         let fate = state.fate(self.here, Operation::Sync, &self.path.display());
         let disk = &mut state.node_mut(self.here.node).disk;
@@ -387,13 +389,25 @@ impl SimulatedFile {
     }
 
     pub fn read_at(&self, out: &mut [u8], position: u64) -> io::Result<usize> {
-        self.perform(Operation::Read, |disk, _| {
-            disk.read(self.inode, position, out)
-        })
+        let world = world();
+        world.interrupt_call();
+        let mut state = world.state.borrow_mut();
+        let len = match state.fate(self.here, Operation::Read, &self.path.display()) {
+            Fate::Happens => out.len(),
+            Fate::Short => out.len().div_ceil(2),
+            Fate::Fails(error) | Fate::FailsHalf(error) | Fate::FailsAfter(error) => {
+                return Err(error);
+            }
+        };
+        state
+            .node(self.here.node)
+            .disk
+            .read(self.inode, position, &mut out[..len])
     }
 
     pub fn write_at(&self, bytes: &[u8], position: u64) -> io::Result<usize> {
         let world = world();
+        world.interrupt_call();
         let state = &mut *world.state.borrow_mut();
         let what = format!(
             "{} bytes at {position} of {}",
@@ -401,6 +415,7 @@ impl SimulatedFile {
             self.path.display()
         );
         let fate = state.fate(self.here, Operation::Write, &what);
+        state.trace.note(crc32fast::hash(bytes));
         let short = bytes.len() / 2;
         let State { nodes, rng, .. } = state;
         let node = &mut nodes[self.here.node.index()];

@@ -47,6 +47,9 @@ pub(super) struct State {
     pub next_call: u64,
     /// What the blocking call that runs now has waited for its disk.
     pub stalled_ns: u64,
+    /// The code that runs now is that of a blocking call.
+    pub is_in_call: bool,
+    pub interrupted_count: usize,
     pub device_calls: BTreeMap<u64, DeviceCall>,
     /// Calls of io since the turn that runs now began or could have ended, and the most that there were.
     turn_steps: u64,
@@ -156,6 +159,8 @@ impl World {
             calls: BTreeMap::new(),
             next_call: 0,
             stalled_ns: 0,
+            is_in_call: false,
+            interrupted_count: 0,
             device_calls: BTreeMap::new(),
             turn_steps: 0,
             turn_steps_max: 0,

@@ -25,6 +25,10 @@ use crate::storage::segment::active_segment::RollRules;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::segment_times::SegmentTimes;
 
+/// Recovered partitions that are synced each by itself. For more the file system is synced as a whole, which also waits for what other
+/// programs have written to it.
+const SYNCED_ONE_BY_ONE_MAX: usize = 256;
+
 /// A partition of the image that is not hosted yet.
 #[derive(Clone, Debug)]
 pub struct PartitionToOpen {
@@ -130,11 +134,16 @@ impl PartitionToOpen {
 /// Makes what was made and renamed in opening them, and what was found in them, survive a power cut, before anything is confirmed or shown.
 /// Blocks.
 pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), FileError> {
-    let is_unsynced = opened.iter().any(|it| it.recovered.is_unsynced);
-    match is_unsynced && !Planted::RecoveryWithoutSync.is_here() {
-        true => dir::sync_file_system(log_dir),
-        false => dir::sync_dir(log_dir),
+    let unsynced = opened
+        .iter()
+        .filter(|it| it.recovered.is_unsynced && !Planted::RecoveryWithoutSync.is_here());
+    if unsynced.clone().count() > SYNCED_ONE_BY_ONE_MAX {
+        return dir::sync_file_system(log_dir);
     }
+    for partition in unsynced {
+        partition.recovered.sync(&partition.directory)?;
+    }
+    dir::sync_dir(log_dir)
 }
 
 impl RecoveredPartition {

@@ -7,7 +7,7 @@ use crate::model::{Offset, TimestampMs};
 
 use crate::io::atomic_file;
 use crate::io::fault_point;
-use crate::io::file_error::FileError;
+use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::storage::index::time_index::TimeIndexEntry;
 use crate::storage::segment::segment_name::{
     DELETED_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover,
@@ -144,6 +144,13 @@ fn with_deleted_suffix(path: &Path) -> PathBuf {
     let mut renamed = path.as_os_str().to_owned();
     renamed.push(DELETED_SUFFIX);
     renamed.into()
+}
+
+/// Makes what a segment's file holds survive a power cut.
+pub fn sync_segment(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
+    let path = dir.join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string());
+    let file = fs::File::open(&path).map_err(FileError::of("open", &path))?;
+    fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, &path))
 }
 
 /// Removes a segment with its indexes. A reader of the directory that comes in between sees indexes without a segment.

@@ -481,7 +481,9 @@ impl Recovery<'_> {
         at_end: PartitionCheckpoint,
         replay: &mut Replay,
     ) -> Result<RecoveryPoint, FileError> {
-        self.sync_read(first_read)?;
+        for (&base_offset, _) in self.files.segments.range(first_read..) {
+            partition_files::sync_segment(self.dir, base_offset)?;
+        }
 
         let error = match self.write_point(&at_end, replay) {
             Err(error) if error.is_disk_full() => error,
@@ -506,21 +508,6 @@ impl Recovery<'_> {
                 Ok(at_end.recovery_point)
             }
         }
-    }
-
-    /// What was read survives a power cut from here on.
-    fn sync_read(&self, first_read: Offset) -> Result<(), FileError> {
-        for &base_offset in self
-            .files
-            .segments
-            .range(first_read..)
-            .map(|(base, _)| base)
-        {
-            let path = self.path_of(base_offset);
-            let file = File::open(&path).map_err(FileError::of("open", &path))?;
-            fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, &path))?;
-        }
-        Ok(())
     }
 
     /// Everything that the checkpoint vouches for, and the checkpoint last.
@@ -562,7 +549,7 @@ impl Recovery<'_> {
         fault_point::change(|| file.set_len(size_bytes))
             .map_err(FileError::of("truncate", &path))?;
         if sync {
-            fault_point::change(|| file.sync_all()).map_err(FileError::of("sync", &path))
+            fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, &path))
         } else {
             Ok(())
         }

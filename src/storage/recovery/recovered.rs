@@ -1,10 +1,13 @@
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
 
 use super::recovery_start::Distrust;
 use super::scan::{BadBatch, ScanStop};
+use crate::io::dir;
+use crate::io::file_error::FileError;
 use crate::storage::checkpoint::RecoveryPoint;
+use crate::storage::directory::partition_files;
 use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::time_index::TimeIndexEntry;
 use crate::storage::leader_epochs::LeaderEpochs;
@@ -32,8 +35,20 @@ pub struct Recovered {
     pub damaged: Vec<DamagedSegment>,
     /// Why the whole log was read, if it was.
     pub distrust: Option<Distrust>,
-    /// Something was read that may not survive a power cut yet: the file system is to be synced before anybody is shown it.
+    /// Something was read that may not survive a power cut yet: it is to be synced before anybody is shown it.
     pub is_unsynced: bool,
+}
+
+impl Recovered {
+    /// Makes what lies after the recovery point survive a power cut, with its names. Blocks.
+    pub fn sync(&self, dir: &Path) -> Result<(), FileError> {
+        let active = (self.active.size_bytes > 0).then_some(self.active.base_offset);
+        let segments = self.sealed.iter().map(|it| it.base_offset).chain(active);
+        for base_offset in segments.filter(|it| *it >= self.recovery_point.segment) {
+            partition_files::sync_segment(dir, base_offset)?;
+        }
+        dir::sync_dir(dir)
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -193,6 +193,10 @@ impl Disk {
         if self.names(directory)?.contains_key(&name) {
             return Err(os_error(libc::EEXIST));
         }
+        // A directory needs a block at once.
+        if matches!(body, Body::Directory { .. }) && self.used_bytes() >= self.capacity_bytes {
+            return Err(os_error(libc::ENOSPC));
+        }
         let inode = Inode(self.next);
         self.next += 1;
         let node = Node {

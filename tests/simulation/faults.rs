@@ -1,0 +1,31 @@
+//! The rates at which a disk fails, drawn from the seed.
+
+use corelog::io::simulation::DiskFaults;
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+pub fn of_broken_disk(rng: &mut StdRng) -> DiskFaults {
+    let share = [0.0005, 0.003, 0.02][rng.random_range(0..3)];
+    DiskFaults {
+        fails: sometimes(rng, 0.8, share),
+        sync_fails: sometimes(rng, 0.33, 0.03),
+        no_space: sometimes(rng, 0.3, share),
+        short: sometimes(rng, 0.4, 3.0 * share),
+        ..DiskFaults::default()
+    }
+}
+
+/// A start has some hundred operations.
+pub fn of_start(rng: &mut StdRng) -> DiskFaults {
+    DiskFaults {
+        fails: sometimes(rng, 0.5, 0.003),
+        no_space: sometimes(rng, 0.3, 0.05),
+        short: sometimes(rng, 0.5, 0.2),
+        no_descriptor: sometimes(rng, 0.3, 0.02),
+        ..DiskFaults::default()
+    }
+}
+
+fn sometimes(rng: &mut StdRng, chance: f64, share: f64) -> f64 {
+    if rng.random_bool(chance) { share } else { 0.0 }
+}

@@ -134,7 +134,8 @@ impl Parts {
                     .checkpoint(&partition, SyncBy::Request)
                     .await
             {
-                if partition.is_gone() {
+                // An older high watermark is no failure: a start has nothing to read for it.
+                if partition.is_gone() || !partition.has_grown() {
                     continue;
                 }
                 first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic)));

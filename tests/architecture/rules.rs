@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::one_world::one_world;
-use super::scanner::{Token, root_modules, tokens};
+use super::scanner::{Token, named_paths, root_modules, tokens};
 
 /// Which modules stand on which layer. A module imports itself and strictly lower layers.
 const LAYERS: &[(u8, &[&str])] = &[
@@ -122,6 +122,7 @@ const FILES_OF_TESTS: [&str; 2] = ["/tests.rs", "/fault_sweep.rs"];
 pub fn check(source: Source<'_>) -> Vec<Violation> {
     let rules = [
         layers,
+        shard_folders,
         main_only_calls_cli,
         perf_imports,
         glommio_only_in_io,
@@ -172,6 +173,24 @@ fn layers(source: Source<'_>) -> Vec<Violation> {
         }
     }
     violations
+}
+
+/// The folders of the shard; each uses only those before it.
+const SHARD_FOLDERS: [&str; 6] = ["hosted", "write", "read", "upkeep", "groups", "lifecycle"];
+
+fn shard_folders(source: Source<'_>) -> Vec<Violation> {
+    let is_own = |folder: &&str| source.path.starts_with(&format!("src/shard/{folder}/"));
+    let Some(own) = SHARD_FOLDERS.iter().position(is_own) else {
+        return Vec::new();
+    };
+    let is_later = |name: &&str| {
+        SHARD_FOLDERS[own + 1..].contains(name) || ["parts", "runtime"].contains(name)
+    };
+    named_paths(&tokens(source.product_text()), "crate")
+        .iter()
+        .filter(|path| matches!(&path.parts[..], [_, "shard", name, ..] if is_later(name)))
+        .map(|path| source.violation(path.line, "a part of the shard uses a later one"))
+        .collect()
 }
 
 fn main_only_calls_cli(source: Source<'_>) -> Vec<Violation> {
@@ -519,5 +538,12 @@ mod planted {
             &["fn f() { todo", "!() }"].concat(),
             "finish it or leave it out",
         );
+    }
+
+    #[test]
+    fn a_part_of_the_shard_that_uses_a_later_one_is_found() {
+        let text = "use crate::shard::groups::host::GroupHost;";
+        assert_found("src/shard/write/intake.rs", text, "uses a later one");
+        assert!(reasons("src/shard/lifecycle/roles.rs", text).is_empty());
     }
 }

@@ -4,7 +4,21 @@ use corelog::io::simulation::DiskFaults;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
+use crate::struck;
+
 pub fn of_broken_disk(rng: &mut StdRng) -> DiskFaults {
+    if rng.random_bool(0.4) {
+        // Steps that chance alone seldom strikes.
+        let words = [
+            struck::some_word(rng),
+            "Write of",
+            "Resize of /data/__metadata",
+        ];
+        return DiskFaults {
+            fails_in: Some((words[rng.random_range(0..words.len())], 0.5)),
+            ..DiskFaults::default()
+        };
+    }
     let share = [0.0005, 0.003, 0.02][rng.random_range(0..3)];
     DiskFaults {
         fails: sometimes(rng, 0.8, share),

@@ -1,23 +1,47 @@
-//! Seeds that are run each time.
+//! Seeds that are run each time. A change of the broker or of the scenario gives every seed another course: `scripts/simulate
+//! --all-planted` then prints the seeds for this file.
 
 use corelog::io::planted::Planted;
 
-/// Each failed once, and says what it found.
-pub const ONCE_FAILED: [(u64, &str); 4] = [
+/// Each failed once, and says what it found. Since a seed's course changes, what guards a fault of the broker is that it can be planted,
+/// or a test of its own.
+pub const ONCE_FAILED: &[(u64, &str)] = &[
+    (46, "directory-name-unsynced"),
+    (48, "recovery-without-sync"),
+    (298, "recovery-without-sync, of a topic made later"),
+    (348, "metadata-behind-hole"),
+    (422, "the checker took two clients' commits for ordered"),
     (
-        46,
-        "a data directory that a killed start had made lost its name with the power",
+        982,
+        "a new producer's second batch overtook its refused first",
     ),
-    (
-        48,
-        "a recovery believed what a killed process had written and nobody had synced",
-    ),
-    (
-        348,
-        "a metadata log that may have been emptied was appended to at its old end",
-    ),
-    (298, "the same as 48, of a topic made later"),
 ];
 
-/// The first seed that finds each fault.
-pub const FINDS: [(Planted, u64); 0] = [];
+/// Records that were confirmed are gone, or do not read.
+const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
+const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];
+const REFUSED_START: &[&str] = &["a start is refused"];
+
+/// A seed that finds the fault, and words of which its violation has one.
+pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
+    match planted {
+        Planted::AckBeforeWrite => (0, LOSS),
+        Planted::FailedWriteConfirmed => (13, LOSS),
+        Planted::CheckpointAhead => (2, LOSS),
+        Planted::RecoveryWithoutSync => (43, LOSS),
+        Planted::RenameWithoutSync => (0, REFUSED_START),
+        Planted::TornTailTaken => (3, LOSS),
+        Planted::ProducerSnapshotAhead => (30, WRONG_PRODUCER),
+        Planted::MetadataOutOfOrder => (38, &["are applied in order"]),
+        Planted::LongPollSleepsOn => (1, &["slept over a record"]),
+        Planted::DirectoryTakenOver => (0, &["belongs to partition"]),
+        Planted::FailedRollStays => (25, LOSS),
+        Planted::FullDiskIsBroken => (1, &["the disk had been full"]),
+        Planted::TombstoneTooEarly => (2, &["the tombstone"]),
+        Planted::MetadataBehindHole => (92, REFUSED_START),
+        Planted::DirectoryNameUnsynced => (67, &[") is gone"]),
+        Planted::CommitBeforeWrite => (0, &["the committed offset"]),
+        Planted::TruncationKeepsProducers => (3, WRONG_PRODUCER),
+        Planted::NameReusedEarly => (59, &["lost: value", "stop was not clean", "takes no value"]),
+    }
+}

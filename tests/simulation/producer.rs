@@ -290,7 +290,12 @@ pub async fn run_idempotent(load: Load) {
             next: 0,
             power_losses: now_lost,
         });
-        let count = [1, 1, 1, 2, 5][load.one_of(5)];
+        // A partition takes any sequence from a producer that it does not know, as Kafka's does: the first batch goes alone.
+        let count = if sequence.next == 0 {
+            1
+        } else {
+            [1, 1, 1, 2, 5][load.one_of(5)]
+        };
         match send_in_sequence(
             &load,
             &mut client,

@@ -3,6 +3,7 @@
 use std::fmt::{self, Write as _};
 use std::io::{Write, stdout};
 use std::num::NonZero;
+use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -30,9 +31,9 @@ const TRACE_CHARS_SHOWN: usize = 180;
 
 pub fn run(options: &Options) -> ExitCode {
     let passed = if let (Some(fault), None) = (options.planted, options.seed) {
-        find(fault)
+        find(fault.0, 0..PLANTED_WITHIN)
     } else if options.all_planted {
-        for_all(&Planted::ALL, |fault| find(PlantedFault(fault)))
+        for_all(&Planted::ALL, |fault| find(fault, 0..PLANTED_WITHIN))
     } else if let Some(seed) = options.seed {
         Tally::run(seed..=seed, options)
     } else if let Some(range) = options.seeds {
@@ -198,17 +199,20 @@ fn kind_of(failure: &str) -> &str {
         .unwrap_or_default()
 }
 
-/// Looks for the first seed that finds a planted fault.
-fn find(fault: PlantedFault) -> bool {
-    for seed in 0..PLANTED_WITHIN {
-        let report = scenario::run(seed, false, Some(fault.0), Clients::ALL);
-        if let Some(failure) = report.failure {
-            let first = failure.lines().next().unwrap_or_default();
-            println!("{}: found by seed {seed}: {first}", fault.name());
+/// Whether one of the seeds ends in the violation that is expected of the planted fault.
+fn find(planted: Planted, seeds: Range<u64>) -> bool {
+    let (name, (_, expected)) = (PlantedFault(planted).name(), pinned::find_of(planted));
+    for seed in seeds.clone() {
+        let failure = scenario::run(seed, false, Some(planted), Clients::ALL)
+            .failure
+            .unwrap_or_default();
+        let is_expected = |line: &&str| expected.iter().any(|words| line.contains(words));
+        if let Some(violation) = failure.lines().find(is_expected) {
+            println!("{name}: found by seed {seed}: {violation}");
             return true;
         }
     }
-    println!("{}: NOT FOUND within {PLANTED_WITHIN} seeds", fault.name());
+    println!("{name}: NOT FOUND by seeds {seeds:?}; see tests/simulation/pinned.rs");
     false
 }
 
@@ -226,7 +230,7 @@ fn for_all<T: Copy + Send + Sync>(items: &[T], work: impl Fn(T) -> bool + Sync) 
 }
 
 fn run_pinned(options: &Options) -> bool {
-    let once_failed = for_all(&pinned::ONCE_FAILED, |(seed, what)| {
+    let once_failed = for_all(pinned::ONCE_FAILED, |(seed, what)| {
         let report = scenario::run(seed, false, None, Clients::ALL);
         match report.failure {
             None => println!("seed {seed} ({what}): passed"),
@@ -239,20 +243,8 @@ fn run_pinned(options: &Options) -> bool {
         true
     });
     let planted = for_all(&Planted::ALL, |planted| {
-        let name = PlantedFault(planted).name();
-        let Some((_, seed)) = pinned::FINDS.iter().find(|(it, _)| *it == planted) else {
-            println!("planted {name}: no seed is pinned");
-            return false;
-        };
-        let report = scenario::run(*seed, false, Some(planted), Clients::ALL);
-        match &report.failure {
-            Some(failure) => {
-                let first = failure.lines().next().unwrap_or_default();
-                println!("planted {name}, seed {seed}: found: {first}");
-            }
-            None => println!("planted {name}, seed {seed}: NOT FOUND; see pinned.rs"),
-        }
-        report.failure.is_some()
+        let (seed, _) = pinned::find_of(planted);
+        find(planted, seed..seed + 1)
     });
     let digests = on_all_cores(|| scenario::run(7, false, None, Clients::ALL).digest);
     let again = scenario::run(7, false, None, Clients::ALL).digest;

@@ -190,8 +190,16 @@ impl Scenario {
     fn start_and_inspect(&mut self) -> bool {
         for _ in 0..20 {
             self.note_struck();
-            if self.rng.random_bool(0.25) {
-                let within = [8, 150, 150, 600][self.rng.random_range(0..4)];
+            if self.counts.lives == 0 && self.rng.random_bool(0.3) {
+                self.world.kill_in(self.node, "Create of", 0);
+            } else if self.rng.random_bool(0.25) {
+                // The first start makes the data directory, and is short.
+                let lengths = if self.counts.lives == 0 {
+                    [20, 60]
+                } else {
+                    [150, 600]
+                };
+                let within = lengths[self.rng.random_range(0..2)];
                 let after = self.rng.random_range(0..within);
                 self.world.kill_at_operation(self.node, after);
             }
@@ -282,7 +290,7 @@ impl Scenario {
         self.load.open();
         let rounds = self.rng.random_range(0..6);
         for _ in 0..rounds {
-            let wait_ms = self.rng.random_range(100..5_000);
+            let wait_ms = self.rng.random_range(100..3_000);
             self.run_for(Duration::from_millis(wait_ms));
             if self.has_failed() {
                 return;
@@ -398,6 +406,10 @@ impl Scenario {
         self.note_unsynced();
         let faults = faults::of_broken_disk(&mut self.rng);
         self.world.set_disk_faults(self.node, faults);
+        if faults.fails_in.is_some() {
+            // So that the metadata changes meanwhile.
+            self.elect_leaders();
+        }
     }
 
     fn jump_clock(&mut self) {

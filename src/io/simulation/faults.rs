@@ -9,6 +9,8 @@ pub struct DiskFaults {
     pub fails: f64,
     /// The same, of syncs alone.
     pub sync_fails: f64,
+    /// The same, of the changes whose description has these words, as in `World::kill_in`.
+    pub fails_in: Option<(&'static str, f64)>,
     /// A write that no space is found for although there is some (ENOSPC).
     pub no_space: f64,
     /// Less is written or read than was asked for.

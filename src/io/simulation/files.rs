@@ -112,7 +112,11 @@ impl State {
         }
         let faults = node.faults;
         let is_failing_sync = operation == Operation::Sync && rng.random_bool(faults.sync_fails);
-        let fate = if is_failing_sync || rng.random_bool(faults.fails) {
+        let is_aimed_at = operation.changes()
+            && faults.fails_in.is_some_and(|(words, share)| {
+                describe(operation, what).contains(words) && rng.random_bool(share)
+            });
+        let fate = if is_failing_sync || is_aimed_at || rng.random_bool(faults.fails) {
             let error = os_error(libc::EIO);
             match rng.random_range(0..3) {
                 0 => Fate::Fails(error),

@@ -188,10 +188,15 @@ impl HostedPartition {
         }
     }
 
-    /// Whether a recovery now would have something to read, or find an older high watermark.
+    /// Whether a recovery now would have something to read.
+    pub fn has_grown(&self) -> bool {
+        self.replica.borrow().log().end().offset > self.checkpoints.last().offset
+    }
+
+    /// Whether a checkpoint now would say something new of the log's end or its high watermark.
     pub fn is_behind(&self) -> bool {
-        let (replica, last) = (self.replica.borrow(), self.checkpoints.last());
-        replica.log().end().offset > last.offset || replica.high_watermark() > last.high_watermark
+        self.has_grown()
+            || self.replica.borrow().high_watermark() > self.checkpoints.last().high_watermark
     }
 
     /// How much a recovery would read.

@@ -340,14 +340,13 @@ impl Disk {
     }
 
     fn change(&mut self, inode: Inode, change: Change, now_ms: i64) -> io::Result<()> {
-        let used = self.used_bytes();
-        let capacity = self.capacity_bytes;
-        let file = self.file_mut(inode)?;
+        let file = self.file(inode)?;
         let before = file.now.allocated_bytes();
         let after = file.now.allocated_after(&change);
-        if after > before && used + (after - before) > capacity {
+        if after > before && self.used_bytes() + (after - before) > self.capacity_bytes {
             return Err(os_error(libc::ENOSPC));
         }
+        let file = self.file_mut(inode)?;
         file.now.apply(&change);
         let number = file.change_count;
         file.change_count += 1;

@@ -45,7 +45,7 @@ pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
 /// Whether another file system begins with `directory`, whose name is none of its own.
 fn is_root_of_its_own(directory: &Path, above: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).map(|it| it.device()).ok();
-    device(directory) != device(above)
+    directory.parent().is_none() || device(directory) != device(above)
 }
 
 fn has_nothing_to_sync(error: &io::Error) -> bool {

@@ -8,7 +8,7 @@ use crate::partition::pending_acks::PendingAcks;
 
 /// What the metadata and the topic's settings tell a leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Term {
+pub struct Leadership {
     pub epoch: LeaderEpoch,
     /// Replicas in sync, this one included.
     pub in_sync_count: u32,
@@ -47,11 +47,11 @@ impl<A, W> Default for Progress<A, W> {
 
 impl<A, W: WaitsForBytes> Leader<A, W> {
     /// Leads a log that is confirmed as far as `confirmed_end` says.
-    pub fn new(term: Term, confirmed_end: ConfirmedEnd) -> Self {
+    pub fn new(leadership: Leadership, confirmed_end: ConfirmedEnd) -> Self {
         Self {
-            epoch: term.epoch,
-            in_sync_count: term.in_sync_count,
-            confirmation: Confirmation::new(term.flush_messages, confirmed_end.mark().offset),
+            epoch: leadership.epoch,
+            in_sync_count: leadership.in_sync_count,
+            confirmation: Confirmation::new(leadership.flush_messages, confirmed_end.mark().offset),
             confirmed_end,
             acks: PendingAcks::default(),
             waiters: FetchWaiters::default(),
@@ -73,10 +73,11 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
     }
 
     /// Takes what has changed within its epoch.
-    pub fn renew(&mut self, term: Term) {
-        assert_eq!(term.epoch, self.epoch, "a new epoch has a new leader");
-        self.in_sync_count = term.in_sync_count;
-        self.confirmation.set_flush_messages(term.flush_messages);
+    pub fn renew(&mut self, leadership: Leadership) {
+        assert_eq!(leadership.epoch, self.epoch, "a new epoch has a new leader");
+        self.in_sync_count = leadership.in_sync_count;
+        self.confirmation
+            .set_flush_messages(leadership.flush_messages);
     }
 
     /// The end of what consumers may see.

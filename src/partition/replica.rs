@@ -4,7 +4,7 @@ use crate::model::{LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::confirmed_end::ConfirmedEnd;
 use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::partition::leader::{Leader, Progress, Term};
+use crate::partition::leader::{Leader, Leadership, Progress};
 use crate::storage::appender::WriteId;
 use crate::storage::log::{Admission, Ahead, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
@@ -79,11 +79,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Leads from the high watermark on that it has, or continues to lead. Panics if it leads in another epoch: it resigns first.
-    pub fn lead(&mut self, term: Term) -> Progress<A, W> {
+    pub fn lead(&mut self, leadership: Leadership) -> Progress<A, W> {
         self.role = Role::Leader(match self.take_role() {
-            Role::Resigned(confirmed_end) => Leader::new(term, confirmed_end),
+            Role::Resigned(confirmed_end) => Leader::new(leadership, confirmed_end),
             Role::Leader(mut leader) => {
-                leader.renew(term);
+                leader.renew(leadership);
                 leader
             }
         });

@@ -9,8 +9,8 @@ use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::applier::MetadataApplier;
 use crate::shard::lifecycle::deleter::TopicDeleter;
-use crate::shard::lifecycle::follower::MetadataFollower;
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::roles::Roles;
 use crate::shard::lifecycle::truncator::Truncator;
@@ -51,7 +51,7 @@ pub struct Parts {
     pub roles: Rc<Roles>,
     pub hosting: Rc<Hosting>,
     pub truncator: Rc<Truncator>,
-    pub follower: Rc<MetadataFollower>,
+    pub applier: Rc<MetadataApplier>,
 }
 
 impl Parts {
@@ -86,7 +86,7 @@ impl Parts {
         );
         let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &checkpointer, &hosting);
-        let follower = MetadataFollower::new(&context, &table, &groups, &roles, &hosting, &deleter);
+        let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
         Rc::new(Self {
             context,
             table,
@@ -108,7 +108,7 @@ impl Parts {
             roles,
             hosting,
             truncator,
-            follower,
+            applier,
         })
     }
 

@@ -53,7 +53,7 @@ impl Shard {
         }
         parts.strays.remove_later(found.strays);
         executor::spawn_local(parts.flusher.clone().run()).detach();
-        executor::spawn_local(parts.follower.clone().run()).detach();
+        executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();
         if parts.context.is_first() {
@@ -111,7 +111,7 @@ impl Shard {
             Command::Read(request, reply) => parts.reader.read(request, reply),
             Command::AwaitData(items, poll) => parts.polls.await_data(items, poll),
             Command::Groups(items, reply) => parts.groups.ask(items, reply),
-            Command::ApplyMetadata(update, report) => parts.follower.push(update, report),
+            Command::ApplyMetadata(update, report) => parts.applier.push(update, report),
             Command::ListOffsets(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {
                     parts.lookups.list_offset(item).await

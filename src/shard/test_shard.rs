@@ -93,7 +93,7 @@ impl TestShard {
         }
         parts.hosting.open_pending().await;
         executor::spawn_local(parts.flusher.clone().run()).detach();
-        executor::spawn_local(parts.follower.clone().run()).detach();
+        executor::spawn_local(parts.applier.clone().run()).detach();
         Self {
             parts,
             disk,
@@ -120,7 +120,7 @@ impl TestShard {
         self.sent.replace((version, image.clone()));
         let delta = Arc::new(image.delta_since(&before));
         let (report, applied) = ReplyTo::outside();
-        self.parts.follower.push(
+        self.parts.applier.push(
             MetadataUpdate {
                 version,
                 image,

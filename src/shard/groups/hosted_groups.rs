@@ -1,4 +1,4 @@
-//! The coordinator of one partition of the offsets topic, for one term of its leader. What comes of each call to the coordinator is passed on
+//! The coordinator of one partition of the offsets topic, for one epoch of its leader. What comes of each call to the coordinator is passed on
 //! from here: answers to those who wait, records to the log, deadlines to the timer.
 
 use std::cell::{Cell, RefCell, RefMut};
@@ -42,7 +42,7 @@ type GroupEffects = Effects<ReplySlot<GroupReply>>;
 enum Phase {
     Loading,
     Serving,
-    /// For good: the next term has another coordinator.
+    /// For good: the next leader has another coordinator.
     Resigned,
 }
 

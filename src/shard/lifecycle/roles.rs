@@ -5,7 +5,7 @@ use std::rc::Rc;
 use crate::config::TopicConfig;
 use crate::metadata::Partition;
 use crate::model::internal_topic::OFFSETS_TOPIC;
-use crate::partition::leader::Term;
+use crate::partition::leader::Leadership;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::groups::host::GroupHost;
@@ -62,12 +62,12 @@ impl Roles {
                     .refuse_parked(partition, &PartitionError::NotLeader);
             }
         }
-        let term = Term {
+        let leadership = Leadership {
             epoch: state.leader_epoch,
             in_sync_count: u32::try_from(state.isr.len()).expect("replicas are few"),
             flush_messages: partition.config.get().flush_message_count,
         };
-        let progress = partition.replica.borrow_mut().lead(term);
+        let progress = partition.replica.borrow_mut().lead(leadership);
         self.syncer.on_progress(partition, progress);
         if !continues {
             self.groups.on_elected(partition);

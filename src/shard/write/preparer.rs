@@ -344,14 +344,16 @@ impl Preparer {
     }
 }
 
-/// The space that a new segment starts with: one that follows a full segment is likely to fill as well.
+/// The space that a new segment starts with, by the one before: after a full one it is likely to fill as well, after one that was rolled for
+/// its age it may stay as small.
 fn segment_space(partition: &HostedPartition, first_bytes: u64) -> FilePosition {
-    let prepared = partition
+    let before_bytes = partition.replica.borrow().log().active().size().0;
+    let most_bytes = partition
         .config
         .get()
         .segment_bytes
-        .min(PREPARE_STEP_BYTES_MAX)
-        .max(first_bytes);
+        .min(PREPARE_STEP_BYTES_MAX);
+    let prepared = most_bytes.min(2 * before_bytes).max(first_bytes);
     FilePosition(prepared.next_multiple_of(PREPARE_STEP_BYTES_MIN))
 }
 
@@ -403,6 +405,21 @@ mod tests {
             assert_eq!(
                 partition.replica.borrow().log().active().base_offset(),
                 Offset(1)
+            );
+        });
+    }
+
+    #[test]
+    fn a_small_segment_that_is_rolled_for_its_age_is_followed_by_little_space() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[("segment.ms", "1000")]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            shard.pass(2).await;
+            shard.produce(&partition, 10).await.unwrap();
+            let path = partition.replica.borrow().log().segment_path(Offset(1));
+            assert_eq!(
+                fs::metadata(path).unwrap().size_bytes(),
+                PREPARE_STEP_BYTES_MIN
             );
         });
     }

@@ -28,7 +28,7 @@ use crate::storage::directory::partition_directory::WithoutId;
 /// How long after one attempt to open the partitions that could not be opened the next one follows.
 const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
 
-pub struct MetadataFollower {
+pub struct MetadataApplier {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     groups: Rc<GroupHost>,
@@ -39,7 +39,7 @@ pub struct MetadataFollower {
     applied: Cell<MetadataVersion>,
 }
 
-impl MetadataFollower {
+impl MetadataApplier {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,

@@ -15,6 +15,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
         982,
         "a new producer's second batch overtook its refused first",
     ),
+    (903, "the checker held a stalling disk to a time"),
     (1224, "the working directory was synced for the root's name"),
     (1688, "the same as 1224"),
     (1296, "a roll by age took 64 MiB for a few commits"),

@@ -445,6 +445,7 @@ impl Scenario {
         {
             return;
         }
+        self.end_stalls();
         let load = self.load.clone();
         let probe = self
             .world
@@ -460,6 +461,13 @@ impl Scenario {
             world.fail(format!(
                 "{what} for 30 s although nothing is broken: {after}"
             ));
+        }
+    }
+
+    /// Before the broker is held to a time.
+    fn end_stalls(&self) {
+        if self.is_disk_slow {
+            self.world.set_disk_faults(self.node, DiskFaults::default());
         }
     }
 
@@ -496,6 +504,7 @@ impl Scenario {
                     self.world.kill_at_operation(self.node, after);
                 }
                 self.counts.stops += 1;
+                self.end_stalls();
                 if self.broker.stop(&self.world) {
                     // No allowance: after a clean stop the power takes nothing.
                     self.world

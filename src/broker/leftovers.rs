@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use crate::io::file_error::FileError;
-use crate::io::fs;
+use crate::io::{dir, fs};
 use crate::metadata::MetadataImage;
 use crate::storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use crate::storage::directory::partition_directory::Identity;
@@ -29,12 +29,13 @@ pub fn clear(log_dir: &Path, image: &MetadataImage) -> Strays {
             return strays;
         }
     };
+    let mut deleted = Vec::new();
     for entry in entries.flatten() {
         let (path, name) = (entry.path(), entry.file_name());
         let name = name.to_string_lossy();
         if let Some(removed) = RemovedDirName::parse(&name) {
             match removed.removal {
-                Removal::Deleted => remove(&path),
+                Removal::Deleted => deleted.push(path),
                 Removal::Stray => strays.earlier.push(path),
             }
         } else if let Some(name) = PartitionDirName::parse(&name)
@@ -46,12 +47,22 @@ pub fn clear(log_dir: &Path, image: &MetadataImage) -> Strays {
             }
         }
     }
+    remove_all(log_dir, &deleted);
     strays
 }
 
-fn remove(path: &Path) {
-    if let Err(error) = fs::remove_dir_all(path) {
-        tracing::warn!(path = %path.display(), %error, "a deleted partition's files stay");
+/// Their names are synced first: after a power loss a half-removed directory would be back under a partition's name, without its id.
+fn remove_all(log_dir: &Path, deleted: &[PathBuf]) {
+    if !deleted.is_empty()
+        && let Err(error) = dir::sync_dir(log_dir)
+    {
+        tracing::warn!(%error, "what is left of deleted topics stays");
+        return;
+    }
+    for path in deleted {
+        if let Err(error) = fs::remove_dir_all(path) {
+            tracing::warn!(path = %path.display(), %error, "a deleted partition's files stay");
+        }
     }
 }
 

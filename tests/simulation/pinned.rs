@@ -22,6 +22,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (1503, "the same as 1296"),
     (2571, "the same as 1296"),
     (2339, "the same as 1224"),
+    (2752, "a deleted directory lost its id before its name"),
     (3012, "the same as 1224"),
 ];
 

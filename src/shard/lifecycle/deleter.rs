@@ -124,6 +124,7 @@ impl TopicDeleter {
 mod tests {
     use super::*;
     use crate::io::fs;
+    use crate::io::simulation::DiskFaults;
     use crate::model::Offset;
     use crate::shard::test_shard::TestShard;
     use futures_lite::future;
@@ -145,6 +146,21 @@ mod tests {
             assert!(!fs::is_dir(partition.directory.path()));
             let again = shard.create("t", &[]).await;
             assert_eq!(shard.produce(&again, 10).await.unwrap(), Offset(0));
+        });
+    }
+
+    #[test]
+    fn a_directory_whose_new_name_was_not_synced_keeps_its_files() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.disk.set_faults(DiskFaults {
+                sync_fails: 1.0,
+                ..DiskFaults::default()
+            });
+            shard.delete(&partition).await;
+            shard.pass(5).await;
+            let left = fs::read_dir(shard.parts.context.log_dir().path()).unwrap();
+            assert_eq!(left.count(), 1);
         });
     }
 }

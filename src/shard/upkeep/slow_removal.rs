@@ -47,6 +47,10 @@ pub(super) async fn shrink_all(
 
 /// Removes a directory that is no partition's any more, with all that is in it. What cannot be removed stays until the next start.
 pub async fn remove_directory(path: PathBuf, log_dir: &LogDir) {
+    if log_dir.failure().is_some() {
+        // Its new name may not be synced. Back under its old name and without its id, it would pass for the next topic's.
+        return;
+    }
     let shown = path.display().to_string();
     let is_space_short = || log_dir.room() != Room::Free;
     if let Err(error) = shrink_all(path.clone(), is_space_short).await {

@@ -10,8 +10,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::io::fs;
 use crate::io::planted::Planted;
+use crate::io::{dir, fs};
 use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::partition_dir::{PartitionDirName, RemovedDirName};
@@ -212,6 +212,7 @@ impl PartitionDirectory {
                 atomic_file::remove(&path)?;
             }
         }
+        dir::sync_dir(&self.path)?;
         atomic_file::remove(&metadata)?;
         fault_point::change(|| fs::remove_dir(&self.path))
             .map_err(FileError::of("remove", &self.path))

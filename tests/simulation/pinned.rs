@@ -35,12 +35,12 @@ const REFUSED_START: &[&str] = &["a start is refused"];
 pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
     match planted {
         Planted::AckBeforeWrite => (0, LOSS),
-        Planted::FailedWriteConfirmed => (28, LOSS),
+        Planted::FailedWriteConfirmed => (6, LOSS),
         Planted::CheckpointAhead => (1, LOSS),
         Planted::RecoveryWithoutSync => (36, LOSS),
         Planted::RenameWithoutSync => (0, REFUSED_START),
         Planted::TornTailTaken => (1, LOSS),
-        Planted::ProducerSnapshotAhead => (9, WRONG_PRODUCER),
+        Planted::ProducerSnapshotAhead => (16, WRONG_PRODUCER),
         Planted::MetadataOutOfOrder => (12, &["are applied in order"]),
         Planted::LongPollSleepsOn => (1, &["slept over a record"]),
         Planted::DirectoryTakenOver => (0, &["belongs to partition"]),
@@ -51,6 +51,6 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DirectoryNameUnsynced => (63, &[") is gone"]),
         Planted::CommitBeforeWrite => (2, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (0, WRONG_PRODUCER),
-        Planted::NameReusedEarly => (11, &["lost: value", "stop was not clean", "takes no value"]),
+        Planted::NameReusedEarly => (12, &["lost: value", "stop was not clean", "takes no value"]),
     }
 }

@@ -9,28 +9,29 @@ mod leftovers;
 pub mod memory_budget;
 mod metadata_publisher;
 pub mod node;
-mod node_stop;
+mod node_life;
 mod recovery;
 mod shard_executor;
 mod shard_lanes;
 
-use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Arc, Condvar, Mutex};
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
 
 use crate::admin::{AdminError, AdminServer, Phase, Readiness};
 use crate::config::{BrokerConfig, Cores, HostPort};
-use crate::controller::ControllerError;
+use crate::controller::{ClusterWatch, ControllerError};
+use crate::io::answer::Answer;
 use crate::io::dir;
 use crate::io::dir_lock::{DirLock, DirLockError};
 use crate::io::executor::{self, Core, ExecutorError};
 use crate::io::file_error::FileError;
-use crate::io::net::NetError;
+use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::metrics::MetricsRegistry;
 
 use descriptor_budget::{DescriptorBudget, TooFewDescriptors};
 use memory_budget::{MemoryBudget, TooLittleMemory};
-use node::{Node, NodeListener, NodeParts};
+use node::{JoiningNode, Node, NodeParts};
 pub use recovery::{Progress, RecoverAllError};
 
 /// From this many cores up the controller has one to itself.
@@ -50,6 +51,8 @@ pub enum StartError {
     Address { listener: HostPort, reason: String },
     #[error(transparent)]
     Listen(#[from] NetError),
+    #[error("peer.listener: {0}")]
+    PeerListener(NetError),
     #[error(transparent)]
     Executor(#[from] ExecutorError),
     #[error(transparent)]
@@ -69,19 +72,13 @@ pub struct Broker {
     admin_address: SocketAddr,
     /// Taken by whoever waits for the end.
     running: Mutex<Option<Running>>,
-    stop: Stop,
+    shard_count: usize,
 }
 
 struct Running {
     admin: AdminServer,
     lock: DirLock,
-}
-
-/// That a stop was asked for.
-#[derive(Default)]
-struct Stop {
-    asked: Mutex<bool>,
-    changed: Condvar,
+    ended: Answer<Result<(), StopError>>,
 }
 
 /// Which cores do what.
@@ -91,13 +88,17 @@ struct CorePlan {
 }
 
 impl Broker {
-    /// Returns once clients are served. Blocks while partitions are recovered; `progress` is told how far that is.
+    /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered; `progress` is told how far that is.
     pub fn start(mut config: BrokerConfig, progress: &dyn Progress) -> Result<Self, StartError> {
         let data = config.log_dir.clone();
         dir::create_dir_all(&data)?;
         let lock = DirLock::acquire(&data)?;
         let plan = CorePlan::of(&config)?;
-        let shard_count = u16::try_from(plan.shards.len()).expect("cores are bounded");
+        let shard_count = if config.cluster.roles.is_broker() {
+            plan.shards.len()
+        } else {
+            0
+        };
         let descriptors = DescriptorBudget::of_process(&config, plan.shards.len())?;
         let memory = MemoryBudget::of_process(&config, plan.shards.len(), descriptors.connections)?;
         match memory.is_plenty {
@@ -107,21 +108,31 @@ impl Broker {
         if let Some(told) = memory.too_large_setting(&config) {
             tracing::warn!("{told}");
         }
-        page_toucher::start(memory.touched_ahead_bytes);
+        if shard_count > 0 {
+            page_toucher::start(memory.touched_ahead_bytes);
+        }
         // One request may be as large as all of a shard's together, and no larger.
         config.request_max_bytes = config.request_max_bytes.min(memory.share.request_bytes);
         let readiness = Arc::new(Readiness::default());
-        let metrics = MetricsRegistry::new(shard_count);
+        let metrics = MetricsRegistry::new(u16::try_from(shard_count).expect("cores are bounded"));
+        let cluster = ClusterWatch::default();
         metrics.set_memory_budget(memory.parts());
         metrics.set_descriptor_budget(descriptors.parts());
         let admin = AdminServer::start(
             &config.admin_listener,
             metrics.clone(),
             readiness.clone(),
+            cluster.clone(),
             descriptors.admin,
         )?;
-        let listeners = resolve_all(&config)?;
+        let listeners = config
+            .listeners
+            .iter()
+            .map(|it| resolve(&it.bind))
+            .collect::<Result<_, _>>()?;
         let parts = NodeParts {
+            peer_listener: resolve(&config.cluster.peer_listener)?,
+            cluster,
             config,
             shard_cores: plan.shards,
             controller_core: plan.controller,
@@ -133,19 +144,24 @@ impl Broker {
             metrics,
             readiness: readiness.clone(),
         };
-        let node = Node::start(parts, progress)?;
+        let node = JoiningNode::start(parts)?.open(progress)?;
         let locks = [lock];
         DirLock::tie_to_rings(&locks)?;
         let [lock] = locks;
-        node.serve();
+        let (node, events) = node.serve();
+        events.serving.wait().expect("the controller answers")?;
         readiness.advance(Phase::Ready);
         let admin_address = admin.address();
         Ok(Self {
             readiness,
             node,
             admin_address,
-            running: Mutex::new(Some(Running { admin, lock })),
-            stop: Stop::default(),
+            running: Mutex::new(Some(Running {
+                admin,
+                lock,
+                ended: events.ended,
+            })),
+            shard_count,
         })
     }
 
@@ -160,43 +176,26 @@ impl Broker {
     }
 
     pub fn shard_count(&self) -> usize {
-        self.node.shard_count()
+        self.shard_count
     }
 
     /// Asks it to drain, flush and mark a clean stop. Returns at once; further calls change nothing.
     pub fn stop(&self) {
         self.readiness.advance(Phase::Draining);
-        *self
-            .stop
-            .asked
-            .lock()
-            .expect("no holder of the lock panics") = true;
-        self.stop.changed.notify_all();
+        self.node.stop();
     }
 
-    /// Returns when it was asked to stop and has stopped; whether everything is on disk.
+    /// Returns when it has stopped, because it was asked to or cannot go on in its cluster; whether everything is on disk.
     pub fn wait(&self) -> Result<(), StopError> {
-        let asked = self
-            .stop
-            .asked
-            .lock()
-            .expect("no holder of the lock panics");
-        drop(
-            self.stop
-                .changed
-                .wait_while(asked, |asked| !*asked)
-                .expect("no holder of the lock panics"),
-        );
         let running = self
             .running
             .lock()
             .expect("no holder of the lock panics")
             .take();
-        let Some(Running { admin, lock }) = running else {
+        let Some(Running { admin, lock, ended }) = running else {
             return Ok(());
         };
-        let stopped = self.node.stop().wait();
-        let stopped = stopped.expect("the first stop is answered");
+        let stopped = ended.wait().expect("the controller answers");
         drop(admin);
         stopped?;
         drop(lock);
@@ -204,10 +203,13 @@ impl Broker {
     }
 }
 
-/// Something could not be written at the end; the next start recovers.
 #[derive(Debug, thiserror::Error)]
-#[error("not everything is on disk; the next start recovers: {0}")]
-pub struct StopError(String);
+pub enum StopError {
+    #[error("not everything is on disk; the next start recovers: {0}")]
+    Unwritten(String),
+    #[error(transparent)]
+    Controller(ControllerError),
+}
 
 impl CorePlan {
     fn of(config: &BrokerConfig) -> Result<Self, StartError> {
@@ -242,28 +244,15 @@ pub fn shard_count(config: &BrokerConfig) -> usize {
     CorePlan::of(config).map_or(1, |plan| plan.shards.len())
 }
 
-/// The addresses that the listeners' hosts stand for.
-fn resolve_all(config: &BrokerConfig) -> Result<Vec<NodeListener>, StartError> {
-    let mut resolved = Vec::with_capacity(config.listeners.len());
-    for listener in &config.listeners {
-        let failed = |reason: String| StartError::Address {
-            listener: listener.bind.clone(),
-            reason,
-        };
-        let host = match listener.bind.host.as_str() {
-            "" => "0.0.0.0",
-            host => host,
-        };
-        let mut addresses = (host, listener.bind.port)
-            .to_socket_addrs()
-            .map_err(|error| failed(error.to_string()))?;
-        let address = addresses
-            .next()
-            .ok_or_else(|| failed("it resolves to no address".to_owned()))?;
-        resolved.push(NodeListener {
-            address,
-            advertised: listener.advertised.clone(),
-        });
-    }
-    Ok(resolved)
+/// The address that a listener's host stands for.
+fn resolve(listener: &HostPort) -> Result<SocketAddr, StartError> {
+    let host = match listener.host.as_str() {
+        "" => "0.0.0.0",
+        host => host,
+    };
+    let failed = |error: std::io::Error| StartError::Address {
+        listener: listener.clone(),
+        reason: error.to_string(),
+    };
+    Ok(net::resolve(host, listener.port).map_err(failed)?[0])
 }

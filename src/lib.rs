@@ -16,6 +16,7 @@ pub mod metadata;
 pub mod metrics;
 pub mod model;
 pub mod partition;
+pub mod peer;
 pub mod protocol;
 pub mod record;
 pub mod server;

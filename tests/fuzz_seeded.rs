@@ -4,6 +4,10 @@
 
 #[path = "support/fuzzed.rs"]
 mod fuzzed;
+#[path = "support/fuzzed_peer.rs"]
+mod fuzzed_peer;
+#[path = "support/peer_corpus.rs"]
+mod peer_corpus;
 #[path = "support/request_bytes.rs"]
 mod request_bytes;
 
@@ -43,6 +47,11 @@ fn frames() {
         |_| corpus.map(<[u8]>::to_vec).to_vec(),
         fuzzed::frame,
     );
+}
+
+#[test]
+fn peer_frames() {
+    fuzz("peer frames", peer_corpus::corpus, fuzzed_peer::peer_frame);
 }
 
 #[test]
@@ -190,7 +199,7 @@ fn state_files() {
         checkpoint.encode(),
         producer_snapshot::encode(&producers, Offset(0)),
         epochs.encode().into_bytes(),
-        encode_records(&records).expect("records encode").to_vec(),
+        encode_records(&records).to_vec(),
     ];
     let corpus: Vec<Vec<u8>> = files
         .iter()

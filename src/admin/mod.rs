@@ -5,6 +5,7 @@
 //! Runs on: a thread of its own that is pinned to no core, so that a scrape never takes a shard's turn.
 //! After a crash: nothing survives; it starts not ready.
 
+mod cluster_figures;
 mod connection_limit;
 mod disk_growth;
 mod liveness;

@@ -5,6 +5,8 @@ use std::sync::{Mutex, PoisonError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Phase {
     Starting,
+    /// It waits for a controller, and to be registered.
+    Joining,
     /// Logs are being opened and, after an unclean stop, checked.
     Recovering {
         partitions_done: usize,
@@ -29,6 +31,7 @@ impl fmt::Display for Phase {
                     "recovering: {partitions_done} of {partitions_all} partitions"
                 )
             }
+            Self::Joining => f.write_str("joining the cluster"),
             Self::Ready => f.write_str("ready"),
             Self::Draining => f.write_str("draining"),
         }

@@ -15,6 +15,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 
+use super::cluster_figures::ClusterFigures;
 use super::connection_limit::{LimitedListener, Limits};
 use super::disk_growth::DiskGrowth;
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
@@ -24,6 +25,7 @@ use super::readiness::{Phase, Readiness};
 use super::status_page::{self, Rates};
 use super::throughput::Throughput;
 use crate::config::HostPort;
+use crate::controller::ClusterWatch;
 use crate::metrics::{Gauge, MetricsRegistry};
 
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +51,7 @@ pub struct AdminServer {
 struct Pages {
     metrics: MetricsRegistry,
     readiness: Arc<Readiness>,
+    cluster: ClusterWatch,
     registry: Registry,
     samples: Mutex<Samples>,
     growth: Arc<Mutex<DiskGrowth>>,
@@ -69,19 +72,21 @@ impl AdminServer {
         listener: &HostPort,
         metrics: MetricsRegistry,
         readiness: Arc<Readiness>,
+        cluster: ClusterWatch,
         connections_max: usize,
     ) -> Result<Self, AdminError> {
         let limits = Limits {
             connections_max,
             ..Limits::default()
         };
-        Self::start_limited(listener, metrics, readiness, limits)
+        Self::start_limited(listener, metrics, readiness, cluster, limits)
     }
 
     fn start_limited(
         listener: &HostPort,
         metrics: MetricsRegistry,
         readiness: Arc<Readiness>,
+        cluster: ClusterWatch,
         limits: Limits,
     ) -> Result<Self, AdminError> {
         let listen = |source| AdminError::Listen {
@@ -102,7 +107,7 @@ impl AdminServer {
             .map_err(AdminError::Thread)?;
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
-        let pages = Arc::new(Pages::new(metrics, readiness));
+        let pages = Arc::new(Pages::new(metrics, readiness, cluster));
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
             let listener = LimitedListener::new(TcpListener::from_std(listener)?, limits);
@@ -148,7 +153,7 @@ impl Drop for AdminServer {
 }
 
 impl Pages {
-    fn new(metrics: MetricsRegistry, readiness: Arc<Readiness>) -> Self {
+    fn new(metrics: MetricsRegistry, readiness: Arc<Readiness>, cluster: ClusterWatch) -> Self {
         let mut registry = Registry::default();
         let growth = Arc::default();
         registry.register_collector(Box::new(Figures {
@@ -156,9 +161,11 @@ impl Pages {
             started: SystemTime::now(),
             growth: Arc::clone(&growth),
         }));
+        registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
         Self {
             metrics,
             readiness,
+            cluster,
             registry,
             samples: Mutex::default(),
             growth,
@@ -185,6 +192,7 @@ async fn status(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
     };
     let page = status_page::render(
         &pages.metrics,
+        pages.cluster.view().as_deref(),
         pages.readiness.phase(),
         pages.started.elapsed(),
         rates,
@@ -283,6 +291,7 @@ mod tests {
             &any_port,
             MetricsRegistry::new(1),
             readiness.clone(),
+            ClusterWatch::default(),
             limits,
         )
         .unwrap();
@@ -334,7 +343,14 @@ mod tests {
     fn an_address_in_use_is_an_error_that_names_it() {
         let (server, readiness) = start();
         let taken = loopback(server.address().port());
-        let error = AdminServer::start(&taken, MetricsRegistry::new(1), readiness, 1).unwrap_err();
+        let error = AdminServer::start(
+            &taken,
+            MetricsRegistry::new(1),
+            readiness,
+            ClusterWatch::default(),
+            1,
+        )
+        .unwrap_err();
         assert!(error.to_string().contains(&taken.to_string()), "{error}");
     }
 

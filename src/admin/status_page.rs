@@ -4,12 +4,13 @@ use std::time::Duration;
 use super::metrics_page::api_name;
 use super::process::ProcessFigures;
 use super::readiness::Phase;
+use crate::controller::ClusterView;
 use crate::metrics::{
     ApiFigures, DirectorySpace, Gauge, Latency, LatencyHistogram, MetricsRegistry, Stage,
 };
 
-/// One page with no outside part: it works without a network and reloads itself. Every value on it is a number or a name
-/// from a fixed list, so nothing needs escaping.
+/// One page with no outside part: it works without a network and reloads itself. Text that others chose stands only in the
+/// cells of tables, where it is escaped.
 const HEAD: &str = r#"<!doctype html>
 <html lang="en">
 <head>
@@ -47,12 +48,13 @@ pub(super) struct Rates {
 
 pub(super) fn render(
     metrics: &MetricsRegistry,
+    cluster: Option<&ClusterView>,
     phase: Phase,
     uptime: Duration,
     rates: Rates,
 ) -> String {
     let mut page = String::from(HEAD);
-    write_page(&mut page, metrics, phase, uptime, rates)
+    write_page(&mut page, metrics, cluster, phase, uptime, rates)
         .expect("writing to a String does not fail");
     page
 }
@@ -60,6 +62,7 @@ pub(super) fn render(
 fn write_page(
     page: &mut String,
     metrics: &MetricsRegistry,
+    cluster: Option<&ClusterView>,
     phase: Phase,
     uptime: Duration,
     rates: Rates,
@@ -110,11 +113,81 @@ fn write_page(
         writeln!(page, "<div><dt>{name}</dt><dd>{value}</dd></div>")?;
     }
     page.push_str("</dl>\n");
+    if let Some(view) = cluster {
+        write_cluster(page, view)?;
+    }
     write_apis(page, metrics)?;
     write_disk(page, metrics)?;
     write_shards(page, metrics)?;
     page.push_str("</body>\n</html>\n");
     Ok(())
+}
+
+fn write_cluster(page: &mut String, view: &ClusterView) -> std::fmt::Result {
+    let (image, nodes) = (&view.image, view.image.nodes());
+    let columns = [
+        "node",
+        "quorum",
+        "image version",
+        "peer",
+        "broker",
+        "epoch",
+        "ended before",
+        "rack",
+        "shards",
+    ];
+    table(
+        page,
+        &format!("Cluster {}", image.cluster_id()),
+        &columns,
+        |page| {
+            for member in nodes.members() {
+                let seat = if view.leader == Some(member.node) {
+                    "controller"
+                } else {
+                    member.seat.name()
+                };
+                let version = view
+                    .progress(member.node)
+                    .map(|it| it.matched.to_string())
+                    .unwrap_or_default();
+                let mut cells = vec![
+                    member.node.to_string(),
+                    seat.into(),
+                    version,
+                    member.address.to_string(),
+                ];
+                if let Some(it) = nodes.broker(member.node) {
+                    let state = if it.is_fenced { "fenced" } else { "serving" };
+                    cells.extend([
+                        state.into(),
+                        it.epoch.0.to_string(),
+                        it.ending.name().into(),
+                        it.rack.clone().unwrap_or_default(),
+                        it.shard_count.to_string(),
+                    ]);
+                }
+                cells.resize(columns.len(), String::new());
+                row(page, &cells)?;
+            }
+            Ok(())
+        },
+    )?;
+    let controller = view
+        .leader
+        .map_or("<strong>no controller</strong>".into(), |it| {
+            format!("controller {it}")
+        });
+    let (node, term, version, age) = (
+        view.node,
+        view.term,
+        image.version().0,
+        duration(view.image_age),
+    );
+    writeln!(
+        page,
+        "<p>this is node {node} · {controller} · term {term} · image version {version}, {age} old</p>"
+    )
 }
 
 fn write_apis(page: &mut String, metrics: &MetricsRegistry) -> std::fmt::Result {
@@ -233,7 +306,11 @@ fn table(
 fn row(page: &mut String, cells: &[String]) -> std::fmt::Result {
     page.push_str("<tr>");
     for cell in cells {
-        write!(page, "<td>{cell}</td>")?;
+        write!(
+            page,
+            "<td>{}</td>",
+            cell.replace('&', "&amp;").replace('<', "&lt;")
+        )?;
     }
     page.push_str("</tr>\n");
     Ok(())
@@ -306,6 +383,7 @@ mod tests {
         });
         let page = render(
             &registry,
+            None,
             Phase::Ready,
             Duration::from_secs(3700),
             Rates {

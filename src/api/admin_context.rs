@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use crate::api::controller_client::ControllerClient;
-use crate::config::{BrokerConfig, HostPort};
+use crate::config::BrokerConfig;
 use crate::metadata::MetadataImage;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
@@ -11,8 +11,8 @@ pub trait AdminContext {
 
     fn config(&self) -> Arc<BrokerConfig>;
 
-    /// What the client is told to connect to; it depends on the listener that it came by.
-    fn advertised(&self) -> &HostPort;
+    /// The name of the listener that the client came by.
+    fn listener(&self) -> &str;
 
     fn controller(&self) -> &ControllerClient;
 }

@@ -4,7 +4,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::config::{BrokerConfig, HostPort};
+use crate::config::BrokerConfig;
+use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
 use crate::model::TopicId;
 use crate::shard::runtime::Shard;
@@ -17,8 +18,9 @@ use super::controller_client::ControllerClient;
 pub struct ApiContext {
     pub shard: Rc<Shard>,
     pub controller: ControllerClient,
-    /// What the listener that this connection came in by tells clients to connect to.
-    pub advertised: Rc<HostPort>,
+    pub cluster: ClusterWatch,
+    /// The name of the listener that this connection came in by.
+    pub listener: Rc<str>,
     /// The client's address.
     pub client_host: IpAddr,
 }
@@ -42,8 +44,8 @@ impl AdminContext for ApiContext {
         self.shard.config()
     }
 
-    fn advertised(&self) -> &HostPort {
-        &self.advertised
+    fn listener(&self) -> &str {
+        &self.listener
     }
 
     fn controller(&self) -> &ControllerClient {

@@ -1,4 +1,4 @@
-//! DescribeCluster (key 60), versions 0 to 2. KIP-700, KIP-919 (endpoint types, from version 1 on).
+//! DescribeCluster (key 60), versions 0 to 2. KIP-700, KIP-919 (endpoint types, from version 1 on), KIP-1073 (fenced brokers, from 2 on).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::BrokerId;
@@ -9,6 +9,7 @@ use kafka_protocol::messages::describe_cluster_response::{
 
 use crate::api::admin_context::AdminContext;
 use crate::api::authorized_operations;
+use crate::api::brokers::Brokers;
 use crate::api::text::{message, text};
 
 const BROKERS: i8 = 1;
@@ -49,18 +50,22 @@ pub async fn handle(
             );
         }
     }
-    let (image, config) = (context.image(), context.config());
-    let broker = DescribeClusterBroker::default()
-        .with_broker_id(BrokerId(config.node_id.0))
-        .with_host(text(&context.advertised().host))
-        .with_port(i32::from(context.advertised().port))
-        .with_rack(config.rack.as_deref().map(text));
+    let (image, brokers) = (context.image(), Brokers::of(&context));
+    let with_fenced = request.include_fenced_brokers;
+    let listed = brokers.all(with_fenced).map(|(broker, address)| {
+        DescribeClusterBroker::default()
+            .with_broker_id(BrokerId(broker.node.0))
+            .with_host(text(&address.host))
+            .with_port(address.port.into())
+            .with_rack(broker.rack.as_deref().map(text))
+            .with_is_fenced(with_fenced && broker.is_fenced)
+    });
     let operations =
         authorized_operations::on_the_cluster(request.include_cluster_authorized_operations);
     response
         .with_cluster_id(text(image.cluster_id()))
-        .with_controller_id(BrokerId(config.node_id.0))
-        .with_brokers(vec![broker])
+        .with_controller_id(brokers.controller())
+        .with_brokers(listed.collect())
         .with_cluster_authorized_operations(operations)
 }
 

@@ -13,8 +13,9 @@ use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 
 use crate::api::admin_context::AdminContext;
 use crate::api::authorized_operations;
+use crate::api::brokers::offline_replicas;
 use crate::api::text::{name_of, text};
-use crate::metadata::{MetadataImage, Partition, Topic};
+use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
 use crate::model::internal_topic::is_internal;
 use crate::model::{NodeId, TopicName};
 
@@ -40,7 +41,7 @@ pub async fn handle(
         // A cursor's partition counts only in the cursor's topic.
         let first = if name == start { first.max(0) } else { 0 };
         match topic {
-            Some(topic) if !page.add(topic, first) => break,
+            Some(topic) if !page.add(topic, first, image.nodes()) => break,
             Some(_) => {}
             None => page.topics.push(absent(&name)),
         }
@@ -86,7 +87,7 @@ struct Page {
 impl Page {
     /// Adds the topic's partitions from `first` up as far as they fit. If they do not all fit, the page is full, and the cursor
     /// says where the next one begins.
-    fn add(&mut self, topic: &Topic, first: i32) -> bool {
+    fn add(&mut self, topic: &Topic, first: i32, nodes: &Nodes) -> bool {
         let remaining = (topic.partition_count() - first).max(0) as usize;
         let taken = remaining.min(self.room);
         let next = (taken < remaining).then(|| {
@@ -96,7 +97,10 @@ impl Page {
         });
         if taken > 0 {
             let partitions = topic.partitions_from(first).take(taken);
-            let partitions = partitions.map(|(id, partition)| describe(id.partition.0, partition));
+            let partitions = partitions.map(|(id, partition)| {
+                describe(id.partition.0, partition)
+                    .with_offline_replicas(offline_replicas(nodes, partition))
+            });
             self.topics.push(
                 DescribeTopicPartitionsResponseTopic::default()
                     .with_name(Some(name_of(topic)))
@@ -120,7 +124,7 @@ fn describe(index: i32, partition: &Partition) -> DescribeTopicPartitionsRespons
         .with_leader_epoch(partition.leader_epoch.0)
         .with_replica_nodes(nodes(&partition.replicas))
         .with_isr_nodes(nodes(&partition.isr))
-        .with_eligible_leader_replicas(Some(Vec::new()))
+        .with_eligible_leader_replicas(Some(nodes(&partition.elr)))
         .with_last_known_elr(Some(Vec::new()));
     match partition.leader {
         Some(_) => response,

@@ -7,7 +7,7 @@ use kafka_protocol::ResponseError;
 use crate::config::ConfigError;
 use crate::controller::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, LayoutError,
-    NotFollowed, NotStored, ProducerIdError,
+    MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
 };
 use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
@@ -86,14 +86,16 @@ fn of_layout(error: &LayoutError) -> ResponseError {
         LayoutError::PartitionCount | LayoutError::TooManyPartitions => {
             ResponseError::InvalidPartitions
         }
-        LayoutError::ReplicationFactor | LayoutError::TooFewBrokers { .. } => {
-            ResponseError::InvalidReplicationFactor
-        }
+        LayoutError::ReplicationFactor
+        | LayoutError::AllFenced
+        | LayoutError::TooFewBrokers { .. } => ResponseError::InvalidReplicationFactor,
         LayoutError::AssignmentGap(_)
         | LayoutError::AssignmentIndex(_)
         | LayoutError::UnknownBroker(_)
         | LayoutError::BrokerTwice(_)
         | LayoutError::NoBroker
+        | LayoutError::AssignedFenced
+        | LayoutError::UnequalReplicas
         | LayoutError::AssignmentCount { .. } => ResponseError::InvalidReplicaAssignment,
     }
 }
@@ -111,8 +113,31 @@ fn of_config(error: &ConfigError) -> ResponseError {
     }
 }
 
-fn of_not_stored(NotStored(_): &NotStored) -> ResponseError {
-    ResponseError::KafkaStorageError
+pub fn of_member(error: &MemberError, change: MemberChange) -> ResponseError {
+    match (error, change) {
+        (MemberError::Unknown(_), MemberChange::Unregister) => ResponseError::BrokerIdNotRegistered,
+        (MemberError::Voter(_), MemberChange::AddVoter(_)) => ResponseError::DuplicateVoter,
+        (
+            MemberError::Unknown(_) | MemberError::OtherDirectory(..) | MemberError::NoVoter(_),
+            _,
+        ) => ResponseError::VoterNotFound,
+        (
+            MemberError::Voter(_)
+            | MemberError::NoController(_)
+            | MemberError::Needed(_)
+            | MemberError::InUse(_),
+            _,
+        ) => ResponseError::InvalidRequest,
+        (MemberError::Behind(_), _) => ResponseError::RequestTimedOut,
+        (MemberError::NotStored(error), _) => of_not_stored(error),
+    }
+}
+
+fn of_not_stored(error: &NotStored) -> ResponseError {
+    match error {
+        NotStored::Disk(_) | NotStored::TooLarge(_) => ResponseError::KafkaStorageError,
+        NotStored::Unconfirmed => ResponseError::RequestTimedOut,
+    }
 }
 
 /// Both are stored all the same: who asks again is told that the topic exists, or is gone.

@@ -1,8 +1,10 @@
 //! FindCoordinator (key 10), versions 0 to 6. KIP-699 (several keys at once, from version 4 on).
 //!
-//! This broker coordinates every group, once the topic of committed offsets is there; the first who asks waits until it is. There are no
+//! A group's coordinator leads its partition of the topic of committed offsets; the first who asks waits until that is made. There are no
 //! transactions: their keys are refused for good, as InitProducerId refuses them. To COORDINATOR_NOT_AVAILABLE clients ask again for as
 //! long as they have patience, which is a minute with some and for ever with others. There are no share groups either.
+
+use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::BrokerId;
@@ -11,8 +13,11 @@ use kafka_protocol::messages::find_coordinator_response::{Coordinator, FindCoord
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
+use crate::api::brokers::Brokers;
+use crate::api::group_coordinator::partition_of;
 use crate::api::offsets_topic;
 use crate::api::text::{message, text};
+use crate::metadata::Topic;
 
 /// From this version on the key says what it is of; before it is a group's.
 const KEY_TYPE_FROM: i16 = 1;
@@ -40,20 +45,15 @@ pub async fn handle(
         false => GROUP,
     };
     let found = find(&context, key_type).await;
-    let of_key = |key: &StrBytes| match found {
-        Ok(()) if key.is_empty() => Err((ResponseError::InvalidGroupId, "the group id is empty")),
-        found => found,
-    };
+    let brokers = Brokers::of(&context);
+    let of_key = |key: &StrBytes| coordinator_of(key, found.as_ref().map_err(|it| *it)?, &brokers);
     if version >= KEYS_FROM {
         let coordinators = request.coordinator_keys.into_iter().map(|key| {
             let coordinator = match of_key(&key) {
-                Ok(()) => {
-                    let (id, host, port) = this_broker(&context);
-                    Coordinator::default()
-                        .with_node_id(id)
-                        .with_host(host)
-                        .with_port(port)
-                }
+                Ok((id, host, port)) => Coordinator::default()
+                    .with_node_id(id)
+                    .with_host(host)
+                    .with_port(port),
                 Err((error, reason)) => Coordinator::default()
                     .with_node_id(BrokerId(-1))
                     .with_port(-1)
@@ -65,13 +65,10 @@ pub async fn handle(
         return FindCoordinatorResponse::default().with_coordinators(coordinators.collect());
     }
     match of_key(&request.key) {
-        Ok(()) => {
-            let (id, host, port) = this_broker(&context);
-            FindCoordinatorResponse::default()
-                .with_node_id(id)
-                .with_host(host)
-                .with_port(port)
-        }
+        Ok((id, host, port)) => FindCoordinatorResponse::default()
+            .with_node_id(id)
+            .with_host(host)
+            .with_port(port),
         Err((error, reason)) => {
             let reason = (version >= MESSAGE_FROM).then(|| message(reason)).flatten();
             FindCoordinatorResponse::default()
@@ -83,10 +80,10 @@ pub async fn handle(
     }
 }
 
-async fn find(context: &impl AdminContext, key_type: i8) -> Result<(), Refusal> {
+async fn find(context: &impl AdminContext, key_type: i8) -> Result<Arc<Topic>, Refusal> {
     match key_type {
         GROUP => match offsets_topic::ensure(context).await {
-            Ok(_) => Ok(()),
+            Ok(topic) => Ok(topic),
             Err(error) => Err((error, "the topic of committed offsets could not be created")),
         },
         TRANSACTION => Err((
@@ -104,10 +101,23 @@ async fn find(context: &impl AdminContext, key_type: i8) -> Result<(), Refusal> 
     }
 }
 
-fn this_broker(context: &impl AdminContext) -> (BrokerId, StrBytes, i32) {
-    let advertised = context.advertised();
-    let id = BrokerId(context.config().node_id.0);
-    (id, text(&advertised.host), i32::from(advertised.port))
+fn coordinator_of(
+    group: &str,
+    topic: &Topic,
+    brokers: &Brokers<'_>,
+) -> Result<(BrokerId, StrBytes, i32), Refusal> {
+    if group.is_empty() {
+        return Err((ResponseError::InvalidGroupId, "the group id is empty"));
+    }
+    let leader = topic
+        .partition(partition_of(topic, group).partition)
+        .and_then(|it| it.leader);
+    let found = leader.and_then(|it| Some((it, brokers.address_of(it)?)));
+    let (node, address) = found.ok_or((
+        ResponseError::CoordinatorNotAvailable,
+        "the group's partition has no leader",
+    ))?;
+    Ok((BrokerId(node.0), text(&address.host), address.port.into()))
 }
 
 #[cfg(test)]

@@ -41,7 +41,7 @@ pub fn ask_each(
     ask_items(context, requests.collect())
 }
 
-/// Asks the coordinators of all groups.
+/// Asks the coordinators on this broker.
 pub fn ask_all(
     context: &ApiContext,
     request: &GroupRequest,
@@ -50,6 +50,7 @@ pub fn ask_all(
     let partitions = image.topic(OFFSETS_TOPIC).into_iter();
     let items = partitions
         .flat_map(|topic| topic.partitions_from(0))
+        .filter(|(_, it)| it.leader == Some(context.config().node_id))
         .map(|(partition, _)| {
             Some(GroupItem {
                 partition,

@@ -9,7 +9,7 @@ use kafka_protocol::messages::list_config_resources_response::{
 use crate::api::admin_context::AdminContext;
 use crate::api::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::api::text::text;
-use crate::config::BrokerConfig;
+
 use crate::metadata::MetadataImage;
 
 /// From this version on the client says which types it asks for; before, it asks for client metrics.
@@ -35,19 +35,15 @@ pub async fn handle(
     {
         return response.with_error_code(ResponseError::UnsupportedVersion.code());
     }
-    let (image, config) = (context.image(), context.config());
+    let image = context.image();
     let resources = types
         .into_iter()
-        .flat_map(|resource_type| resources(&image, &config, resource_type));
+        .flat_map(|resource_type| resources(&image, resource_type));
     response.with_config_resources(resources.collect())
 }
 
 /// Of the types that have no settings here there are no resources.
-fn resources(
-    image: &MetadataImage,
-    config: &BrokerConfig,
-    resource_type: i8,
-) -> Vec<ConfigResource> {
+fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
     let resource = |name| {
         ConfigResource::default()
             .with_resource_type(resource_type)
@@ -58,7 +54,11 @@ fn resources(
             .topics()
             .map(|topic| resource(text(&topic.name)))
             .collect(),
-        BROKER => vec![resource(text(config.node_id))],
+        BROKER => image
+            .nodes()
+            .brokers()
+            .map(|it| resource(text(it.node)))
+            .collect(),
         _ => Vec::new(),
     }
 }

@@ -11,14 +11,15 @@ use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 
 use crate::api::admin_context::AdminContext;
 use crate::api::authorized_operations;
+use crate::api::brokers::{Brokers, offline_replicas};
 use crate::api::error_code;
 use crate::api::offsets_topic;
 use crate::api::text::{name_of, text};
 use crate::config::BrokerConfig;
 use crate::controller::{
-    ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout, NotFollowed,
+    ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout, NotFollowed, NotStored,
 };
-use crate::metadata::{MetadataImage, Partition, Topic};
+use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
 use crate::model::internal_topic::{OFFSETS_TOPIC, is_internal};
 use crate::model::{NodeId, TopicId, TopicName};
 
@@ -59,8 +60,9 @@ pub async fn handle(
         _ => BTreeMap::new(),
     };
     // Taken after the creation: the controller answers when every shard has followed it.
-    let (image, config) = (context.image(), context.config());
+    let image = context.image();
     let answer = TopicAnswer {
+        nodes: image.nodes(),
         version,
         with_operations: request.include_topic_authorized_operations,
     };
@@ -71,15 +73,18 @@ pub async fn handle(
             .map(|asked| answer.asked(&image, asked, &failures))
             .collect(),
     };
-    let broker = MetadataResponseBroker::default()
-        .with_node_id(BrokerId(config.node_id.0))
-        .with_host(text(&context.advertised().host))
-        .with_port(i32::from(context.advertised().port))
-        .with_rack(config.rack.as_deref().map(text));
+    let brokers = Brokers::of(&context);
+    let listed = brokers.all(false).map(|(broker, address)| {
+        MetadataResponseBroker::default()
+            .with_node_id(BrokerId(broker.node.0))
+            .with_host(text(&address.host))
+            .with_port(address.port.into())
+            .with_rack(broker.rack.as_deref().map(text))
+    });
     let response = MetadataResponse::default()
-        .with_brokers(vec![broker])
+        .with_brokers(listed.collect())
         .with_cluster_id(Some(text(image.cluster_id())))
-        .with_controller_id(BrokerId(config.node_id.0))
+        .with_controller_id(brokers.controller())
         .with_topics(topics);
     if CLUSTER_OPERATIONS.contains(&version) {
         let is_asked = request.include_cluster_authorized_operations;
@@ -123,6 +128,9 @@ async fn create_missing(
         Err(CreateTopicError::NotFollowed(NotFollowed::Unopened { .. })) => None,
         // Somebody else was faster, and this shard has not followed yet: the client asks again.
         Err(CreateTopicError::Exists(_)) => Some(ResponseError::LeaderNotAvailable),
+        Err(CreateTopicError::NotStored(NotStored::Unconfirmed)) => {
+            Some(ResponseError::LeaderNotAvailable)
+        }
         Err(error) => Some(error_code::of_create_topic(&error)),
     };
     match context.controller().ask(command).await {
@@ -154,12 +162,13 @@ fn new_topic(name: &str, config: &BrokerConfig) -> NewTopic {
 }
 
 /// How topics are shown in one answer.
-struct TopicAnswer {
+struct TopicAnswer<'a> {
+    nodes: &'a Nodes,
     version: i16,
     with_operations: bool,
 }
 
-impl TopicAnswer {
+impl TopicAnswer<'_> {
     fn asked(
         &self,
         image: &MetadataImage,
@@ -185,9 +194,10 @@ impl TopicAnswer {
     }
 
     fn present(&self, topic: &Topic) -> MetadataResponseTopic {
-        let partitions = topic
-            .partitions_from(0)
-            .map(|(id, partition)| describe(id.partition.0, partition));
+        let partitions = topic.partitions_from(0).map(|(id, partition)| {
+            describe(id.partition.0, partition)
+                .with_offline_replicas(offline_replicas(self.nodes, partition))
+        });
         let response = MetadataResponseTopic::default()
             .with_name(Some(name_of(topic)))
             .with_is_internal(self.version >= INTERNAL_FROM && is_internal(topic.name.as_str()))

@@ -6,21 +6,18 @@ use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
-use tempfile::TempDir;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::controller_client::ControllerClient;
-use crate::config::{BrokerConfig, HostPort};
-use crate::controller::{Controller, ControllerCommand, Followed, NewTopic, NewTopicLayout};
+use crate::config::BrokerConfig;
+use crate::controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
 use crate::io::mesh::ForeignSendError;
 use crate::metadata::MetadataImage;
 
 #[derive(Clone)]
 pub struct TestContext {
-    controller: Rc<RefCell<Controller>>,
+    controller: Rc<RefCell<LonePlanner>>,
     client: ControllerClient,
-    advertised: HostPort,
-    _directory: Rc<TempDir>,
 }
 
 impl TestContext {
@@ -29,27 +26,16 @@ impl TestContext {
     }
 
     pub fn with_settings(settings: &[(&str, &str)]) -> Self {
-        let directory = tempfile::tempdir().unwrap();
         let config = BrokerConfig::from_file_settings(settings.iter().copied().collect()).unwrap();
-        let controller = Rc::new(RefCell::new(
-            Controller::open(directory.path(), &config).unwrap(),
-        ));
+        let controller = Rc::new(RefCell::new(LonePlanner::new(config)));
         let executor = controller.clone();
         let client = ControllerClient::new(move |command: ControllerCommand| {
             let execution = executor.borrow_mut().execute(command);
             (execution.reply)(Followed::default());
             Ok(())
         });
-        let advertised = HostPort {
-            host: "broker.example".into(),
-            port: 19092,
-        };
-        Self {
-            controller,
-            client,
-            advertised,
-            _directory: Rc::new(directory),
-        }
+
+        Self { controller, client }
     }
 
     /// The same broker after its controller stopped.
@@ -89,8 +75,8 @@ impl AdminContext for TestContext {
         Arc::new(self.controller.borrow().config().clone())
     }
 
-    fn advertised(&self) -> &HostPort {
-        &self.advertised
+    fn listener(&self) -> &str {
+        "PLAINTEXT"
     }
 
     fn controller(&self) -> &ControllerClient {

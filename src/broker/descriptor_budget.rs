@@ -80,8 +80,14 @@ impl DescriptorBudget {
         let limit = descriptors::raise_limit();
         // Where /proc is not there to tell, the reserve has room for what a shell hands on.
         let already_open = OpenDescriptors::new().and_then(|open| open.count());
+        // Accepted, made, and passed on to shards. The few of a single node are in the reserve.
+        let of_peers = if config.cluster.voters.is_empty() {
+            0
+        } else {
+            3 * config.cluster.peer_connections_max() as u64
+        };
         let demand = Demand {
-            already_open: already_open.unwrap_or_default(),
+            already_open: already_open.unwrap_or_default() + of_peers,
             shard_count,
             listener_count: config.listeners.len(),
             connections_max: u64::from(config.connections_max),

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use crate::io::file_error::FileError;
 use crate::io::{dir, fs};
 use crate::metadata::MetadataImage;
+use crate::model::NodeId;
 use crate::storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use crate::storage::directory::partition_directory::Identity;
 
@@ -17,10 +18,10 @@ pub struct Strays {
     pub earlier: Vec<PathBuf>,
 }
 
-/// Removes what is left of deleted topics, and renames the directories of partitions that the image does not have. One under the name of
+/// Removes what is left of deleted topics, and renames the directories of partitions that the image does not give `node`. One under the name of
 /// a partition that it has is left to that partition's opening. Nothing here stops a start: what cannot be done is logged, and the next
 /// start tries again. Blocks; the log directory is then to be synced.
-pub fn clear(log_dir: &Path, image: &MetadataImage) -> Strays {
+pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     let mut strays = Strays::default();
     let entries = match fs::read_dir(log_dir) {
         Ok(entries) => entries,
@@ -41,7 +42,7 @@ pub fn clear(log_dir: &Path, image: &MetadataImage) -> Strays {
         } else if let Some(name) = PartitionDirName::parse(&name)
             && fs::is_dir(&path)
         {
-            match rename_if_stray(&path, &name, image) {
+            match rename_if_stray(&path, &name, image, node) {
                 Ok(renamed) => strays.found.extend(renamed),
                 Err(error) => tracing::warn!(%error, "a directory of no topic's partition stays"),
             }
@@ -71,10 +72,13 @@ fn rename_if_stray(
     path: &Path,
     name: &PartitionDirName,
     image: &MetadataImage,
+    node: NodeId,
 ) -> Result<Option<PathBuf>, FileError> {
     let has_partition = |topic: &str| {
         let topic = image.topic(topic);
-        topic.is_some_and(|topic| topic.partition(name.partition).is_some())
+        topic
+            .and_then(|it| it.partition(name.partition))
+            .is_some_and(|it| it.replicas.contains(&node))
     };
     if has_partition(name.topic.as_str()) {
         return Ok(None);

@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::controller::{Execution, Followed, MetadataFeed};
+use crate::controller::{Followed, MetadataFeed, Reply};
 use crate::io::answer::Answer;
 use crate::io::clock::Clock;
 use crate::io::executor;
@@ -47,21 +47,19 @@ impl MetadataPublisher {
         publisher
     }
 
-    /// The controller has executed a command, and has `image` now.
-    pub fn publish(self: &Rc<Self>, image: &Arc<MetadataImage>, execution: Execution) {
+    /// The controller has `image` now; it goes with `send_next`.
+    pub fn offer(&self, image: &Arc<MetadataImage>) {
         self.feed.borrow_mut().offer(image);
-        if execution.awaits_shards {
-            self.feed
-                .borrow_mut()
-                .reply_when_followed(execution.reply, self.clock.monotonic());
-            self.send_next();
-        } else {
-            self.send_next();
-            (execution.reply)(Followed::default());
-        }
     }
 
-    fn send_next(self: &Rc<Self>) {
+    /// Has `reply` called once every shard has followed what was offered so far.
+    pub fn reply_when_followed(&self, reply: Reply<Followed>) {
+        self.feed
+            .borrow_mut()
+            .reply_when_followed(reply, self.clock.monotonic());
+    }
+
+    pub fn send_next(self: &Rc<Self>) {
         let Some(update) = self.feed.borrow_mut().next_update(self.clock.monotonic()) else {
             return;
         };
@@ -131,18 +129,12 @@ mod tests {
             let metrics = MetricsRegistry::new(1);
             let publisher =
                 MetadataPublisher::start(image(), ShardLanes::new(vec![lane]), metrics.clone());
-            let [of_admin, of_producer] = [true, false].map(|awaits_shards| {
-                let (sender, followed) = answer();
-                publisher.publish(
-                    &image(),
-                    Execution {
-                        awaits_shards,
-                        reply: Box::new(|it| sender.send(it)),
-                    },
-                );
-                followed
-            });
-            assert!(of_producer.is_ready());
+
+            let (sender, of_admin) = answer();
+            publisher.offer(&image());
+            publisher.reply_when_followed(Box::new(|it| sender.send(it)));
+            publisher.send_next();
+
             executor::sleep(Duration::from_secs(10)).await;
             assert!(!of_admin.is_ready());
             assert!(metrics.shards()[0].gauge(Gauge::MetadataLagMs) > SLOW_SHARD_MS);

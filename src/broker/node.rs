@@ -4,20 +4,25 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::admin::Readiness;
+use crate::admin::{Phase, Readiness};
 use crate::config::{BrokerConfig, HostPort};
-use crate::controller::{Controller, ControllerCommand};
-use crate::io::answer::{Answer, answer};
+use crate::controller::{
+    ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog,
+    write_meta_properties,
+};
+use crate::io::answer::{Answer, AnswerSender, answer};
+use crate::io::boot;
 use crate::io::clock::Clock;
 use crate::io::descriptors::DescriptorShare;
 use crate::io::executor::{self, Core, ExecutorThread};
-use crate::io::mesh::{self, ForeignSender, foreign_lane};
-use crate::io::net::{self, BoundListener};
+use crate::io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
+use crate::io::net::{self, BoundListener, NetError};
+use crate::metadata::{DirectoryId, MetadataImage, Registration};
 use crate::metrics::MetricsRegistry;
 use crate::model::ShardId;
-use crate::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
+use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use crate::shard::cache_budget::CacheBudget;
-use crate::shard::command::Message;
+
 use crate::shard::lifecycle::opening;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
@@ -25,11 +30,12 @@ use crate::shard::placement;
 use crate::shard::runtime::PartitionsAtStart;
 use crate::shard::upkeep::strays::tell_of_strays;
 
-use super::node_stop::{StopRequest, stop_when_asked};
+use super::controller_executor::{ControllerExecutor, ControllerSeat};
+use super::node_life::{NodeLife, Service, StartedShards};
 use super::recovery::{self, Progress, RecoveredAll};
 use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
-use super::{StartError, StopError, controller_executor, leftovers};
+use super::{StartError, StopError, leftovers};
 
 /// Messages from outside the mesh that wait for a shard: the updates of the metadata, and one each to start, to stop and to end.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 3;
@@ -44,7 +50,9 @@ pub struct NodeParts {
     /// One shard for each.
     pub shard_cores: Vec<Core>,
     pub controller_core: Core,
-    pub listeners: Vec<NodeListener>,
+    /// Where those of the settings are bound, in their order.
+    pub listeners: Vec<SocketAddr>,
+    pub peer_listener: SocketAddr,
     /// What each shard has.
     pub memory: MemoryShare,
     /// The tails of all logs.
@@ -53,35 +61,202 @@ pub struct NodeParts {
     pub open_segments_per_shard: usize,
     pub metrics: MetricsRegistry,
     pub readiness: Arc<Readiness>,
+    pub cluster: ClusterWatch,
 }
 
-/// Where a node listens, and what its clients are told.
-pub struct NodeListener {
-    pub address: SocketAddr,
-    /// With port 0 the port that was found.
-    pub advertised: HostPort,
+/// A node whose controller runs, on its way into its cluster. Dropped at any stage, a node's executors go on until the process ends.
+pub struct JoiningNode {
+    joined: Answer<Result<Arc<MetadataImage>, ControllerError>>,
+    directory: DirectoryId,
+    parts: NodeParts,
+    /// Where the system chose a port, the sockets keep it. Others are bound late, so that clients are refused and not kept waiting.
+    bound: Option<SocketsByShard>,
+    service: AnswerSender<Service>,
+    commands: ForeignSender<ControllerCommand>,
+    executors: Vec<ExecutorThread<()>>,
 }
 
-/// A node that runs. Dropped without a stop, its executors go on until the process ends.
+/// A node whose logs are open. Clients connect, and are not answered yet.
+pub struct OpenedNode {
+    node: Node,
+    shards: Option<StartedShards>,
+    stop: ForeignReceiver<()>,
+    service: AnswerSender<Service>,
+}
+
+/// A node that runs until it is stopped or dropped.
 pub struct Node {
-    shards: ShardLanes,
     addresses: Vec<SocketAddr>,
     commands: ForeignSender<ControllerCommand>,
-    stop: ForeignSender<StopRequest>,
-    _executors: Vec<ExecutorThread<()>>,
+    stop: ForeignSender<()>,
+    executors: Vec<ExecutorThread<()>>,
+}
+
+/// What is still to come of a node.
+pub struct NodeEvents {
+    /// It is unfenced and answers its clients.
+    pub serving: Answer<Result<(), ControllerError>>,
+    /// It has stopped, because it was asked to or cannot go on in its cluster.
+    pub ended: Answer<Result<(), StopError>>,
+}
+
+/// For each shard a socket of each listener.
+type SocketsByShard = Vec<Vec<BoundListener>>;
+
+impl JoiningNode {
+    /// Opens the metadata in the data directory, which must be this process's alone, and starts the controller.
+    pub fn start(mut parts: NodeParts) -> Result<Self, StartError> {
+        let (log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
+        let (state, boot_id) = (log.saved().state, boot::id());
+        let bound = bind_all(&parts)?;
+        let registration = bound.first().map(|sockets| Registration {
+            node: state.node,
+            directory: state.directory,
+            epoch: state.epoch,
+            rack: parts.config.rack.clone(),
+            listeners: parts
+                .config
+                .listeners
+                .iter()
+                .zip(sockets)
+                .map(|(it, socket)| (it.name.clone(), with_port(&it.advertised, socket)))
+                .collect(),
+            shard_count: u16::try_from(bound.len()).expect("cores are bounded"),
+            ending: state.life.ending(boot_id),
+            is_fenced: true,
+        });
+        let listener = bind_peer_listener(&mut parts, image.as_ref())?;
+        let bound = parts
+            .listeners
+            .iter()
+            .any(|it| it.port() == 0)
+            .then_some(bound);
+        let (commands, commanded) = foreign_lane(CONTROLLER_COMMANDS_MAX);
+        let clock = Clock::system();
+        let seat = ControllerSeat {
+            controller: Controller::new(
+                parts.config.clone(),
+                log.saved(),
+                image,
+                parts.cluster.clone(),
+                clock.monotonic(),
+            )?,
+            log,
+            clock,
+            listener,
+            peer_connections_max: parts.config.cluster.peer_connections_max(),
+            refusals: parts.cluster.refusals().clone(),
+            commands: commanded,
+        };
+        let ((has_joined, joined), (service, awaited_service)) = (answer(), answer());
+        let life = NodeLife {
+            registration,
+            boot_id,
+            joined: has_joined,
+            service: awaited_service,
+        };
+        let executor =
+            executor::spawn_small("controller", parts.controller_core, move || async move {
+                life.lead(&ControllerExecutor::start(seat)).await;
+                // The lanes of the shards lead to this one: it ends with the process.
+                std::future::pending::<()>().await;
+            })?;
+        parts.readiness.advance(Phase::Joining);
+        Ok(Self {
+            joined,
+            directory: state.directory,
+            parts,
+            bound,
+            service,
+            commands,
+            executors: vec![executor],
+        })
+    }
+
+    /// Whether `open` would not wait for the cluster.
+    pub fn is_answered(&self) -> bool {
+        self.joined.is_ready()
+    }
+
+    /// Blocks until the node is registered, and then while partitions are recovered; `progress` is told how far that is. So what is in the
+    /// directory is judged by an image that is no older than the registration.
+    pub fn open(self, progress: &dyn Progress) -> Result<OpenedNode, StartError> {
+        let image = self.joined.wait().expect("the controller answers")?;
+        let config = &self.parts.config;
+        write_meta_properties(
+            &config.log_dir,
+            image.cluster_id(),
+            config.node_id,
+            self.directory,
+        )
+        .map_err(ControllerError::from)?;
+        let (asks_to_stop, stop) = foreign_lane(1);
+        let mut node = Node {
+            addresses: Vec::new(),
+            commands: self.commands,
+            stop: asks_to_stop,
+            executors: self.executors,
+        };
+        let shards = config
+            .cluster
+            .roles
+            .is_broker()
+            .then(|| node.start_shards(&self.parts, image, self.bound, progress))
+            .transpose()?;
+        Ok(OpenedNode {
+            node,
+            shards,
+            stop,
+            service: self.service,
+        })
+    }
+}
+
+impl OpenedNode {
+    pub fn serve(self) -> (Node, NodeEvents) {
+        let ((serves, serving), (ends, ended)) = (answer(), answer());
+        self.service.send(Service {
+            shards: self.shards,
+            serving: serves,
+            stop: self.stop,
+            ended: ends,
+        });
+        (self.node, NodeEvents { serving, ended })
+    }
 }
 
 impl Node {
-    /// Opens what is in the data directory, which must be this process's alone, and starts the executors. Blocks while partitions are
-    /// recovered; `progress` is told how far that is. Clients connect from now on, and are answered from `serve` on.
-    pub fn start(parts: NodeParts, progress: &dyn Progress) -> Result<Self, StartError> {
-        let shard_count = u16::try_from(parts.shard_cores.len()).expect("cores are bounded");
+    /// Where clients are served; the ports are known here if 0 was asked for.
+    pub fn addresses(&self) -> &[SocketAddr] {
+        &self.addresses
+    }
+
+    /// The lane to its controller, for commands that no client's request leads to.
+    pub fn controller(&self) -> &ForeignSender<ControllerCommand> {
+        &self.commands
+    }
+
+    /// Has it drain, flush and mark a clean stop. Returns at once; further calls change nothing.
+    pub fn stop(&self) {
+        let _second = self.stop.try_send(());
+    }
+
+    fn start_shards(
+        &mut self,
+        parts: &NodeParts,
+        image: Arc<MetadataImage>,
+        bound: Option<SocketsByShard>,
+        progress: &dyn Progress,
+    ) -> Result<StartedShards, StartError> {
         let threads = parts.shard_cores.len();
+        let shard_count = u16::try_from(threads).expect("cores are bounded");
         let data = parts.config.log_dir.clone();
-        let controller = Controller::open(&data, &parts.config)?;
-        let image = controller.image().clone();
-        let config = Arc::new(controller.config().clone());
-        let mut strays = leftovers::clear(&data, &image);
+        let config = Arc::new(
+            image
+                .config_of(&parts.config)
+                .map_err(ControllerError::from)?,
+        );
+        let mut strays = leftovers::clear(&data, &image, config.node_id);
         // Before anything can end this start: the next one removes them.
         tell_of_strays(&strays.found);
 
@@ -94,19 +269,15 @@ impl Node {
         let strays = [strays.found, strays.earlier].concat();
         let partitions = by_owner(recovered, shard_count, strays);
 
-        let mut listeners = bind_all(parts.listeners, threads)?;
-        let addresses = listeners[0]
-            .iter()
-            .map(|(listener, _)| listener.local_addr())
-            .collect();
-        let (commands, commanded) = foreign_lane::<ControllerCommand>(CONTROLLER_COMMANDS_MAX);
+        let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
+        self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
         let clock = Clock::system();
         let log_dir = LogDir::new(data);
         let cache_budget = CacheBudget::new(parts.tail_cache_bytes, threads);
         let mut lanes = Vec::with_capacity(threads);
         let mut all_ended = Vec::with_capacity(threads);
-        let mut executors = Vec::with_capacity(threads + 1);
+        let mut streams = Vec::with_capacity(threads);
         let seats = mesh::seats(threads)
             .into_iter()
             .zip(partitions)
@@ -116,12 +287,16 @@ impl Node {
             all_ended.push(has_ended);
             let (home, from_outside) = foreign_lane(FOREIGN_MESSAGES_MAX);
             lanes.push(home);
+            let (passed_on, peer_streams) = foreign_lane(MEMBERS_MAX);
+            streams.push(passed_on);
             let seat = ShardSeat {
                 shard: ShardId(index as u16),
                 shard_count,
                 seat,
                 from_outside,
-                commands: commands.clone(),
+                peer_streams,
+                commands: self.commands.clone(),
+                cluster: parts.cluster.clone(),
                 config: config.clone(),
                 image: image.clone(),
                 partitions,
@@ -136,60 +311,17 @@ impl Node {
                 ended,
             };
             let name = format!("shard-{index}");
-            executors.push(executor::spawn(&name, *core, move || {
+            self.executors.push(executor::spawn(&name, *core, move || {
                 shard_executor::run(seat)
             })?);
         }
-        let shards = ShardLanes::new(lanes);
-        let (stop, stops) = foreign_lane(1);
-        let of_controller = shards.clone();
-        executors.push(executor::spawn_small(
-            "controller",
-            parts.controller_core,
-            move || async move {
-                let stopping = stop_when_asked(stops, of_controller.clone(), all_ended);
-                executor::spawn_local(stopping).detach();
-                controller_executor::run(controller, commanded, of_controller, parts.metrics).await;
-                // The lanes of the shards lead to this one: it ends with the process.
-                std::future::pending::<()>().await;
-            },
-        )?);
-        Ok(Self {
-            shards,
-            addresses,
-            commands,
-            stop,
-            _executors: executors,
+        Ok(StartedShards {
+            image,
+            lanes: ShardLanes::new(lanes),
+            streams,
+            ended: all_ended,
+            metrics: parts.metrics.clone(),
         })
-    }
-
-    /// Lets the shards serve their clients.
-    pub fn serve(&self) {
-        for lane in self.shards.iter() {
-            lane.send_blocking(Message::Start);
-        }
-    }
-
-    /// Where clients are served; the ports are known here if 0 was asked for.
-    pub fn addresses(&self) -> &[SocketAddr] {
-        &self.addresses
-    }
-
-    /// The lane to its controller, for commands that no client's request leads to.
-    pub fn controller(&self) -> &ForeignSender<ControllerCommand> {
-        &self.commands
-    }
-
-    pub fn shard_count(&self) -> usize {
-        self.shards.count()
-    }
-
-    /// Drains, flushes and marks a clean stop. The answer comes when that is done; a second one is dropped without a value.
-    pub fn stop(&self) -> Answer<Result<(), StopError>> {
-        let (request, stopped) = answer();
-        // Refused, it is dropped, and so is its answer.
-        let _second = self.stop.try_send(request);
-        stopped
     }
 }
 
@@ -220,21 +352,53 @@ fn by_owner(
     partitions
 }
 
-/// For each shard its sockets of all listeners, with what clients of each are told to connect to.
-fn bind_all(
-    listeners: Vec<NodeListener>,
-    shard_count: usize,
-) -> Result<Vec<Vec<(BoundListener, HostPort)>>, StartError> {
-    let mut by_shard: Vec<Vec<_>> = (0..shard_count).map(|_| Vec::new()).collect();
-    for listener in listeners {
-        let bound = net::bind(listener.address, shard_count)?;
-        for (shard, bound) in by_shard.iter_mut().zip(bound) {
-            let mut advertised = listener.advertised.clone();
-            if advertised.port == 0 {
-                advertised.port = bound.local_addr().port();
-            }
-            shard.push((bound, advertised));
-        }
+/// None where the node is no broker.
+fn bind_all(parts: &NodeParts) -> Result<SocketsByShard, NetError> {
+    if !parts.config.cluster.roles.is_broker() {
+        return Ok(Vec::new());
+    }
+    let mut by_shard: SocketsByShard = parts.shard_cores.iter().map(|_| Vec::new()).collect();
+    for address in &parts.listeners {
+        let bound = net::bind(*address, by_shard.len())?;
+        by_shard
+            .iter_mut()
+            .zip(bound)
+            .for_each(|(shard, socket)| shard.push(socket));
     }
     Ok(by_shard)
+}
+
+/// Single nodes share a machine without a setting for it: only one of them has the default port.
+fn bind_peer_listener(
+    parts: &mut NodeParts,
+    image: Option<&MetadataImage>,
+) -> Result<Option<BoundListener>, StartError> {
+    let cluster = &mut parts.config.cluster;
+    match net::bind(parts.peer_listener, 1) {
+        Ok(mut bound) => {
+            cluster.advertised_peer_listener =
+                with_port(&cluster.advertised_peer_listener, &bound[0]);
+            Ok(bound.pop())
+        }
+        Err(error)
+            if cluster.is_single && image.is_none_or(|it| it.nodes().members().count() == 1) =>
+        {
+            tracing::info!("no other node can join this one: peer.listener: {error}");
+            Ok(None)
+        }
+        Err(error) => Err(StartError::PeerListener(error)),
+    }
+}
+
+/// Port 0 stands for the one that was found.
+fn with_port(advertised: &HostPort, socket: &BoundListener) -> HostPort {
+    let port = if advertised.port == 0 {
+        socket.local_addr().port()
+    } else {
+        advertised.port
+    };
+    HostPort {
+        host: advertised.host.clone(),
+        port,
+    }
 }

@@ -44,7 +44,7 @@ pub struct RecoveredAll {
     pub displaced: Vec<PathBuf>,
 }
 
-/// Recovers the directories of all partitions of `image`, on `thread_count` threads. Blocks; the log directory is then to be synced. A
+/// Recovers the directories of all partitions that `image` gives this broker, on `thread_count` threads. Blocks; the log directory is then to be synced. A
 /// full disk keeps a partition waiting. Any other error ends it: a broker that cannot read a partition does not start.
 pub fn recover_all(
     log_dir: &Path,
@@ -59,6 +59,7 @@ pub fn recover_all(
         .flat_map(|topic| {
             topic
                 .partitions_from(0)
+                .filter(|(_, it)| it.replicas.contains(&config.node_id))
                 .map(|(partition, _)| PartitionToOpen {
                     topic: topic.clone(),
                     partition,

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::api::context::ApiContext;
 use crate::api::controller_client::ControllerClient;
-use crate::config::{BrokerConfig, HostPort};
-use crate::controller::ControllerCommand;
+use crate::config::BrokerConfig;
+use crate::controller::{ClusterWatch, ControllerCommand};
 use crate::io::answer::AnswerSender;
 use crate::io::clock::Clock;
 use crate::io::descriptors::DescriptorShare;
@@ -21,6 +21,7 @@ use crate::metadata::MetadataImage;
 use crate::metrics::{Gauge, MetricsRegistry};
 use crate::model::ShardId;
 use crate::model::limits::DRAIN_MS;
+use crate::peer::ShardStream;
 use crate::server::accept::Server;
 use crate::shard::cache_budget::CacheBudget;
 use crate::shard::command::Message;
@@ -37,10 +38,13 @@ pub struct ShardSeat {
     pub seat: MeshSeat<Message>,
     pub from_outside: ForeignReceiver<Message>,
     pub commands: ForeignSender<ControllerCommand>,
+    pub peer_streams: ForeignReceiver<ShardStream>,
+    pub cluster: ClusterWatch,
     pub config: Arc<BrokerConfig>,
     pub image: Arc<MetadataImage>,
     pub partitions: PartitionsAtStart,
-    pub listeners: Vec<(BoundListener, HostPort)>,
+    /// In the order of the settings.
+    pub listeners: Vec<BoundListener>,
     pub clock: Clock,
     pub metrics: MetricsRegistry,
     pub log_dir: LogDir,
@@ -82,15 +86,23 @@ pub async fn run(seat: ShardSeat) {
         .detach();
     }
     let mut from_outside = seat.from_outside;
-    while !matches!(from_outside.recv().await, Some(Message::Start) | None) {}
+    while let Some(message) = from_outside
+        .recv()
+        .await
+        .filter(|it| !matches!(it, Message::Start))
+    {
+        shard.receive(message);
+    }
+    executor::spawn_local(serve_peers(seat.peer_streams)).detach();
     let server = Server::new(shard.clone(), seat.connection_descriptors);
     let commands = seat.commands;
     let controller = ControllerClient::new(move |command| commands.try_send(command));
-    for (listener, advertised) in seat.listeners {
+    for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
         let context = ApiContext {
             shard: shard.clone(),
             controller: controller.clone(),
-            advertised: Rc::new(advertised),
+            cluster: seat.cluster.clone(),
+            listener: Rc::from(configured.name.as_str()),
             client_host: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
         };
         server.listen(listener.open(), context);
@@ -105,6 +117,12 @@ pub async fn run(seat: ShardSeat) {
     server.drain(Duration::from_millis(DRAIN_MS)).await;
     // Nobody waits for it if the broker's handle is gone.
     seat.ended.send(());
+}
+
+async fn serve_peers(mut streams: ForeignReceiver<ShardStream>) {
+    while let Some(stream) = streams.recv().await {
+        executor::spawn_local(stream.serve()).detach();
+    }
 }
 
 /// Whether O_DIRECT is really on where the segments will be: a file that is made and removed tells.

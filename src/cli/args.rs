@@ -3,6 +3,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
+use super::cluster::ClusterCommand;
 use super::config::ConfigArguments;
 use super::consume::ConsumeArguments;
 use super::group::GroupCommand;
@@ -47,6 +48,11 @@ pub(super) enum Command {
     Log {
         #[command(subcommand)]
         command: LogCommand,
+    },
+    /// The nodes of a cluster: describe them, add or remove a voter.
+    Cluster {
+        #[command(subcommand)]
+        command: ClusterCommand,
     },
     /// Topics of a cluster that speaks Kafka's protocol: create, list, describe, alter, delete.
     Topic {

@@ -8,6 +8,7 @@
 mod args;
 mod assignment;
 mod changes;
+mod cluster;
 mod cluster_arguments;
 mod completions;
 mod config;
@@ -68,6 +69,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
             })
         }
         Command::Log { command } => run_log(command),
+        Command::Cluster { command } => cluster::run(command),
         Command::Topic { command } => topic::run(command),
         Command::Group { command } => group::run(command),
         Command::Config(arguments) => config::run(arguments),

@@ -31,12 +31,15 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     let asked = broker.clone();
     signals::on_stop_signal(move || asked.stop()).map_err(CliError::Signals)?;
     let clients: Vec<String> = broker.addresses().iter().map(ToString::to_string).collect();
+    let serves = match clients.is_empty() {
+        true => "a controller only".to_owned(),
+        false => format!("Kafka clients on {}", clients.join(", ")),
+    };
     tracing::info!(
         %node,
         shards = broker.shard_count(),
         data = %data.display(),
-        "ready: Kafka clients on {}, status page on http://{}/",
-        clients.join(", "),
+        "ready: {serves}, status page on http://{}/",
         broker.admin_address(),
     );
     broker.wait()?;

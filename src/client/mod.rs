@@ -18,6 +18,7 @@ pub mod groups;
 pub mod membership;
 pub mod metadata;
 pub mod murmur2;
+pub mod nodes;
 pub mod offsets;
 pub mod outage;
 pub mod produce;

@@ -4,9 +4,11 @@
 //! does with requests. Names are those of Kafka's message schemas, and a test compares field by field with them. A range ends where what is
 //! asked would have to be said in another way: by topic ids, or for several groups at once.
 
+mod nodes;
+
 use kafka_protocol::messages::ApiKey;
 
-use crate::protocol::request_shapes::{
+use crate::protocol::field::{
     BOOL, Field, INT8, INT16, INT32, INT64, Kind, UUID, array, field, one,
 };
 
@@ -573,12 +575,16 @@ pub const SPOKEN: &[SpokenApi] = &[
         INCREMENTAL_ALTER_CONFIGS,
     ),
     api(ApiKey::OffsetDelete, (0, 0), i16::MAX, OFFSET_DELETE),
+    api(ApiKey::DescribeQuorum, (2, 2), 0, nodes::DESCRIBE_QUORUM),
+    api(ApiKey::DescribeCluster, (2, 2), 0, nodes::DESCRIBE_CLUSTER),
     api(
         ApiKey::ConsumerGroupDescribe,
         (0, 1),
         0,
         CONSUMER_GROUP_DESCRIBE,
     ),
+    api(ApiKey::AddRaftVoter, (0, 0), 0, nodes::VOTER_CHANGE),
+    api(ApiKey::RemoveRaftVoter, (0, 0), 0, nodes::VOTER_CHANGE),
 ];
 
 /// The row of an API. Panics if the client does not speak it: what it sends stands in the table.

@@ -90,7 +90,7 @@ impl Cluster {
     }
 
     /// What the broker may take to carry out a change.
-    fn change_timeout_ms(&self) -> i32 {
+    pub(super) fn change_timeout_ms(&self) -> i32 {
         i32::try_from(self.options().response_timeout.as_millis()).unwrap_or(i32::MAX)
     }
 }

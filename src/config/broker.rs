@@ -3,6 +3,7 @@ use std::path::PathBuf;
 use super::alter::check_broker_value;
 use super::broker_settings::broker_setting;
 use super::check::{parse_boolean, parse_double, parse_int, parse_long};
+use super::cluster::{ClusterConfig, ProcessRoles, parse_voters};
 use super::cores::Cores;
 use super::error::ConfigError;
 use super::layers::Layers;
@@ -41,6 +42,7 @@ pub struct BrokerConfig {
     pub cleaner_backoff_ms: u64,
     pub cleaner_dedupe_buffer_bytes: usize,
     pub cleaner_io_bytes_per_second: f64,
+    pub cluster: ClusterConfig,
     pub connections_max: u32,
     pub connections_max_idle_ms: u64,
     pub cores: Cores,
@@ -123,6 +125,7 @@ impl BrokerConfig {
                 ConfigError::invalid(setting.name(), value, reason)
             },
         )?;
+        let node_id = NodeId(values.parsed("node.id", parse_int)?);
         let disk_high_watermark = values.parsed("log.dirs.high.watermark", parse_double)?;
         let disk_reserve_watermark = values.parsed("log.dirs.reserve.watermark", parse_double)?;
         Ok(Self {
@@ -132,6 +135,7 @@ impl BrokerConfig {
             cleaner_dedupe_buffer_bytes: values.number("log.cleaner.dedupe.buffer.size")?,
             cleaner_io_bytes_per_second: values
                 .parsed("log.cleaner.io.max.bytes.per.second", parse_double)?,
+            cluster: cluster_config(&values)?.checked(node_id)?,
             connections_max: values.number("max.connections")?,
             connections_max_idle_ms: values.number("connections.max.idle.ms")?,
             cores: values.parsed("cores", Cores::parse)?,
@@ -160,7 +164,7 @@ impl BrokerConfig {
             log_tail_cache_bytes: values.optional_number("log.tail.cache.bytes")?,
             metadata_snapshot_interval_bytes: values
                 .number("metadata.log.max.record.bytes.between.snapshots")?,
-            node_id: NodeId(values.parsed("node.id", parse_int)?),
+            node_id,
             num_partitions: values.number("num.partitions")?,
             producer_id_expiration_ms: values.number("producer.id.expiration.ms")?,
             rack: values.text("broker.rack"),
@@ -183,6 +187,23 @@ impl Default for BrokerConfig {
     fn default() -> Self {
         Self::from_file_settings(Overrides::default()).expect("the defaults are legal")
     }
+}
+
+fn cluster_config(values: &Values<'_>) -> Result<ClusterConfig, ConfigError> {
+    let voters = values.parsed("controller.quorum.voters", parse_voters)?;
+    let advertised = match values.text("advertised.peer.listener") {
+        Some(_) => "advertised.peer.listener",
+        None => "peer.listener",
+    };
+    Ok(ClusterConfig {
+        roles: values.parsed("process.roles", ProcessRoles::parse)?,
+        peer_listener: values.parsed("peer.listener", HostPort::parse)?,
+        advertised_peer_listener: values.parsed(advertised, HostPort::parse)?,
+        is_single: voters.is_empty() && values.layers.file.get("peer.listener").is_none(),
+        voters,
+        session_timeout_ms: values.number("broker.session.timeout.ms")?,
+        election_timeout_ms: values.number("controller.quorum.election.timeout.ms")?,
+    })
 }
 
 fn topic_defaults(layers: &Layers) -> Result<TopicConfig, ConfigError> {

@@ -1,4 +1,5 @@
 use super::check::{Check, parse_double};
+use super::cluster::{ProcessRoles, parse_voters};
 use super::cores;
 use super::listener;
 use super::setting::{Setting, Synonym, Unit};
@@ -16,10 +17,18 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .high()
         .check(Check::Form(listener::check_listeners))
         .doc("What clients are told to connect to, as listeners is written. Unset: what listeners says."),
+    Setting::string("advertised.peer.listener", "")
+        .unset()
+        .check(Check::Form(listener::check_host_port))
+        .doc("What other nodes are told to connect to. Unset: what peer.listener says. Kafka has no such setting."),
     Setting::boolean("auto.create.topics.enable", "true")
         .high()
         .doc("Whether asking for the metadata of an unknown topic creates it."),
     Setting::string("broker.rack", "").unset().doc("The rack, or zone, of this broker."),
+    Setting::int("broker.session.timeout.ms", "2000")
+        .at_least(750)
+        .ms()
+        .doc("How long a broker may be silent before the controller fences it. Kafka's default is 9000."),
     Setting::int("compression.gzip.level", "-1")
         .fixed(NO_RECOMPRESSION)
         .online()
@@ -41,6 +50,14 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1)
         .ms()
         .doc("How long a connection may be silent before it is closed."),
+    Setting::int("controller.quorum.election.timeout.ms", "500")
+        .at_least(200)
+        .ms()
+        .doc("A voter that has not heard from the controller for one to two times this long calls an election. Kafka's default is 1000."),
+    Setting::list("controller.quorum.voters", "").high().check(Check::Form(|raw| parse_voters(raw).map(drop))).doc(
+        "The nodes that form the cluster and through which others find it, as ID@host:port of their peer listeners, separated by \
+         commas. Empty: this node alone.",
+    ),
     Setting::string("corelog.record.validation", "full")
         .check(Check::OneOf(&["full", "header"]))
         .online()
@@ -318,6 +335,14 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1024 * 1024)
         .bytes()
         .doc("The segment.bytes that the topic of committed offsets is created with."),
+    Setting::string("peer.listener", "127.0.0.1:9093")
+        .high()
+        .check(Check::Form(listener::check_host_port))
+        .doc("Where the other nodes of the cluster are served; never open it to clients. Kafka has no such setting."),
+    Setting::list("process.roles", "broker,controller")
+        .high()
+        .check(Check::Form(|raw| ProcessRoles::parse(raw).map(drop)))
+        .doc("A broker hosts partitions and serves clients; a controller may be a voter. Kafka has no default."),
     Setting::int("producer.id.expiration.ms", "86400000")
         .low()
         .at_least(1)

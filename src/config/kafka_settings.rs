@@ -30,7 +30,6 @@ const KAFKA_SETTINGS: &[(&str, Meaning)] = &[
     ("auto.leader.rebalance.enable", NoEffect),
     ("background.threads", NoEffect),
     ("broker.heartbeat.interval.ms", NoEffect),
-    ("broker.session.timeout.ms", NoEffect),
     ("client.quota.callback.class", NotServed(NO_POLICIES)),
     (
         "config.providers",
@@ -88,7 +87,6 @@ const KAFKA_SETTINGS: &[(&str, Meaning)] = &[
     ("offsets.topic.compression.codec", NoEffect),
     ("password.encoder.", NoEffect),
     ("principal.builder.class", NoEffect),
-    ("process.roles", NoEffect),
     ("producer.id.expiration.check.interval.ms", NoEffect),
     ("producer.purgatory.", NoEffect),
     ("queued.max.", NoEffect),

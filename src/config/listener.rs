@@ -1,9 +1,12 @@
 use std::fmt;
+use std::net::IpAddr;
 
 use super::check::parse_list;
 
 /// A host, as a name or an address, and a port.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(
+    Clone, Debug, PartialEq, Eq, PartialOrd, Ord, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
 pub struct HostPort {
     pub host: String,
     pub port: u16,
@@ -32,6 +35,11 @@ impl HostPort {
             host: host.into(),
             port,
         })
+    }
+
+    /// Whether only its own machine reaches it.
+    pub fn is_loopback(&self) -> bool {
+        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
     }
 
     /// Whether it stands for every interface, so that nobody can connect to it by this name.

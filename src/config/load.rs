@@ -356,7 +356,6 @@ mod tests {
         assert_eq!(
             without_effect,
             [
-                "process.roles",
                 "controller.quorum.bootstrap.servers",
                 "inter.broker.listener.name",
                 "controller.listener.names",

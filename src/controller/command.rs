@@ -2,12 +2,14 @@ use std::sync::Arc;
 
 use super::error::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    ProducerIdError,
+    MemberError, NotStored, ProducerIdError,
 };
 use super::followed::Followed;
 use crate::config::Alteration;
-use crate::metadata::Topic;
-use crate::model::{LeaderEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition};
+use crate::metadata::{DirectoryId, Registration, Topic};
+use crate::model::{
+    BrokerEpoch, LeaderEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition,
+};
 
 /// Takes a result to whoever waits for it, on whatever core that is.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;
@@ -42,6 +44,44 @@ pub enum ControllerCommand {
     AllocateProducerId {
         reply: Reply<Result<ProducerId, ProducerIdError>>,
     },
+    /// A broker begins a life, fenced. It comes with the epoch of the life whose ending it tells, and gets a new one.
+    Register {
+        broker: Registration,
+        reply: Reply<Result<BrokerEpoch, NotStored>>,
+    },
+    ChangeMember {
+        node: NodeId,
+        change: MemberChange,
+        reply: Reply<Result<(), MemberError>>,
+    },
+}
+
+impl ControllerCommand {
+    /// It only asks what would be.
+    pub(super) fn is_validate_only(&self) -> bool {
+        matches!(
+            self,
+            Self::CreateTopics {
+                validate_only: true,
+                ..
+            } | Self::CreatePartitions {
+                validate_only: true,
+                ..
+            } | Self::AlterConfigs {
+                validate_only: true,
+                ..
+            }
+        )
+    }
+}
+
+/// What an operator wants of a node. A voter is named with its directory (KIP-853).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MemberChange {
+    AddVoter(DirectoryId),
+    RemoveVoter(DirectoryId),
+    /// It is gone for good.
+    Unregister,
 }
 
 /// A topic as a client wants it. The name is as it was sent; the controller checks it.

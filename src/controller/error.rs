@@ -1,15 +1,71 @@
 use super::followed::NotFollowed;
-use super::metadata_log::MetadataLogError;
-use crate::config::ConfigError;
+use super::log::{BadChange, CHANGE_BYTES_MAX, DataDirectoryError, MetadataLogError};
+use crate::config::{ConfigError, HostPort};
+use crate::metadata::DirectoryId;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use crate::model::limits::{PARTITIONS_PER_BROKER_MAX, PARTITIONS_PER_TOPIC_MAX};
 use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition};
+use crate::peer::Refusal;
 use std::sync::Arc;
 
-/// A change was right but could not be made durable, so it was not made.
+/// Why a node does not start, or does not go on.
+#[derive(Debug, thiserror::Error)]
+pub enum ControllerError {
+    #[error(transparent)]
+    DataDirectory(#[from] DataDirectoryError),
+    #[error(transparent)]
+    Log(#[from] Arc<MetadataLogError>),
+    #[error("a setting that was stored online cannot hold any more: {0}")]
+    OnlineSettings(#[from] ConfigError),
+    #[error("the node at {by} refuses this one: {refusal}")]
+    Refused { by: HostPort, refusal: Refusal },
+    #[error("entry {index} of the metadata log cannot be followed: {reason}")]
+    Unfollowable { index: u64, reason: BadChange },
+    #[error("broker {0} was unregistered, or another process has registered with its node.id")]
+    Displaced(NodeId),
+    #[error(
+        "the data directory is an older copy: its metadata log lacks entries that this node has confirmed. It has a new directory id now; \
+         started again, the node joins as one that lost its disk, with the records of this copy"
+    )]
+    OlderCopy,
+}
+
+/// A change was not made, or it is not known to be.
 #[derive(Clone, Debug, thiserror::Error)]
-#[error("the change could not be stored: {0}")]
-pub struct NotStored(pub Arc<MetadataLogError>);
+pub enum NotStored {
+    #[error("the change could not be stored: {0}")]
+    Disk(Arc<MetadataLogError>),
+    #[error("the change takes {0} bytes; at most {CHANGE_BYTES_MAX} are stored at once")]
+    TooLarge(usize),
+    #[error(
+        "no controller with a majority of the voters has confirmed the change in time; it may still be made"
+    )]
+    Unconfirmed,
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum MemberError {
+    #[error(
+        "node {0} is not in the cluster: it joins when it is started with controller.quorum.voters"
+    )]
+    Unknown(NodeId),
+    #[error("node {0} has the directory id {1}")]
+    OtherDirectory(NodeId, DirectoryId),
+    #[error("node {0} is a voter")]
+    Voter(NodeId),
+    #[error("node {0} is no voter")]
+    NoVoter(NodeId),
+    #[error("the process.roles of node {0} have no controller")]
+    NoController(NodeId),
+    #[error("node {0} is silent, or has not caught up with the metadata log")]
+    Behind(NodeId),
+    #[error("without node {0} no majority of the voters would be running")]
+    Needed(NodeId),
+    #[error("node {0} runs, or has partitions")]
+    InUse(NodeId),
+    #[error("{0}")]
+    NotStored(#[from] NotStored),
+}
 
 /// Why a number of partitions, or the replicas of one, cannot be.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -18,12 +74,18 @@ pub enum LayoutError {
         "the number of partitions must be at least 1 and at most {PARTITIONS_PER_TOPIC_MAX}, or -1 for the default"
     )]
     PartitionCount,
-    #[error("the broker would have more than {PARTITIONS_PER_BROKER_MAX} partitions")]
+    #[error("the cluster would have more than {PARTITIONS_PER_BROKER_MAX} partitions")]
     TooManyPartitions,
     #[error("the replication factor must be at least 1, or -1 for the default")]
     ReplicationFactor,
-    #[error("the replication factor is {wanted}, but the cluster has {brokers} broker")]
-    TooFewBrokers { wanted: i16, brokers: i16 },
+    #[error("the replication factor is {wanted}, but the cluster has {brokers} broker{}", if *.brokers == 1 { "" } else { "s" })]
+    TooFewBrokers { wanted: i16, brokers: usize },
+    #[error("all brokers are fenced")]
+    AllFenced,
+    #[error("all brokers of an assignment are fenced")]
+    AssignedFenced,
+    #[error("the partitions of a topic must have the same number of replicas")]
+    UnequalReplicas,
     #[error("partitions are numbered from 0 up without gaps; {0} is missing")]
     AssignmentGap(i32),
     #[error("a partition stands twice in the assignment, or is negative: {0}")]

@@ -1,36 +1,43 @@
-//! The controller: the one place where a change of the metadata is decided and made durable.
+//! The controller: how the nodes of a cluster agree on its metadata. Every node runs one, voter or not; `state` puts it together.
 //!
-//! Owns: the metadata log and its snapshot (`__metadata/`), the identity of the data directory (`meta.properties`), the rules of
-//! creating, deleting and configuring topics, and the producer ids.
-//! Must never know: what a shard does, sockets, the wire. `feed` says which update the shards are sent next and when a reply is due.
-//! Runs on: the controller's core (a shard's core on small machines), on a thread where blocking is allowed.
-//! After a crash: every change that was replied to is there; `metadata_log` says what else may be.
+//! Owns: the metadata log (`log`), Raft (`quorum`), the rules of changes (`plan`), who is a member, and the sessions of brokers.
+//! Must never know: what a shard does, sockets, Kafka's wire. Nothing here waits, and only `log` touches a file: `Action` says what is to be done.
+//! Runs on: an executor of its own, which has a core to itself from four cores up.
+//! After a crash: every change that was replied to is on a majority of the voters, and a node starts from no older an image than it showed.
 
-mod alter_configs;
+mod action;
+mod admission;
 mod command;
-mod create_partitions;
-mod create_topics;
-mod data_directory;
-mod delete_topics;
-mod end_checkpoint;
+mod contacts;
 mod error;
 mod feed;
 mod followed;
-mod frame;
-mod layout;
-mod metadata_log;
+mod leader_news;
+mod leadership;
+mod log;
+mod membership;
+mod plan;
+mod quorum;
+mod requests;
 mod state;
+mod view;
 
+pub use action::Action;
 pub use command::{
-    ConfigChange, ConfigResource, ControllerCommand, Execution, NewPartitions, NewTopic,
-    NewTopicLayout, Reply, SettingsChange, TopicSelector,
+    ConfigChange, ConfigResource, ControllerCommand, Execution, MemberChange, NewPartitions,
+    NewTopic, NewTopicLayout, Reply, SettingsChange, TopicSelector,
 };
-pub use data_directory::{DataDirectoryError, META_PROPERTIES, METADATA_DIRECTORY};
 pub use error::{
-    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    LayoutError, NotStored, ProducerIdError,
+    AlterConfigError, ControllerError, CreatePartitionsError, CreateTopicError, DeleteTopicError,
+    ElectionError, LayoutError, MemberError, NotStored, ProducerIdError,
 };
 pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};
-pub use metadata_log::{MetadataLog, MetadataLogError};
-pub use state::{Controller, ControllerError};
+pub use log::{
+    DataDirectoryError, Life, META_PROPERTIES, METADATA_DIRECTORY, MetadataLog, MetadataLogError,
+    Save, SaveFailure, write_meta_properties,
+};
+#[cfg(test)]
+pub(crate) use plan::LonePlanner;
+pub use state::Controller;
+pub use view::{ClusterView, ClusterWatch};

@@ -1,292 +1,432 @@
-use std::path::Path;
+//! One node's controller: it is told what has happened and what time it is, and says what is to be done.
+
+use std::collections::BTreeSet;
+use std::mem;
 use std::sync::Arc;
+use std::time::Duration;
 
-use super::command::{
-    ConfigChange, ControllerCommand, Execution, NewPartitions, NewTopic, Reply, TopicSelector,
+use super::action::Action;
+use super::admission::{Admission, Standing};
+use super::command::ControllerCommand;
+use super::contacts::Contacts;
+use super::error::ControllerError;
+use super::log::{Life, NodeState, Save, SaveFailure};
+use super::membership::Membership;
+use super::quorum::{Quorum, TICK, check_snapshot};
+use super::view::{ClusterView, ClusterWatch};
+use crate::config::{BrokerConfig, HostPort};
+use crate::io::clock::Monotonic;
+use crate::io::random;
+use crate::metadata::{MetadataImage, Seat};
+use crate::model::BrokerEpoch;
+use crate::peer::{
+    Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Sender, Snapshot,
 };
-use super::data_directory::{self, DataDirectoryError};
-use super::error::{
-    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    NotStored, ProducerIdError,
-};
-use super::followed::{Followed, NotFollowed};
-use super::metadata_log::MetadataLog;
-use super::{alter_configs, create_partitions, create_topics, delete_topics};
-use crate::config::{BrokerConfig, ConfigError};
-use crate::metadata::{MetadataImage, MetadataRecord, Partition, Topic};
-use crate::model::{LeaderEpoch, ProducerId, TopicPartition};
 
-/// Producer ids that are set aside with one write of the metadata log (Kafka's number). A restart leaves the rest unused.
-const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Decides every change of the metadata, one after the other, and makes it durable before anybody hears of it. It blocks while
-/// it writes, so it runs where that harms nobody.
+/// How often a node that cannot start says what it waits for.
+const WAITING_TOLD_EACH: Duration = Duration::from_secs(5);
+
 pub struct Controller {
-    /// As the properties file and the online settings make it.
+    me: Identity,
     config: BrokerConfig,
-    image: Arc<MetadataImage>,
-    log: MetadataLog,
-
-    /// The ids that were set aside and not yet handed out: from the first up to, but without, the second.
-    producer_ids: (i64, i64),
+    stage: Stage,
+    admission: Admission,
+    contacts: Contacts,
+    heartbeat: Heartbeat,
+    heartbeat_at: Monotonic,
+    /// Where another node says that the leader is: it may be none of the voters that this one knows.
+    leader_hint: Option<HostPort>,
+    /// Until the node is ready it ends at what it would later sit out.
+    is_starting: bool,
+    waiting_told_at: Monotonic,
+    watch: ClusterWatch,
+    actions: Vec<Action>,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum ControllerError {
-    #[error(transparent)]
-    DataDirectory(#[from] DataDirectoryError),
-    #[error("a setting that was stored online cannot hold any more: {0}")]
-    OnlineSettings(#[from] ConfigError),
+enum Stage {
+    Empty(NodeState),
+    /// Its first image is being saved.
+    Entering(Save, Arc<MetadataImage>),
+    Member(Box<Membership>),
 }
 
 impl Controller {
-    /// Opens the metadata in the data directory, or makes it in a new one. `config` is what the properties file says.
-    pub fn open(data: &Path, config: &BrokerConfig) -> Result<Self, ControllerError> {
-        let (log, image) = data_directory::open(
-            data,
-            config.node_id,
-            config.metadata_snapshot_interval_bytes,
-        )?;
-        let config = with_online(config, &image)?;
-        let next = image.next_producer_id().0;
+    /// From what `MetadataLog::open` found. `config` is what the properties file says.
+    pub fn new(
+        config: BrokerConfig,
+        saved: &Save,
+        image: Option<MetadataImage>,
+        watch: ClusterWatch,
+        now: Monotonic,
+    ) -> Result<Self, ControllerError> {
+        let me = Identity {
+            cluster: image.as_ref().map(MetadataImage::cluster_id),
+            node: config.node_id,
+            directory: saved.state.directory,
+            incarnation: random::uuid().as_u128(),
+            epoch: None,
+            address: config.cluster.advertised_peer_listener.clone(),
+            may_vote: config.cluster.roles.may_vote(),
+        };
+        let stage = match image {
+            Some(image) => Stage::Member(Box::new(Membership::new(
+                saved,
+                Arc::new(image),
+                &config,
+                now,
+            )?)),
+            None => Stage::Empty(saved.state),
+        };
         Ok(Self {
+            admission: Admission::new(&config.cluster, &me, now),
+            me,
             config,
-            image: Arc::new(image),
-            log,
-
-            producer_ids: (next, next),
+            stage,
+            contacts: Contacts::default(),
+            heartbeat: Heartbeat::default(),
+            heartbeat_at: now,
+            leader_hint: None,
+            is_starting: true,
+            waiting_told_at: now,
+            watch,
+            actions: Vec::new(),
         })
     }
 
-    /// The image that is durable now.
-    pub fn image(&self) -> &Arc<MetadataImage> {
-        &self.image
+    pub fn identity(&self) -> &Identity {
+        &self.me
     }
 
-    /// The settings in effect now: the properties file with the online settings over it.
-    pub fn config(&self) -> &BrokerConfig {
-        &self.config
+    pub fn view(&self, now: Monotonic) -> Option<ClusterView> {
+        Some(self.membership()?.view(&self.me, &self.contacts, now))
     }
 
-    /// Does one command. It blocks until the change is durable.
-    pub fn execute(&mut self, command: ControllerCommand) -> Execution {
-        let awaits_shards = !matches!(command, ControllerCommand::AllocateProducerId { .. });
-        let reply: Reply<Followed> = match command {
-            ControllerCommand::CreateTopics {
-                topics,
-                validate_only,
-                reply,
-            } => {
-                let results = self.create_topics(&topics, validate_only);
-                Box::new(move |followed| reply(in_effect(results, &followed)))
-            }
-            ControllerCommand::DeleteTopics { topics, reply } => {
-                let results = self.delete_topics(&topics);
-                Box::new(move |followed| reply(in_effect(results, &followed)))
-            }
-            ControllerCommand::CreatePartitions {
-                topics,
-                validate_only,
-                reply,
-            } => {
-                let results = self.create_partitions(&topics, validate_only);
-                Box::new(move |followed| {
-                    let results = in_effect(results, &followed).into_iter();
-                    reply(results.map(|result| result.map(drop)).collect());
-                })
-            }
-            ControllerCommand::AlterConfigs {
-                changes,
-                validate_only,
-                reply,
-            } => {
-                let results = self.alter_configs(&changes, validate_only);
-                Box::new(move |_| reply(results))
-            }
-            ControllerCommand::ElectLeader { partition, reply } => {
-                let result = self.elect_leader(partition);
-                Box::new(move |_| reply(result))
-            }
-            ControllerCommand::AllocateProducerId { reply } => {
-                let result = self.allocate_producer_id();
-                Box::new(move |_| reply(result))
-            }
-        };
-        Execution {
-            awaits_shards,
-            reply,
+    /// It is a member as it is, and knows a leader.
+    pub fn has_joined(&self, now: Monotonic) -> bool {
+        self.membership().is_some_and(|it| {
+            let is_member = it
+                .nodes()
+                .member(self.me.node)
+                .is_some_and(|member| self.me.is(member));
+            is_member
+                && it.quorum().leader().is_some()
+                && (!it.quorum().is_only_voter() || self.admission.is_unopposed(now))
+        })
+    }
+
+    /// Whether it takes a command now.
+    pub fn has_room(&self) -> bool {
+        self.membership().is_some_and(Membership::has_room)
+    }
+
+    /// A node that is in no cluster drops it.
+    pub fn submit(&mut self, command: ControllerCommand, now: Monotonic) {
+        if let Stage::Member(membership) = &mut self.stage {
+            membership.submit(command, now);
         }
     }
 
-    fn create_topics(
-        &mut self,
-        topics: &[NewTopic],
-        validate_only: bool,
-    ) -> Vec<Result<Arc<Topic>, CreateTopicError>> {
-        let plans = create_topics::plan(
-            &self.image,
-            &self.config,
-            topics,
-            create_topics::random_topic_id,
-        );
-        let committed = self.commit(plans.iter().flatten().cloned().collect(), validate_only);
-        let created = |name: &str| {
-            let image = committed.as_ref().map_err(Clone::clone)?;
-            Ok(image
-                .topic(name)
-                .expect("a topic that was created is in the image")
-                .clone())
-        };
-        let results = topics.iter().zip(plans);
-        results
-            .map(|(topic, plan)| plan.and_then(|_| created(&topic.name)))
-            .collect()
+    pub fn set_epoch(&mut self, epoch: BrokerEpoch) {
+        self.me.epoch = Some(epoch);
     }
 
-    fn delete_topics(
-        &mut self,
-        topics: &[TopicSelector],
-    ) -> Vec<Result<Arc<Topic>, DeleteTopicError>> {
-        let plans = delete_topics::plan(&self.image, &self.config, topics);
-        let deletions = plans.iter().flatten();
-        let records = deletions
-            .map(|topic| MetadataRecord::TopicDeleted {
-                topic_id: topic.id.0.as_u128(),
-            })
-            .collect();
-        let committed = self.commit(records, false).map(drop);
-        plans
-            .into_iter()
-            .map(|plan| plan.and_then(|topic| stored(&committed, topic)))
-            .collect()
-    }
-
-    fn create_partitions(
-        &mut self,
-        topics: &[NewPartitions],
-        validate_only: bool,
-    ) -> Vec<Result<Arc<Topic>, CreatePartitionsError>> {
-        let plans = create_partitions::plan(&self.image, &self.config, topics);
-        let committed = self.commit(plans.iter().flatten().cloned().collect(), validate_only);
-        let grown = |name: &str| {
-            let image = committed.as_ref().map_err(Clone::clone)?;
-            Ok(image
-                .topic(name)
-                .expect("a topic that got partitions is in the image")
-                .clone())
-        };
-        let results = topics.iter().zip(plans);
-        results
-            .map(|(topic, plan)| plan.and_then(|_| grown(&topic.name)))
-            .collect()
-    }
-
-    fn alter_configs(
-        &mut self,
-        changes: &[ConfigChange],
-        validate_only: bool,
-    ) -> Vec<Result<(), AlterConfigError>> {
-        let plans = alter_configs::plan(&self.image, &self.config, changes);
-        let records = plans.iter().flatten().flatten().cloned().collect();
-        let committed = self.commit(records, validate_only).map(drop);
-        plans
-            .into_iter()
-            .map(|plan| plan.and_then(|_| stored(&committed, ())))
-            .collect()
-    }
-
-    fn elect_leader(&mut self, id: TopicPartition) -> Result<LeaderEpoch, ElectionError> {
-        let before = self
-            .image
-            .partition(id)
-            .ok_or(ElectionError::UnknownPartition(id))?;
-        let after = Partition {
-            leader: before.isr.first().copied(),
-            leader_epoch: LeaderEpoch(before.leader_epoch.0 + 1),
-            partition_epoch: before.partition_epoch + 1,
-            ..before.clone()
-        };
-        let record = MetadataRecord::PartitionChanged {
-            topic_id: id.topic.0.as_u128(),
-            index: id.partition.0,
-            partition: Box::new((&after).into()),
-        };
-        self.commit(vec![record], false)?;
-        Ok(after.leader_epoch)
-    }
-
-    fn allocate_producer_id(&mut self) -> Result<ProducerId, ProducerIdError> {
-        let (next, end) = self.producer_ids;
-        if next == end {
-            let block_end = next
-                .checked_add(PRODUCER_ID_BLOCK_COUNT)
-                .ok_or(ProducerIdError::Exhausted)?;
-            self.commit(
-                vec![MetadataRecord::ProducerIdsAllocated {
-                    next_producer_id: block_end,
-                }],
-                false,
-            )?;
-            self.producer_ids.1 = block_end;
-        }
-        self.producer_ids.0 = next + 1;
-        Ok(ProducerId(next))
-    }
-
-    /// The image after these records: durable and in effect, unless it was only asked what would be.
-    fn commit(
-        &mut self,
-        records: Vec<MetadataRecord>,
-        validate_only: bool,
-    ) -> Result<Arc<MetadataImage>, NotStored> {
-        let image = self
-            .image
-            .apply(&records)
-            .expect("a planned change fits the image that it was planned on");
-        let image = Arc::new(image);
-        if validate_only || records.is_empty() {
-            return Ok(image);
-        }
-        self.log.append(&records).map_err(|error| {
-            tracing::error!(%error, "a change of the metadata could not be stored");
-            NotStored(Arc::new(error))
-        })?;
-        if records
-            .iter()
-            .any(|it| matches!(it, MetadataRecord::BrokerSettingsReplaced { .. }))
+    /// It is saved, or could not be, when `is_life_settled`.
+    pub fn set_life(&mut self, life: Life) {
+        if let Stage::Member(membership) = &mut self.stage
+            && let Some(epoch) = self.me.epoch
         {
-            self.config =
-                with_online(&self.config, &image).expect("online settings are checked one by one");
+            membership.set_life(life, epoch);
         }
-        self.log.compact_if_long(&image);
-        self.image = image.clone();
+    }
 
-        Ok(image)
+    pub fn is_life_settled(&self) -> bool {
+        self.quorum().is_none_or(Quorum::is_state_saved)
+    }
+
+    /// The shards are ready to lead: the broker asks to be unfenced.
+    pub fn offer_to_serve(&mut self, now: Monotonic) {
+        (self.heartbeat.serves_in, self.heartbeat_at) = (self.me.epoch, now);
+    }
+
+    pub fn note_started(&mut self) {
+        self.is_starting = false;
+    }
+
+    /// Gives the time after which it is to be called again.
+    pub fn tick(&mut self, now: Monotonic) -> Duration {
+        let Stage::Member(membership) = &mut self.stage else {
+            return TICK;
+        };
+        membership.tick(now);
+        // A single node has no time-out to watch, and its idle wake-ups are most of what it costs.
+        if membership.nodes().members().count() == 1 {
+            HEARTBEAT_INTERVAL
+        } else {
+            TICK
+        }
+    }
+
+    pub fn on_peer(&mut self, event: PeerEvent<'_>, now: Monotonic) -> Result<(), ControllerError> {
+        match event {
+            PeerEvent::Refused(by, refusal) => self.on_refused(by, refusal, now)?,
+            PeerEvent::Message(sender, PeerMessage::Refused(refusal)) => {
+                self.on_refused(&sender.identity.address, refusal, now)?
+            }
+            PeerEvent::Message(sender, message) => {
+                let is_heartbeat = matches!(message, PeerMessage::Heartbeat(_));
+                if let Err(refusal) = self.on_message(sender, message, now) {
+                    self.watch.refusals().note(sender.source, &refusal);
+                    if is_heartbeat {
+                        self.send(&sender.identity, PeerMessage::Refused(refusal));
+                    }
+                }
+            }
+            PeerEvent::Gone(address) => {
+                if let Stage::Member(membership) = &mut self.stage {
+                    membership.on_gone(address, &self.contacts, now);
+                }
+                self.contacts.note_gone(address);
+            }
+        }
+        Ok(())
+    }
+
+    /// What became of the `Action::Save`.
+    pub fn on_saved(
+        &mut self,
+        result: Result<u64, SaveFailure>,
+        now: Monotonic,
+    ) -> Result<(), ControllerError> {
+        match (&mut self.stage, result) {
+            (Stage::Member(membership), Ok(snapshot_index)) => membership.on_saved(snapshot_index),
+            (Stage::Member(membership), Err(failure)) if !self.is_starting => {
+                membership.on_save_failed(failure, now)
+            }
+            (_, Err(failure)) => Err(failure.error.into()),
+            (Stage::Entering(saved, image), Ok(_)) => {
+                (self.me.cluster, self.heartbeat_at) = (Some(image.cluster_id()), now);
+                self.stage = Stage::Member(Box::new(Membership::new(
+                    saved,
+                    image.clone(),
+                    &self.config,
+                    now,
+                )?));
+                Ok(())
+            }
+            (Stage::Empty(_), Ok(_)) => unreachable!("an empty node saves nothing"),
+        }
+    }
+
+    /// To be called after all else. After an error, here or elsewhere, the node is to end.
+    pub fn advance(&mut self, now: Monotonic) -> Result<Vec<Action>, ControllerError> {
+        self.contacts.hear_self(&self.me, self.heartbeat, now);
+        match &mut self.stage {
+            Stage::Empty(_) => {
+                if let Some(first) = self.admission.found(&self.me, now) {
+                    self.enter(first).expect("it is this node's own");
+                }
+            }
+            Stage::Entering(..) => {}
+            Stage::Member(membership) => {
+                membership.advance(&self.me, &self.contacts, now, &mut self.actions)?
+            }
+        }
+        if now >= self.heartbeat_at {
+            self.send_heartbeats(now);
+            self.tell_of_waiting(now);
+        }
+        if let Some(view) = self.view(now) {
+            self.watch.show(view);
+        }
+        Ok(mem::take(&mut self.actions))
+    }
+
+    fn on_message(
+        &mut self,
+        sender: &Sender,
+        message: PeerMessage,
+        now: Monotonic,
+    ) -> Result<(), Refusal> {
+        let from = &sender.identity;
+        let image = self.quorum().map(|it| it.image().clone());
+        if !self.contacts.hear(
+            sender,
+            &self.me,
+            image.as_deref().map(MetadataImage::nodes),
+            now,
+        )? {
+            return Ok(());
+        }
+        if let PeerMessage::HeartbeatAnswer(answer) = &message {
+            self.admission.on_answer(from, answer, &self.me, now);
+        }
+        match (message, &mut self.stage) {
+            (PeerMessage::Heartbeat(heartbeat), _) => self.on_heartbeat(from, heartbeat, now)?,
+            // An empty node has nothing else to say.
+            _ if from.cluster.is_none() => {}
+            (
+                PeerMessage::HeartbeatAnswer(HeartbeatAnswer::Follower {
+                    leader: Some(leader),
+                }),
+                _,
+            ) => self.leader_hint = Some(leader),
+            (PeerMessage::HeartbeatAnswer(HeartbeatAnswer::Leader(report)), Stage::Member(it)) => {
+                it.on_report(report, now)
+            }
+            (PeerMessage::Raft(message), Stage::Member(it)) => it.on_raft(from, message, now)?,
+            (PeerMessage::Propose(proposal), Stage::Member(it)) => {
+                it.on_proposal(from, proposal)?
+            }
+            (PeerMessage::Welcome(snapshot), _) => self.enter(snapshot)?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    fn on_heartbeat(
+        &mut self,
+        from: &Identity,
+        heartbeat: Heartbeat,
+        now: Monotonic,
+    ) -> Result<(), Refusal> {
+        self.contacts.note_heartbeat(from.node, heartbeat, now);
+        let answer = match &self.stage {
+            Stage::Empty(_) => self.admission.answer(from),
+            Stage::Entering(..) => return Ok(()),
+            Stage::Member(membership) => {
+                let (quorum, nodes) = (membership.quorum(), membership.nodes());
+                if quorum.leads() {
+                    nodes
+                        .check_room(&from.as_member(Seat::Observer))
+                        .map_err(|it| Refusal::NoPlace(it.to_string()))?;
+                }
+                // Before the first election any node does it.
+                let welcomes =
+                    from.cluster.is_none() && (quorum.leads() || quorum.leader().is_none());
+                if welcomes
+                    && nodes
+                        .member(from.node)
+                        .is_some_and(|it| it.directory == from.directory)
+                    && self.contacts.take_welcome(from.node, now)
+                    && let Some(snapshot) = quorum.snapshot()
+                {
+                    self.actions.push(Action::Send(
+                        from.address.clone(),
+                        PeerMessage::Welcome(snapshot),
+                    ));
+                }
+                membership.answer_heartbeat(&self.contacts, now)
+            }
+        };
+        self.send(from, PeerMessage::HeartbeatAnswer(answer));
+        Ok(())
+    }
+
+    fn on_refused(
+        &mut self,
+        by: &HostPort,
+        refusal: Refusal,
+        now: Monotonic,
+    ) -> Result<(), ControllerError> {
+        let standing = Standing {
+            is_starting: self.is_starting,
+            is_alone: self.quorum().is_none_or(Quorum::is_only_voter),
+            follows_leader: self
+                .quorum()
+                .is_some_and(|it| it.leader().is_some() && !it.is_only_voter()),
+        };
+        self.admission.on_refused(by, refusal, standing, now)
+    }
+
+    /// An empty node takes an image that has its directory as its first one.
+    fn enter(&mut self, snapshot: Snapshot) -> Result<(), Refusal> {
+        let Stage::Empty(state) = self.stage else {
+            return Ok(());
+        };
+        let image = Arc::new(check_snapshot(&snapshot)?);
+        if image
+            .nodes()
+            .member(self.me.node)
+            .is_some_and(|it| it.directory == self.me.directory)
+        {
+            let save = Save::of_first_snapshot(state, snapshot);
+            self.actions.push(Action::Save(save.clone(), image.clone()));
+            self.stage = Stage::Entering(save, image);
+        }
+        Ok(())
+    }
+
+    /// To all voters, so that whoever leads next knows at once who is gone.
+    fn send_heartbeats(&mut self, now: Monotonic) {
+        self.heartbeat_at = now + HEARTBEAT_INTERVAL;
+        let mut addresses: BTreeSet<_> = self
+            .admission
+            .addresses()
+            .iter()
+            .cloned()
+            .chain(self.leader_hint.take())
+            .collect();
+        if let Some(membership) = self.membership() {
+            addresses.extend(
+                membership
+                    .nodes()
+                    .voters()
+                    .filter(|it| it.directory != self.me.directory)
+                    .map(|it| it.address.clone()),
+            );
+            addresses.extend(
+                membership
+                    .leader(&self.contacts, now)
+                    .map(|(_, at)| at.clone()),
+            );
+        }
+        addresses.remove(&self.me.address);
+        self.actions.extend(
+            addresses
+                .into_iter()
+                .map(|to| Action::Send(to, PeerMessage::Heartbeat(self.heartbeat))),
+        );
+    }
+
+    fn tell_of_waiting(&mut self, now: Monotonic) {
+        if self.quorum().and_then(Quorum::leader).is_some() {
+            self.waiting_told_at = now;
+        }
+        if !self.is_starting || now.since(self.waiting_told_at) < WAITING_TOLD_EACH {
+            return;
+        }
+        self.waiting_told_at = now;
+        if self.me.cluster.is_some() {
+            return tracing::warn!(
+                "waiting for a controller, which a majority of the voters has to elect"
+            );
+        }
+        let missing: Vec<_> = self
+            .admission
+            .missing(&self.me, now)
+            .iter()
+            .map(|it| it.0)
+            .collect();
+        tracing::warn!(
+            ?missing,
+            "waiting for a controller to admit this empty node, or for all voters to answer that they are empty too and have the same controller.quorum.voters"
+        );
+    }
+
+    fn send(&mut self, to: &Identity, message: PeerMessage) {
+        self.actions.push(Action::Send(to.address.clone(), message));
+    }
+
+    fn membership(&self) -> Option<&Membership> {
+        match &self.stage {
+            Stage::Member(membership) => Some(membership),
+            Stage::Empty(_) | Stage::Entering(..) => None,
+        }
+    }
+
+    fn quorum(&self) -> Option<&Quorum> {
+        self.membership().map(Membership::quorum)
     }
 }
-
-fn with_online(config: &BrokerConfig, image: &MetadataImage) -> Result<BrokerConfig, ConfigError> {
-    config.with_online(
-        &image.broker_settings(None),
-        &image.broker_settings(Some(config.node_id)),
-    )
-}
-
-/// The results, less those that are stored but not in effect.
-fn in_effect<E: From<NotFollowed>>(
-    results: Vec<Result<Arc<Topic>, E>>,
-    followed: &Followed,
-) -> Vec<Result<Arc<Topic>, E>> {
-    let check = |topic: Arc<Topic>| followed.check(topic.id).map(|()| topic).map_err(E::from);
-    results
-        .into_iter()
-        .map(|result| result.and_then(check))
-        .collect()
-}
-
-fn stored<T, E: From<NotStored>>(committed: &Result<(), NotStored>, value: T) -> Result<T, E> {
-    committed.clone().map(|()| value).map_err(E::from)
-}
-
-#[cfg(test)]
-mod tests;

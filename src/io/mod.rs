@@ -13,8 +13,10 @@
 )]
 
 pub mod answer;
+pub mod archive;
 pub mod atomic_file;
 pub mod blocking;
+pub mod boot;
 pub mod checksum_frame;
 pub mod chunk;
 pub mod clock;

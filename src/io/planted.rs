@@ -40,10 +40,22 @@ pub enum Planted {
     TruncationKeepsProducers,
     /// One shard makes a topic while another still has the deleted topic of that name.
     NameReusedEarly,
+    /// A voter that starts does not remember whom it voted for.
+    VoteForgotten,
+    /// The controller takes an entry for committed that only it has.
+    CommitWithoutMajority,
+    /// A snapshot claims one entry more than it holds.
+    SnapshotSkipsEntry,
+    /// A node that does not lead applies a change twice.
+    DeltaAppliedTwice,
+    /// An empty node forms a cluster although the other voters have one.
+    TwoClustersFormed,
+    /// A broker that returns registers with the epoch that it had.
+    BrokerEpochReused,
 }
 
 impl Planted {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 24] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -62,6 +74,12 @@ impl Planted {
         Self::CommitBeforeWrite,
         Self::TruncationKeepsProducers,
         Self::NameReusedEarly,
+        Self::VoteForgotten,
+        Self::CommitWithoutMajority,
+        Self::SnapshotSkipsEntry,
+        Self::DeltaAppliedTwice,
+        Self::TwoClustersFormed,
+        Self::BrokerEpochReused,
     ];
 
     /// Whether it is planted in the world that asks.

@@ -6,7 +6,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use crate::io::random;
 
 /// The id of a cluster, written as Kafka writes it: the 22 characters of a UUID in unpadded URL-safe base64.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
 pub struct ClusterId(u128);
 
 impl ClusterId {

@@ -6,18 +6,37 @@ use rustc_hash::FxHashMap;
 
 use super::cluster_id::ClusterId;
 use super::delta::{MetadataDelta, TopicChange};
+use super::nodes::{Nodes, UnfittingNode};
 use super::record::{MetadataRecord, PartitionRecord};
 use super::topic::{Partition, Topic};
-use crate::config::Overrides;
+use crate::config::{BrokerConfig, ConfigError, Overrides};
 use crate::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
 };
 
+/// The index of the last entry of the metadata log that an image holds. Images of one version are equal on all nodes.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    Default,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
+pub struct ImageVersion(pub u64);
+
 /// What the cluster agreed on, at one moment. It never changes: `apply` makes the next one, which shares with this one
-/// everything that stayed the same. A clone costs three reference counts.
+/// everything that stayed the same. A clone costs four reference counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataImage {
     cluster_id: ClusterId,
+    version: ImageVersion,
+    nodes: Arc<Nodes>,
     ids: Arc<BTreeMap<TopicName, TopicId>>,
     topics: Arc<FxHashMap<TopicId, Arc<Topic>>>,
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
@@ -47,6 +66,8 @@ pub enum ApplyError {
     ClusterFormedTwice,
     #[error("the first record is not that of the cluster's forming")]
     NotFormed,
+    #[error(transparent)]
+    Node(#[from] UnfittingNode),
 }
 
 impl MetadataImage {
@@ -54,6 +75,8 @@ impl MetadataImage {
     pub fn new(cluster_id: ClusterId) -> Self {
         Self {
             cluster_id,
+            version: ImageVersion::default(),
+            nodes: Arc::default(),
             ids: Arc::default(),
             topics: Arc::default(),
             broker_settings: Arc::default(),
@@ -73,6 +96,19 @@ impl MetadataImage {
 
     pub fn cluster_id(&self) -> ClusterId {
         self.cluster_id
+    }
+
+    pub fn version(&self) -> ImageVersion {
+        self.version
+    }
+
+    #[must_use]
+    pub fn at_version(self, version: ImageVersion) -> Self {
+        Self { version, ..self }
+    }
+
+    pub fn nodes(&self) -> &Nodes {
+        &self.nodes
     }
 
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
@@ -117,6 +153,14 @@ impl MetadataImage {
         self.broker_settings.get(&node).cloned().unwrap_or_default()
     }
 
+    /// The settings of a node with those over them that are set online.
+    pub fn config_of(&self, node: &BrokerConfig) -> Result<BrokerConfig, ConfigError> {
+        node.with_online(
+            &self.broker_settings(None),
+            &self.broker_settings(Some(node.node_id)),
+        )
+    }
+
     /// Producer ids from this one up were never handed out.
     pub fn next_producer_id(&self) -> ProducerId {
         self.next_producer_id
@@ -159,6 +203,8 @@ impl MetadataImage {
         let mut records = vec![MetadataRecord::ClusterFormed {
             cluster_id: self.cluster_id.to_bits(),
         }];
+        // Before the topics, whose leaders they would change.
+        records.extend(self.nodes.to_records());
         for (node, settings) in self.broker_settings.iter() {
             let node_id = node.map(|node| node.0);
             records.push(MetadataRecord::BrokerSettingsReplaced {
@@ -172,6 +218,14 @@ impl MetadataImage {
             partitions: topic.partitions.iter().map(PartitionRecord::from).collect(),
             settings: pairs(&topic.overrides),
         }));
+        let partitions = self.topics().flat_map(|it| it.partitions_from(0));
+        for (id, partition) in partitions.filter(|(_, it)| !it.elr.is_empty()) {
+            records.push(MetadataRecord::EligibleReplicasSet {
+                topic_id: id.topic.0.as_u128(),
+                index: id.partition.0,
+                elr: partition.elr.iter().map(|node| node.0).collect(),
+            });
+        }
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
@@ -214,12 +268,22 @@ impl MetadataImage {
                 index,
                 partition,
             } => {
-                let id = topic_id_from(*topic_id);
-                let partitions = &mut self.topic_mut(id)?.partitions;
-                let place = usize::try_from(*index)
-                    .ok()
-                    .and_then(|at| partitions.get_mut(at));
-                *place.ok_or(ApplyError::NoSuchPartition(id, *index))? = partition.as_ref().into();
+                *self.partition_mut(*topic_id, *index)? = partition.as_ref().into();
+                Ok(())
+            }
+            MetadataRecord::EligibleReplicasSet {
+                topic_id,
+                index,
+                elr,
+            } => {
+                self.partition_mut(*topic_id, *index)?.elr =
+                    elr.iter().copied().map(NodeId).collect();
+                Ok(())
+            }
+            MetadataRecord::Node(record) => {
+                if let Some(broker) = Arc::make_mut(&mut self.nodes).apply(record)? {
+                    self.follow_fencing(broker);
+                }
                 Ok(())
             }
             MetadataRecord::TopicSettingsReplaced { topic_id, settings } => {
@@ -277,6 +341,32 @@ impl MetadataImage {
         Ok(())
     }
 
+    /// A fenced broker leads nothing; one that serves leads what it is in sync with and nobody else leads. As a rule of the image this takes
+    /// one small record however many partitions there are, so that a broker starts on a full disk too.
+    fn follow_fencing(&mut self, broker: NodeId) {
+        let leader = self.nodes.serves(broker).then_some(broker);
+        let changes = |it: &Partition| match leader {
+            Some(_) => it.leader.is_none() && it.isr.contains(&broker),
+            None => it.leader == Some(broker),
+        };
+        let topics = Arc::make_mut(&mut self.topics).values_mut();
+        for topic in topics.filter(|it| it.partitions.iter().any(changes)) {
+            let partitions = Arc::make_mut(topic).partitions.iter_mut();
+            for partition in partitions.filter(|it| changes(it)) {
+                *partition = partition.led_by(leader);
+            }
+        }
+    }
+
+    fn partition_mut(&mut self, topic_id: u128, index: i32) -> Result<&mut Partition, ApplyError> {
+        let id = topic_id_from(topic_id);
+        let partitions = &mut self.topic_mut(id)?.partitions;
+        let place = usize::try_from(index)
+            .ok()
+            .and_then(|at| partitions.get_mut(at));
+        place.ok_or(ApplyError::NoSuchPartition(id, index))
+    }
+
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, ApplyError> {
         let topic = Arc::make_mut(&mut self.topics)
             .get_mut(&id)
@@ -313,6 +403,7 @@ impl From<&PartitionRecord> for Partition {
         Self {
             replicas: record.replicas.iter().copied().map(NodeId).collect(),
             isr: record.isr.iter().copied().map(NodeId).collect(),
+            elr: Vec::new(),
             leader: record.leader.map(NodeId),
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: record.partition_epoch,
@@ -321,257 +412,4 @@ impl From<&PartitionRecord> for Partition {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::model::PartitionIndex;
-
-    fn partitions(count: usize) -> Vec<PartitionRecord> {
-        vec![PartitionRecord::from(&Partition::new(vec![NodeId(1)])); count]
-    }
-
-    fn created(id: u128, name: &str, partition_count: usize) -> MetadataRecord {
-        let partitions = partitions(partition_count);
-        MetadataRecord::TopicCreated {
-            topic_id: id,
-            name: name.into(),
-            partitions,
-            settings: Vec::new(),
-        }
-    }
-
-    fn with_topics(records: &[MetadataRecord]) -> MetadataImage {
-        MetadataImage::new(ClusterId::from_bits(1))
-            .apply(records)
-            .unwrap()
-    }
-
-    fn changed(
-        image: &MetadataImage,
-        records: &[MetadataRecord],
-    ) -> (MetadataImage, MetadataDelta) {
-        let after = image.apply(records).unwrap();
-        let delta = after.delta_since(image);
-        (after, delta)
-    }
-
-    fn settings(value: &str) -> Vec<(String, String)> {
-        vec![("retention.ms".into(), value.into())]
-    }
-
-    #[test]
-    fn a_topic_is_found_by_name_and_by_id_until_it_is_deleted() {
-        let image = with_topics(&[created(7, "b", 2), created(8, "a", 1)]);
-        assert_eq!(image.topic("b").unwrap().id, topic_id_from(7));
-        assert_eq!(
-            image.topic_by_id(topic_id_from(8)).unwrap().name.as_str(),
-            "a"
-        );
-        assert_eq!(
-            image
-                .topics()
-                .map(|topic| topic.name.as_str())
-                .collect::<Vec<_>>(),
-            ["a", "b"]
-        );
-        assert_eq!(image.topics_from("aa").count(), 1);
-        assert_eq!((image.topic_count(), image.partition_count()), (2, 3));
-        let (after, delta) = changed(&image, &[MetadataRecord::TopicDeleted { topic_id: 7 }]);
-        assert!(after.topic("b").is_none() && after.topic_by_id(topic_id_from(7)).is_none());
-        assert_eq!(delta.topics[0].deleted().unwrap().name.as_str(), "b");
-        assert!(image.topic("b").is_some(), "the image before is as it was");
-    }
-
-    #[test]
-    fn a_new_partition_is_led_by_its_first_replica_at_epoch_0() {
-        let image = with_topics(&[created(7, "t", 1)]);
-        let id = TopicPartition {
-            topic: topic_id_from(7),
-            partition: PartitionIndex(0),
-        };
-        let partition = image.partition(id).unwrap();
-        assert_eq!(
-            (partition.leader, partition.leader_epoch),
-            (Some(NodeId(1)), LeaderEpoch(0))
-        );
-        assert_eq!(partition.isr, partition.replicas);
-        for absent in [-1, 1, i32::MAX] {
-            assert!(
-                image
-                    .partition(TopicPartition {
-                        partition: PartitionIndex(absent),
-                        ..id
-                    })
-                    .is_none()
-            );
-        }
-    }
-
-    #[test]
-    fn a_delta_says_what_a_shard_must_do() {
-        let image = with_topics(&[created(7, "t", 2)]);
-        let more = MetadataRecord::PartitionsAdded {
-            topic_id: 7,
-            partitions: partitions(2),
-        };
-        let (after, delta) = changed(&image, &[more, created(8, "u", 1)]);
-        let new: Vec<_> = delta
-            .topics
-            .iter()
-            .flat_map(|change| change.created_partitions())
-            .collect();
-        let names: Vec<_> = new
-            .iter()
-            .map(|(topic, id, _)| (topic.name.as_str(), id.partition.0))
-            .collect();
-        assert_eq!(names, [("t", 2), ("t", 3), ("u", 0)]);
-        assert!(
-            delta
-                .topics
-                .iter()
-                .all(|change| change.reconfigured().is_none() && change.deleted().is_none())
-        );
-
-        let settings = MetadataRecord::TopicSettingsReplaced {
-            topic_id: 7,
-            settings: settings("5"),
-        };
-        let (_, delta) = changed(&after, &[settings]);
-        assert_eq!(
-            delta.topics[0]
-                .reconfigured()
-                .unwrap()
-                .overrides
-                .get("retention.ms"),
-            Some("5")
-        );
-        assert_eq!(delta.topics[0].created_partitions().count(), 0);
-
-        let start = after.delta_since(&with_topics(&[]));
-        assert_eq!(
-            start
-                .topics
-                .iter()
-                .flat_map(|change| change.created_partitions())
-                .count(),
-            5
-        );
-    }
-
-    #[test]
-    fn a_topic_made_and_deleted_in_one_batch_leaves_no_change() {
-        let records = [
-            created(7, "t", 2),
-            MetadataRecord::TopicDeleted { topic_id: 7 },
-        ];
-        let (_, delta) = changed(&MetadataImage::new(ClusterId::from_bits(1)), &records);
-        assert!(delta.topics.is_empty());
-    }
-
-    #[test]
-    fn a_topic_made_again_under_its_name_is_another_one() {
-        let image = with_topics(&[created(7, "t", 2)]);
-        let (after, delta) = changed(
-            &image,
-            &[
-                MetadataRecord::TopicDeleted { topic_id: 7 },
-                created(8, "t", 1),
-            ],
-        );
-        assert_eq!(after.topic("t").unwrap().id, topic_id_from(8));
-        assert_eq!(delta.topics.len(), 2);
-    }
-
-    #[test]
-    fn records_that_do_not_fit_are_refused_and_change_nothing() {
-        let image = with_topics(&[
-            created(7, "t", 1),
-            MetadataRecord::ProducerIdsAllocated {
-                next_producer_id: 10,
-            },
-        ]);
-        let refused = [
-            created(8, "t", 1),
-            created(7, "u", 1),
-            created(8, "u", 0),
-            created(8, "u/../v", 1),
-            MetadataRecord::TopicDeleted { topic_id: 8 },
-            MetadataRecord::PartitionsAdded {
-                topic_id: 8,
-                partitions: partitions(1),
-            },
-            MetadataRecord::ProducerIdsAllocated {
-                next_producer_id: 9,
-            },
-            MetadataRecord::ClusterFormed { cluster_id: 1 },
-        ];
-        let before = image.clone();
-        for record in refused {
-            assert!(
-                image.apply(&[created(9, "w", 1), record.clone()]).is_err(),
-                "{record:?}"
-            );
-        }
-        assert_eq!(image, before);
-    }
-
-    #[test]
-    fn a_snapshots_records_build_the_same_image() {
-        let image = with_topics(&[
-            created(7, "t", 3),
-            created(8, "u", 1),
-            MetadataRecord::TopicSettingsReplaced {
-                topic_id: 7,
-                settings: settings("5"),
-            },
-            MetadataRecord::BrokerSettingsReplaced {
-                node_id: Some(1),
-                settings: settings("6"),
-            },
-            MetadataRecord::BrokerSettingsReplaced {
-                node_id: None,
-                settings: settings("7"),
-            },
-            MetadataRecord::ProducerIdsAllocated {
-                next_producer_id: 2000,
-            },
-        ]);
-        assert_eq!(
-            MetadataImage::from_records(&image.to_records()),
-            Ok(image.clone())
-        );
-        assert_eq!(image.broker_settings(None).get("retention.ms"), Some("7"));
-        assert_eq!(
-            MetadataImage::from_records(&image.to_records()[1..]),
-            Err(ApplyError::NotFormed)
-        );
-    }
-
-    #[test]
-    fn a_delta_says_which_partitions_changed_and_how() {
-        let image = with_topics(&[created(7, "t", 3), created(8, "u", 1)]);
-        let moved = Partition {
-            leader_epoch: LeaderEpoch(1),
-            ..Partition::new(vec![NodeId(2), NodeId(1)])
-        };
-        let record = |index| MetadataRecord::PartitionChanged {
-            topic_id: 7,
-            index,
-            partition: Box::new((&moved).into()),
-        };
-        let (_, delta) = changed(&image, &[record(1)]);
-        let changes: Vec<_> = delta
-            .topics
-            .iter()
-            .flat_map(TopicChange::changed_partitions)
-            .collect();
-        let [change] = &changes[..] else {
-            panic!("{changes:?}")
-        };
-        assert_eq!(change.id.partition, PartitionIndex(1));
-        assert_eq!(
-            (change.before.leader, change.after),
-            (Some(NodeId(1)), &moved)
-        );
-        assert!(image.apply(&[record(3)]).is_err());
-    }
-}
+mod tests;

@@ -1,4 +1,4 @@
-//! What the cluster agreed on: topics, partitions, settings that were set online, producer ids.
+//! What the cluster agreed on: its nodes, topics, partitions, settings that were set online, producer ids.
 //!
 //! Owns: the image (immutable), the records that change it, their archived form, and the delta that tells a shard what to do.
 //! Must never know: files, who decides on a change, who follows it.
@@ -8,16 +8,22 @@
 mod cluster_id;
 mod delta;
 mod image;
+mod member;
+mod nodes;
 mod record;
+mod registration;
 mod topic;
 mod update;
 
 pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
-pub use image::{ApplyError, MetadataImage};
+pub use image::{ApplyError, ImageVersion, MetadataImage};
+pub use member::{DirectoryId, Member, Seat};
+pub use nodes::{FEATURE_LEVEL, NodeRecord, Nodes, UnfittingNode};
 pub use record::{
     MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError, decode_records,
     encode_records,
 };
+pub use registration::{Ending, Registration};
 pub use topic::{Partition, Topic};
 pub use update::{MetadataUpdate, MetadataVersion};

@@ -1,8 +1,11 @@
 use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
+use super::nodes::NodeRecord;
+use crate::io::archive;
+
 /// One fact that changes the metadata. The metadata log is made of batches of these; a snapshot is one batch that builds the
-/// whole image. They hold plain numbers and strings, so that the words of the product can change without the files.
+/// whole image.
 ///
 /// The archived layout is the file format: changing a record, or adding one, needs a new `RECORD_LAYOUT_VERSION`, and the old
 /// layout must stay readable. A test pins the bytes.
@@ -47,6 +50,14 @@ pub enum MetadataRecord {
         /// Boxed: the largest kind sets the archived size of every record.
         partition: Box<PartitionRecord>,
     },
+    /// The ELR of a partition, which `PartitionChanged` empties. From layout version 3 on.
+    EligibleReplicasSet {
+        topic_id: u128,
+        index: i32,
+        elr: Vec<i32>,
+    },
+    /// From layout version 3 on.
+    Node(Box<NodeRecord>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -58,9 +69,9 @@ pub struct PartitionRecord {
     pub partition_epoch: i32,
 }
 
-/// The version of the archived layout of `MetadataRecord`, kept beside it in every frame. Version 2 has one more kind of record; the others
-/// have the same bytes in both.
-pub const RECORD_LAYOUT_VERSION: u8 = 2;
+/// The version of the archived layout of `MetadataRecord`, kept beside it in every frame. Each version has more kinds of records; the
+/// others keep their bytes.
+pub const RECORD_LAYOUT_VERSION: u8 = 3;
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
@@ -73,8 +84,8 @@ pub enum RecordError {
 }
 
 /// The archived form of a batch of records.
-pub fn encode_records(records: &[MetadataRecord]) -> Result<AlignedVec, RecordError> {
-    rkyv::to_bytes::<rancor::Error>(&records.to_vec()).map_err(RecordError::Archive)
+pub fn encode_records(records: &[MetadataRecord]) -> AlignedVec {
+    archive::encode(&records.to_vec())
 }
 
 /// The records of a batch. The bytes may stand at any address and hold anything: they are checked before they are read.
@@ -85,9 +96,7 @@ pub fn decode_records(
     if !(1..=RECORD_LAYOUT_VERSION).contains(&layout_version) {
         return Err(RecordError::Version(layout_version));
     }
-    let mut aligned: AlignedVec = AlignedVec::with_capacity(bytes.len());
-    aligned.extend_from_slice(bytes);
-    rkyv::from_bytes::<Vec<MetadataRecord>, rancor::Error>(&aligned).map_err(RecordError::Archive)
+    archive::decode(bytes).map_err(RecordError::Archive)
 }
 
 #[cfg(test)]
@@ -144,7 +153,7 @@ mod tests {
     #[test]
     fn records_read_back_from_any_address() {
         let records = one_of_each();
-        let bytes = encode_records(&records).unwrap();
+        let bytes = encode_records(&records);
         for shift in 0..16 {
             let mut shifted = vec![0; shift];
             shifted.extend_from_slice(&bytes);
@@ -159,14 +168,14 @@ mod tests {
     /// the old one.
     #[test]
     fn the_archived_layout_is_pinned() {
-        let bytes = encode_records(&one_of_each()).unwrap();
+        let bytes = encode_records(&one_of_each());
         assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (744, 1_595_630_146));
         assert_eq!(decode_records(1, &bytes).unwrap(), one_of_each());
     }
 
     #[test]
     fn a_layout_of_another_version_is_refused() {
-        let bytes = encode_records(&one_of_each()).unwrap();
+        let bytes = encode_records(&one_of_each());
         assert!(matches!(
             decode_records(9, &bytes),
             Err(RecordError::Version(9))
@@ -176,7 +185,7 @@ mod tests {
     proptest::proptest! {
         #[test]
         fn damaged_bytes_never_panic(position: usize, cut: usize, value: u8, noise: Vec<u8>) {
-            let mut bytes = encode_records(&one_of_each()).unwrap().to_vec();
+            let mut bytes = encode_records(&one_of_each()).to_vec();
             let (position, cut) = (position % bytes.len(), cut % bytes.len());
             bytes[position] = value;
             let _either = decode_records(RECORD_LAYOUT_VERSION, &bytes[..cut]);

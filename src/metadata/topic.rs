@@ -51,6 +51,8 @@ pub struct Partition {
     /// The preferred leader first.
     pub replicas: Vec<NodeId>,
     pub isr: Vec<NodeId>,
+    /// Replicas outside the ISR that have all that was confirmed (KIP-966).
+    pub elr: Vec<NodeId>,
     /// `None` while nobody can lead.
     pub leader: Option<NodeId>,
     /// Rises with every new leader.
@@ -60,10 +62,22 @@ pub struct Partition {
 }
 
 impl Partition {
+    /// The same partition in the next epoch, under `leader`.
+    #[must_use]
+    pub fn led_by(&self, leader: Option<NodeId>) -> Self {
+        Self {
+            leader,
+            leader_epoch: LeaderEpoch(self.leader_epoch.0.saturating_add(1)),
+            partition_epoch: self.partition_epoch.saturating_add(1),
+            ..self.clone()
+        }
+    }
+
     /// A new partition: all its replicas are in sync, for there is nothing to have missed, and the first one leads.
     pub fn new(replicas: Vec<NodeId>) -> Self {
         Self {
             isr: replicas.clone(),
+            elr: Vec::new(),
             leader: replicas.first().copied(),
             replicas,
             leader_epoch: LeaderEpoch::FIRST,

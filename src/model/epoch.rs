@@ -19,3 +19,18 @@ impl fmt::Display for LeaderEpoch {
         self.0.fmt(f)
     }
 }
+
+/// One life of a broker, from its registration on; each has a higher one (KIP-380).
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
+pub struct BrokerEpoch(pub u64);

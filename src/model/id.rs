@@ -5,7 +5,19 @@ use std::sync::Arc;
 use super::limits::TOPIC_NAME_BYTES_MAX;
 
 /// A broker's number in its cluster (`node.id`).
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
 pub struct NodeId(pub i32);
 
 impl fmt::Display for NodeId {

@@ -118,3 +118,6 @@ pub const GIVEN_MEMBER_IDS_PER_GROUP_MAX: usize = 10_000;
 /// Memory for the groups of one partition of `__consumer_offsets`: about 1 KiB a member and 200 bytes a committed offset, and what they
 /// bring. At the limit whoever wants more of it has the same errors; who is there already can go on.
 pub const GROUP_BYTES_PER_PARTITION_MAX: usize = 64 * 1024 * 1024;
+
+/// Nodes of one cluster. One more is refused when it asks to join.
+pub const MEMBERS_MAX: usize = 64;

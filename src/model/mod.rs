@@ -12,7 +12,7 @@ mod offset;
 mod producer;
 mod timestamp;
 
-pub use epoch::LeaderEpoch;
+pub use epoch::{BrokerEpoch, LeaderEpoch};
 pub use id::{NodeId, PartitionIndex, ShardId, TopicId, TopicName, TopicNameError, TopicPartition};
 pub use offset::{FilePosition, LogMark, Offset};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};

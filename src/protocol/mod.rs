@@ -7,6 +7,7 @@
 
 pub mod api_versions;
 pub mod fetch_response;
+pub mod field;
 pub mod frame;
 pub mod request;
 pub mod request_shapes;

@@ -4,93 +4,7 @@
 
 use kafka_protocol::messages::ApiKey;
 
-/// What a field is made of. Lengths and counts are varints in flexible versions, else 2 bytes (strings) or 4.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
-    /// Always so many bytes.
-    Fixed {
-        name: &'static str,
-        size_bytes: usize,
-    },
-    String,
-    /// Record batches; on the wire plain bytes.
-    Records,
-    /// What clients tell each other through the broker, such as an assignment.
-    Bytes,
-    Array(&'static Kind),
-    Struct(&'static [Field]),
-}
-
-pub const BOOL: Kind = Kind::Fixed {
-    name: "bool",
-    size_bytes: 1,
-};
-pub const INT8: Kind = Kind::Fixed {
-    name: "int8",
-    size_bytes: 1,
-};
-pub const INT16: Kind = Kind::Fixed {
-    name: "int16",
-    size_bytes: 2,
-};
-pub const INT32: Kind = Kind::Fixed {
-    name: "int32",
-    size_bytes: 4,
-};
-pub const INT64: Kind = Kind::Fixed {
-    name: "int64",
-    size_bytes: 8,
-};
-pub const UUID: Kind = Kind::Fixed {
-    name: "uuid",
-    size_bytes: 16,
-};
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Field {
-    pub name: &'static str,
-    pub kind: Kind,
-    pub since: i16,
-    pub until: i16,
-    /// The version from which the field may be null.
-    pub nullable_since: Option<i16>,
-    /// The field is not in the sequence but among the tagged fields at the struct's end.
-    pub tag: Option<u32>,
-}
-
-impl Field {
-    pub fn is_in(&self, version: i16) -> bool {
-        self.since <= version && version <= self.until
-    }
-
-    pub fn is_nullable_in(&self, version: i16) -> bool {
-        self.nullable_since.is_some_and(|since| since <= version)
-    }
-
-    pub const fn since(mut self, version: i16) -> Self {
-        self.since = version;
-        self
-    }
-
-    pub const fn until(mut self, version: i16) -> Self {
-        self.until = version;
-        self
-    }
-
-    pub const fn nullable(self) -> Self {
-        self.nullable_since(0)
-    }
-
-    pub const fn nullable_since(mut self, version: i16) -> Self {
-        self.nullable_since = Some(version);
-        self
-    }
-
-    pub const fn tag(mut self, tag: u32) -> Self {
-        self.tag = Some(tag);
-        self
-    }
-}
+use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestShape {
@@ -105,26 +19,6 @@ const fn request(key: ApiKey, flexible_since: i16, fields: &'static [Field]) -> 
         flexible_since,
         fields,
     }
-}
-
-pub const fn field(name: &'static str, kind: Kind) -> Field {
-    Field {
-        name,
-        kind,
-        since: 0,
-        until: i16::MAX,
-        nullable_since: None,
-        tag: None,
-    }
-}
-
-pub const fn array(name: &'static str, element: &'static Kind) -> Field {
-    field(name, Kind::Array(element))
-}
-
-/// A nested struct; nullable ones are behind a byte, negative for null.
-pub const fn one(name: &'static str, fields: &'static [Field]) -> Field {
-    field(name, Kind::Struct(fields))
 }
 
 const PRODUCE: &[Field] = &[
@@ -517,6 +411,40 @@ const FIND_COORDINATOR: &[Field] = &[
     array("CoordinatorKeys", &Kind::String).since(4),
 ];
 
+const DESCRIBE_QUORUM: &[Field] = &[array(
+    "Topics",
+    &Kind::Struct(&[
+        field("TopicName", Kind::String),
+        array(
+            "Partitions",
+            &Kind::Struct(&[field("PartitionIndex", INT32)]),
+        ),
+    ]),
+)];
+
+const UNREGISTER_BROKER: &[Field] = &[field("BrokerId", INT32)];
+
+const ADD_RAFT_VOTER: &[Field] = &[
+    field("ClusterId", Kind::String).nullable(),
+    field("TimeoutMs", INT32),
+    field("VoterId", INT32),
+    field("VoterDirectoryId", UUID),
+    array(
+        "Listeners",
+        &Kind::Struct(&[
+            field("Name", Kind::String),
+            field("Host", Kind::String),
+            field("Port", UINT16),
+        ]),
+    ),
+];
+
+const REMOVE_RAFT_VOTER: &[Field] = &[
+    field("ClusterId", Kind::String).nullable(),
+    field("VoterId", INT32),
+    field("VoterDirectoryId", UUID),
+];
+
 const DESCRIBE_CLUSTER: &[Field] = &[
     field("IncludeClusterAuthorizedOperations", BOOL),
     field("EndpointType", INT8).since(1),
@@ -579,14 +507,18 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     ),
     // Never flexible.
     request(ApiKey::OffsetDelete, i16::MAX, OFFSET_DELETE),
+    request(ApiKey::DescribeQuorum, 0, DESCRIBE_QUORUM),
     request(ApiKey::DescribeCluster, 0, DESCRIBE_CLUSTER),
     request(ApiKey::DescribeProducers, 0, DESCRIBE_PRODUCERS),
+    request(ApiKey::UnregisterBroker, 0, UNREGISTER_BROKER),
     request(ApiKey::ListConfigResources, 0, LIST_CONFIG_RESOURCES),
     request(
         ApiKey::DescribeTopicPartitions,
         0,
         DESCRIBE_TOPIC_PARTITIONS,
     ),
+    request(ApiKey::AddRaftVoter, 0, ADD_RAFT_VOTER),
+    request(ApiKey::RemoveRaftVoter, 0, REMOVE_RAFT_VOTER),
 ];
 
 pub fn shape_of(key: ApiKey) -> Option<&'static RequestShape> {

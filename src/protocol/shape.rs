@@ -5,7 +5,8 @@
 
 use kafka_protocol::messages::ApiKey;
 
-use super::request_shapes::{Field, Kind, RequestShape, shape_of};
+use super::field::{Field, Kind};
+use super::request_shapes::{RequestShape, shape_of};
 use super::varint;
 
 /// Structs, strings and unknown tagged fields in one request. Each takes more memory than bytes on the wire, so this bounds what a request costs

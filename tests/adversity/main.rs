@@ -20,6 +20,7 @@ mod groups;
 mod large_checks;
 mod list_offsets;
 mod memory;
+mod peers;
 mod produce;
 mod retention;
 mod segment_roll;

@@ -1,15 +1,18 @@
 //! The node under test: started, stopped and killed again and again.
 
+use std::error::Error;
+use std::mem;
 use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
 use corelog::admin::Readiness;
-use corelog::broker::node::{Node, NodeListener, NodeParts};
-use corelog::broker::{Progress, StartError};
-use corelog::config::{BrokerConfig, HostPort};
-use corelog::controller::ControllerCommand;
+use corelog::broker::node::{JoiningNode, Node, NodeEvents, NodeParts};
+use corelog::broker::{Progress, StopError};
+use corelog::config::BrokerConfig;
+use corelog::controller::{ClusterView, ClusterWatch, ControllerCommand};
+use corelog::io::answer::Answer;
 use corelog::io::dir;
 use corelog::io::executor::Core;
 use corelog::io::simulation::{NodeId, Outcome, World};
@@ -23,6 +26,7 @@ use rand::rngs::StdRng;
 use crate::ledger::Place;
 
 pub const PORT: u16 = 9092;
+pub const PEER_PORT: u16 = 9093;
 const DATA: &str = "/data";
 
 /// Of each shard.
@@ -49,8 +53,16 @@ pub struct Setup {
 /// The broker of a node.
 pub struct Broker {
     node: NodeId,
-    running: Option<Node>,
+    stage: Stage,
     metrics: MetricsRegistry,
+    cluster: ClusterWatch,
+}
+
+enum Stage {
+    Off,
+    Joining(Box<JoiningNode>),
+    Opened(Node, NodeEvents),
+    Serving(Node, Answer<Result<(), StopError>>),
 }
 
 struct NoProgress;
@@ -67,14 +79,15 @@ pub enum Started {
     Serves,
     /// Killed before it served.
     Died,
-    Refused(StartError),
+    Refused(String),
 }
 
 impl Broker {
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
-            running: None,
+            stage: Stage::Off,
+            cluster: ClusterWatch::default(),
             metrics: MetricsRegistry::new(0),
         }
     }
@@ -112,7 +125,7 @@ impl Broker {
             topic: TopicId(place.topic),
             partition: PartitionIndex(place.partition),
         };
-        if let Some(node) = &self.running {
+        if let Stage::Serving(node, _) = &self.stage {
             drop(node.controller().try_send(ControllerCommand::ElectLeader {
                 partition,
                 reply: Box::new(drop),
@@ -124,41 +137,85 @@ impl Broker {
         SocketAddr::new(self.node.address(), PORT)
     }
 
-    /// Begins a process. Whatever was left of an earlier one is gone.
+    /// The cluster as its last life saw it.
+    pub fn view(&self) -> Option<Arc<ClusterView>> {
+        self.cluster.view()
+    }
+
+    pub fn serves(&self) -> bool {
+        matches!(self.stage, Stage::Serving(..))
+    }
+
+    /// Begins a process, and lets the world run until it serves or has ended.
     pub fn start(&mut self, world: &World, setup: &Setup) -> Started {
-        self.running = None;
-        world.begin_life(self.node);
-        let address = self.address();
-        let parts = parts(setup, address);
-        self.metrics = parts.metrics.clone();
-        let started = world.run_on(self.node, || {
-            dir::create_dir_all(Path::new(DATA))?;
-            Node::start(parts, &NoProgress)
+        let mut started = self.begin(world, setup);
+        world.run_until(Duration::from_secs(120), || {
+            started = started.take().or_else(|| self.go_on(world));
+            started.is_some()
         });
-        match started {
-            None => Started::Died,
-            Some(Err(refused)) => {
-                world.kill(self.node);
-                Started::Refused(refused)
+        started.unwrap_or_else(|| Started::Refused("it has not ended after two minutes".to_owned()))
+    }
+
+    /// Begins a process. Whatever was left of an earlier one is gone. `None`: `go_on` tells what becomes of it.
+    pub fn begin(&mut self, world: &World, setup: &Setup) -> Option<Started> {
+        self.stage = Stage::Off;
+        world.begin_life(self.node);
+        let parts = parts(setup, self.address());
+        (self.metrics, self.cluster) = (parts.metrics.clone(), parts.cluster.clone());
+        self.enter(world, || {
+            dir::create_dir_all(Path::new(DATA))?;
+            Ok(Stage::Joining(Box::new(JoiningNode::start(parts)?)))
+        })
+    }
+
+    /// Does what the process's main thread would have done by now. `Some` once when it begins to serve, and once when it has ended.
+    pub fn go_on(&mut self, world: &World) -> Option<Started> {
+        match mem::replace(&mut self.stage, Stage::Off) {
+            Stage::Off => None,
+            _ if !world.is_alive(self.node) => Some(Started::Died),
+            Stage::Joining(node) if node.is_answered() => self.enter(world, || {
+                let (node, events) = node.open(&NoProgress)?.serve();
+                Ok(Stage::Opened(node, events))
+            }),
+            Stage::Opened(node, events) if events.serving.is_ready() => self.enter(world, || {
+                events.serving.wait()??;
+                Ok(Stage::Serving(node, events.ended))
+            }),
+            Stage::Serving(_, ended) if ended.is_ready() => self.enter(world, || {
+                ended.wait()??;
+                Err("it has stopped unasked".into())
+            }),
+            waiting => {
+                self.stage = waiting;
+                None
             }
-            Some(Ok(node)) => {
-                if world.run_on(self.node, || node.serve()).is_none() {
-                    return Started::Died;
-                }
-                self.running = Some(node);
-                Started::Serves
+        }
+    }
+
+    fn enter(
+        &mut self,
+        world: &World,
+        step: impl FnOnce() -> Result<Stage, Box<dyn Error>>,
+    ) -> Option<Started> {
+        match world.run_on(self.node, step) {
+            None => Some(Started::Died),
+            Some(Err(why)) => {
+                world.kill(self.node);
+                Some(Started::Refused(why.to_string()))
+            }
+            Some(Ok(stage)) => {
+                self.stage = stage;
+                self.serves().then_some(Started::Serves)
             }
         }
     }
 
     /// Stops it as a signal does, and ends its process. False if it died meanwhile, or could not write everything.
     pub fn stop(&mut self, world: &World) -> bool {
-        let Some(node) = self.running.take() else {
+        let Stage::Serving(node, stopped) = mem::replace(&mut self.stage, Stage::Off) else {
             return false;
         };
-        let Some(stopped) = world.run_on(self.node, || node.stop()) else {
-            return false;
-        };
+        world.run_on(self.node, || node.stop());
         let waited = world.run_until(Duration::from_secs(120), || {
             stopped.is_ready() || !world.is_alive(self.node)
         });
@@ -176,7 +233,13 @@ impl Broker {
 }
 
 fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
-    let settings = [("log.dirs", DATA), ("node.id", "1")];
+    let peer_listener = SocketAddr::new(address.ip(), PEER_PORT);
+    let (clients, peers) = (format!("PLAINTEXT://{address}"), peer_listener.to_string());
+    let settings = [
+        ("log.dirs", DATA),
+        ("listeners", &clients),
+        ("peer.listener", &peers),
+    ];
     let own = setup
         .settings
         .iter()
@@ -188,13 +251,9 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         config,
         shard_cores: vec![Core::Unpinned; setup.shard_count],
         controller_core: Core::Unpinned,
-        listeners: vec![NodeListener {
-            address,
-            advertised: HostPort {
-                host: address.ip().to_string(),
-                port: address.port(),
-            },
-        }],
+        listeners: vec![address],
+        peer_listener,
+        cluster: ClusterWatch::default(),
         memory: MEMORY,
         tail_cache_bytes: TAIL_CACHE_BYTES,
         connections_max: 100,

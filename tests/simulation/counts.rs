@@ -17,6 +17,8 @@ pub struct Counts {
     pub resets: u64,
     pub link_cuts: u64,
     pub elections: u64,
+    pub swapped_disks: u64,
+    pub voter_changes: u64,
     pub truncations: u64,
     pub assignments: u64,
     pub confirmed: u64,
@@ -33,7 +35,7 @@ pub struct Counts {
 
 impl Counts {
     /// Work of which nothing succeeded. Many seeds without it have passed for no reason.
-    pub fn never_done(&self) -> Option<&'static str> {
+    pub fn never_done(&self, is_cluster: bool) -> Option<&'static str> {
         let work = [
             (
                 "plain produce",
@@ -45,7 +47,15 @@ impl Counts {
             ("assignment", self.assignments),
             ("truncation", self.truncations),
         ];
-        work.into_iter()
+        let of_cluster = [
+            ("admin step", self.admin),
+            ("fetch", self.read),
+            ("change of voters", self.voter_changes),
+            ("swap of a disk", self.swapped_disks),
+        ];
+        let work: &[_] = if is_cluster { &of_cluster } else { &work };
+        work.iter()
+            .copied()
             .find(|(_, count)| *count == 0)
             .map(|(what, _)| what)
     }
@@ -62,6 +72,8 @@ impl Counts {
         self.clock_jumps += other.clock_jumps;
         self.resets += other.resets;
         self.link_cuts += other.link_cuts;
+        self.swapped_disks += other.swapped_disks;
+        self.voter_changes += other.voter_changes;
         self.elections += other.elections;
         self.truncations += other.truncations;
         self.assignments += other.assignments;
@@ -82,7 +94,8 @@ impl fmt::Display for Counts {
         write!(
             f,
             "{} lives ({} starts refused for a fault), {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
-             {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations; \
+             {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations, {} swapped disks, \
+             {} changes of voters; \
              {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps; \
              {} virtual seconds, {} events, at most {} steps in a turn",
             self.lives,
@@ -99,6 +112,8 @@ impl fmt::Display for Counts {
             self.link_cuts,
             self.elections,
             self.truncations,
+            self.swapped_disks,
+            self.voter_changes,
             self.confirmed,
             self.idempotent,
             self.read,

@@ -5,6 +5,7 @@
 mod admin;
 mod broker;
 mod clients;
+mod cluster;
 mod commits;
 mod committed;
 mod consumer;

@@ -34,6 +34,9 @@ pub struct Options {
     #[arg(long, group = "which")]
     pub all_planted: bool,
 
+    /// Clusters of three and five nodes in place of single brokers
+    #[arg(long)]
+    pub cluster: bool,
     /// Runs each seed twice and compares
     #[arg(long)]
     pub twice: bool,

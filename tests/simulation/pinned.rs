@@ -31,6 +31,21 @@ const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content change
 const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];
 const REFUSED_START: &[&str] = &["a start is refused"];
 
+const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
+
+/// Whether its seed is one of `--cluster`.
+pub fn needs_cluster(planted: Planted) -> bool {
+    matches!(
+        planted,
+        Planted::VoteForgotten
+            | Planted::CommitWithoutMajority
+            | Planted::SnapshotSkipsEntry
+            | Planted::DeltaAppliedTwice
+            | Planted::TwoClustersFormed
+            | Planted::BrokerEpochReused
+    )
+}
+
 /// A seed that finds the fault, and words of which its violation has one.
 pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
     match planted {
@@ -52,5 +67,11 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::CommitBeforeWrite => (2, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (0, WRONG_PRODUCER),
         Planted::NameReusedEarly => (12, &["lost: value", "stop was not clean", "takes no value"]),
+        Planted::VoteForgotten => (0, &["a vote is taken back"]),
+        Planted::CommitWithoutMajority => (0, DISAGREEMENT),
+        Planted::SnapshotSkipsEntry => (0, DISAGREEMENT),
+        Planted::DeltaAppliedTwice => (0, DISAGREEMENT),
+        Planted::TwoClustersFormed => (0, &["a second cluster"]),
+        Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
     }
 }

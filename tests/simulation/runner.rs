@@ -15,9 +15,9 @@ use corelog::io::planted::Planted;
 use crate::clients::Clients;
 use crate::counts::Counts;
 use crate::options::{Options, PlantedFault};
-use crate::pinned;
 use crate::scenario::{self, Report};
 use crate::struck::Struck;
+use crate::{cluster, pinned};
 
 /// Within so many seeds a planted fault is found.
 const PLANTED_WITHIN: u64 = 500;
@@ -57,6 +57,19 @@ pub fn run(options: &Options) -> ExitCode {
     }
 }
 
+fn play(
+    is_cluster: bool,
+    seed: u64,
+    keeps_trace: bool,
+    planted: Option<Planted>,
+    clients: Clients,
+) -> Report {
+    match is_cluster {
+        true => cluster::run(seed, keeps_trace, planted),
+        false => scenario::run(seed, keeps_trace, planted, clients),
+    }
+}
+
 /// What some seeds came to.
 #[derive(Default)]
 struct Tally {
@@ -92,7 +105,7 @@ impl Tally {
         );
         let never_done = all
             .counts
-            .never_done()
+            .never_done(options.cluster)
             .filter(|_| seed_count >= ALL_WORK_WITHIN);
         if let Some(what) = never_done {
             println!("FAILED: no {what} succeeded in any seed");
@@ -109,12 +122,12 @@ impl Tally {
 
     fn run_one(&mut self, seed: u64, options: &Options) {
         let planted = options.planted.map(|fault| fault.0);
-        let report = scenario::run(seed, options.trace, planted, Clients::ALL);
+        let report = play(options.cluster, seed, options.trace, planted, Clients::ALL);
         self.counts.add(&report.counts);
         self.struck.add(&report.struck);
         let mut failure = report.failure.clone();
         if options.twice && failure.is_none() {
-            let again = scenario::run(seed, false, planted, Clients::ALL);
+            let again = play(options.cluster, seed, false, planted, Clients::ALL);
             if again.digest != report.digest {
                 failure = Some(format!(
                     "two runs differ: {:016x} and {:016x}",
@@ -164,22 +177,25 @@ fn tell_failure(seed: u64, failure: &str, options: &Options) -> String {
     }
     let planted = options.planted.map(|fault| fault.0);
     let mut clients = Clients::ALL;
-    for fewer in Clients::ALL.each_left_out() {
+    for fewer in Clients::ALL.each_left_out().filter(|_| !options.cluster) {
         let less = clients.without(fewer);
         let found = scenario::run(seed, false, planted, less).failure;
         if found.is_some_and(|it| kind_of(&it) == kind_of(failure)) {
             clients = less;
         }
     }
-    let Report { trace, failure, .. } = scenario::run(seed, true, planted, clients);
+    let Report { trace, failure, .. } = play(options.cluster, seed, true, planted, clients);
     let first = failure.as_deref().and_then(|it| it.lines().next());
+    if !options.cluster {
+        tell(format_args!(
+            "  it fails with {clients}: {}",
+            first.unwrap_or("not any more")
+        ));
+    }
     tell(format_args!(
-        "  it fails with {clients}: {}",
-        first.unwrap_or("not any more")
-    ));
-    tell(format_args!(
-        "  the last of {} lines (all of them: --seed {seed} --trace):",
-        trace.len()
+        "  the last of {} lines (all of them: {}--seed {seed} --trace):",
+        trace.len(),
+        if options.cluster { "--cluster " } else { "" }
     ));
     for line in &trace[trace.len().saturating_sub(TRACE_LINES_SHOWN)..] {
         let end = line.char_indices().nth(TRACE_CHARS_SHOWN);
@@ -203,9 +219,15 @@ fn kind_of(failure: &str) -> &str {
 fn find(planted: Planted, seeds: Range<u64>) -> bool {
     let (name, (_, expected)) = (PlantedFault(planted).name(), pinned::find_of(planted));
     for seed in seeds.clone() {
-        let failure = scenario::run(seed, false, Some(planted), Clients::ALL)
-            .failure
-            .unwrap_or_default();
+        let failure = play(
+            pinned::needs_cluster(planted),
+            seed,
+            false,
+            Some(planted),
+            Clients::ALL,
+        )
+        .failure
+        .unwrap_or_default();
         let is_expected = |line: &&str| expected.iter().any(|words| line.contains(words));
         if let Some(violation) = failure.lines().find(is_expected) {
             println!("{name}: found by seed {seed}: {violation}");
@@ -246,8 +268,9 @@ fn run_pinned(options: &Options) -> bool {
         let (seed, _) = pinned::find_of(planted);
         find(planted, seed..seed + 1)
     });
-    let digests = on_all_cores(|| scenario::run(7, false, None, Clients::ALL).digest);
-    let again = scenario::run(7, false, None, Clients::ALL).digest;
+    let digest =
+        || [false, true].map(|is_cluster| play(is_cluster, 7, false, None, Clients::ALL).digest);
+    let (digests, again) = (on_all_cores(digest), digest());
     let is_same = digests.iter().all(|it| *it == again);
     let verdict = if is_same { "the same" } else { "DIFFERENT" };
     println!("seed 7 again and again: {verdict}");

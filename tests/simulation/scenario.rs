@@ -215,7 +215,7 @@ impl Scenario {
             self.world.set_disk_faults(self.node, DiskFaults::default());
             match started {
                 Started::Serves => {}
-                Started::Refused(why) if is_disturbed && why.to_string().contains('/') => {
+                Started::Refused(why) if is_disturbed && why.contains('/') => {
                     // It names a file; the next start must find everything.
                     self.counts.refused_starts += 1;
                     self.lose_power_or_not(0.3);

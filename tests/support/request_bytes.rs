@@ -1,7 +1,8 @@
 //! Random valid request bodies, written by the table of shapes, and the codec's opinion of them.
 
 use bytes::{Bytes, BytesMut};
-use corelog::protocol::request_shapes::{Field, Kind, RequestShape, shape_of};
+use corelog::protocol::field::{Field, Kind};
+use corelog::protocol::request_shapes::{RequestShape, shape_of};
 use corelog::protocol::varint;
 use corelog::protocol::versions::SERVED;
 use kafka_protocol::messages::*;

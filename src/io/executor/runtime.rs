@@ -8,7 +8,9 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement, PoolPlacement};
 use super::task::Queues;
 use super::thread::{Core, ExecutorError};
 use super::{outside_work, tick, time};
-use crate::model::limits::{BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR};
+use crate::model::limits::{
+    BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS,
+};
 
 /// The first turn of an executor, which puts its guards against sleeping for ever in place, is never preempted within this time.
 const START_WITHIN_MS: u64 = 60_000;
@@ -75,10 +77,15 @@ fn pin_this_thread(core: usize) -> bool {
 }
 
 /// Runs `main` with queues and tick in place.
-pub(super) fn run<T>(executor: &LocalExecutor, name: &str, main: impl Future<Output = T>) -> T {
+pub(super) fn run<T>(
+    executor: &LocalExecutor,
+    name: &str,
+    tick_ms: u64,
+    main: impl Future<Output = T>,
+) -> T {
     executor.run(async {
         let _queues = Queues::install();
-        let _tick = tick::start(name).await;
+        let _tick = tick::start(name, tick_ms).await;
         let result = main.await;
         outside_work::ended().await;
         // Tasks that were cancelled have yet to be dropped, and files that were dropped have yet to be closed: both
@@ -102,7 +109,7 @@ pub fn block_on<T>(main: impl Future<Output = T>) -> T {
         READ_MEMORY_BYTES_PER_EXECUTOR,
     )
     .unwrap_or_else(|error| panic!("{error}"));
-    run(&executor, "block-on", main)
+    run(&executor, "block-on", TICK_MS, main)
 }
 
 #[cfg(test)]
@@ -146,7 +153,7 @@ mod tests {
                 READ_MEMORY_BYTES_PER_EXECUTOR,
             )
             .expect("an executor");
-            run(&executor, "parks", async {
+            run(&executor, "parks", TICK_MS, async {
                 for _ in 0..YIELD_COUNT {
                     yield_now().await;
                 }

@@ -8,7 +8,10 @@ use crossbeam::channel;
 use super::{abort, runtime, task};
 #[cfg(feature = "simulation")]
 use crate::io::simulation;
-use crate::model::limits::READ_MEMORY_BYTES_PER_EXECUTOR;
+use crate::model::limits::{READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS};
+
+/// At `TICK_MS` an executor that has nothing to do takes 0.6 % of a core. This is still within a period of `pulse`.
+const TICK_MS_OF_SMALL_EXECUTOR: u64 = 40;
 
 /// The stack of an executor's thread; only what is touched takes memory.
 const EXECUTOR_STACK_BYTES: usize = 8 * 1024 * 1024;
@@ -36,11 +39,11 @@ pub enum Core {
     Unpinned,
 }
 
-/// Where what blocks is done, for an executor.
+/// See `spawn` and `spawn_small`.
 #[derive(Clone, Copy, Debug)]
-enum BlockingThreads {
-    Anywhere,
-    OnItsCore,
+enum Size {
+    Full,
+    Small,
 }
 
 /// The cores that this process may use, by number.
@@ -86,7 +89,7 @@ where
     F: FnOnce() -> M + Send + 'static,
     M: Future<Output = T> + 'static,
 {
-    spawn_with(name, core, BlockingThreads::Anywhere, main)
+    spawn_with(name, core, Size::Full, main)
 }
 
 /// The same for an executor that reads no logs: it registers next to no memory for disk reads, and its blocking threads stay on its core.
@@ -100,13 +103,13 @@ where
     F: FnOnce() -> M + Send + 'static,
     M: Future<Output = T> + 'static,
 {
-    spawn_with(name, core, BlockingThreads::OnItsCore, main)
+    spawn_with(name, core, Size::Small, main)
 }
 
 fn spawn_with<T, F, M>(
     name: &str,
     core: Core,
-    blocking: BlockingThreads,
+    size: Size,
     main: F,
 ) -> Result<ExecutorThread<T>, ExecutorError>
 where
@@ -124,11 +127,9 @@ where
     let thread_name = name.to_owned();
     let run = move || {
         abort::abort_process_on_panic_here();
-        let built = match blocking {
-            BlockingThreads::Anywhere => {
-                runtime::build(&thread_name, core, READ_MEMORY_BYTES_PER_EXECUTOR)
-            }
-            BlockingThreads::OnItsCore => runtime::pin(&thread_name, core).and_then(|()| {
+        let built = match size {
+            Size::Full => runtime::build(&thread_name, core, READ_MEMORY_BYTES_PER_EXECUTOR),
+            Size::Small => runtime::pin(&thread_name, core).and_then(|()| {
                 runtime::build(&thread_name, core, READ_MEMORY_BYTES_OF_SMALL_EXECUTOR)
             }),
         };
@@ -140,7 +141,11 @@ where
             .send(built)
             .expect("whoever spawns waits for this one message");
         let executor = executor?;
-        Some(runtime::run(&executor, &thread_name, async move {
+        let tick_ms = match size {
+            Size::Full => TICK_MS,
+            Size::Small => TICK_MS_OF_SMALL_EXECUTOR,
+        };
+        Some(runtime::run(&executor, &thread_name, tick_ms, async move {
             task::spawn_foreground(main()).await
         }))
     };

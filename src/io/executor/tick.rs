@@ -22,13 +22,12 @@ use crate::io::disk;
 use crate::io::event::Event;
 #[cfg(feature = "simulation")]
 use crate::io::simulation;
-use crate::model::limits::TICK_MS;
 
 thread_local! {
     static TICKS: RefCell<Event> = RefCell::new(Event::new());
 }
 
-/// Ready at this executor's next tick, at most `TICK_MS` from now unless the core is busy: for retries that nothing
+/// Ready at this executor's next tick, on a shard at most `TICK_MS` from now unless the core is busy: for retries that nothing
 /// else wakes.
 pub fn next_tick() -> impl Future<Output = ()> {
     #[cfg(feature = "simulation")]
@@ -40,12 +39,12 @@ pub fn next_tick() -> impl Future<Output = ()> {
 
 /// Starts the tick of this thread's executor; it stops with the guard. Does not wait; from its first turn on the task that calls is
 /// woken in the place of the tick's, which has yet to have one.
-pub(super) async fn start(name: &str) -> TickGuard {
+pub(super) async fn start(name: &str, tick_ms: u64) -> TickGuard {
     let ticks = Event::new();
     TICKS.set(ticks.clone());
     let heart = pulse::watch(name);
     take_wakes(&heart).await;
-    let task = task::spawn_foreground(beat(ticks, Arc::clone(&heart)));
+    let task = task::spawn_foreground(beat(ticks, Arc::clone(&heart), tick_ms));
     TickGuard { heart, _task: task }
 }
 
@@ -69,10 +68,10 @@ async fn take_wakes(heart: &Heart) {
     .await;
 }
 
-async fn beat(ticks: Event, heart: Arc<Heart>) {
+async fn beat(ticks: Event, heart: Arc<Heart>, tick_ms: u64) {
     take_wakes(&heart).await;
     loop {
-        time::sleep(Duration::from_millis(TICK_MS)).await;
+        time::sleep(Duration::from_millis(tick_ms)).await;
         heart.beat();
         disk::collect_returned_reads();
         ticks.notify();

@@ -3,6 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
+use std::mem::ManuallyDrop;
 use std::net::{Shutdown, SocketAddr};
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd, RawFd};
 use std::pin::Pin;
@@ -12,12 +13,13 @@ use futures_lite::io::{AsyncRead, AsyncWrite};
 use glommio::net::TcpStream;
 use socket2::SockRef;
 
+use super::Accepted;
 use super::error::{ConnectionOperation, NetError, io_error};
 use crate::io::executor::yield_if_needed;
 #[cfg(test)]
 use crate::io::recv::RecvBuf;
 #[cfg(feature = "simulation")]
-use crate::io::simulation::{self, SimulatedStream};
+use crate::io::simulation::{self, SimulatedAccepted, SimulatedStream};
 
 /// The most slices that one sendmsg takes (the kernel's UIO_MAXIOV).
 const SLICES_PER_CALL_MAX: usize = 1024;
@@ -157,6 +159,30 @@ pub struct Reader {
 }
 
 impl Reader {
+    /// Takes the connection from this executor, so that another one may go on with what has not been read. Panics if `writer` is not its
+    /// other half.
+    pub fn release(self, writer: Writer) -> io::Result<Accepted> {
+        drop(writer);
+        // Dropping the stream would end the connection.
+        let stream = ManuallyDrop::new(Rc::into_inner(self.stream).expect("both halves are here"));
+        // SAFETY: the stream is never dropped, and its socket is not used through it again.
+        match unsafe { std::ptr::read(&raw const stream.socket) } {
+            Socket::Real {
+                tcp: _open,
+                descriptor,
+            } => {
+                // SAFETY: the descriptor is open as long as `_open`, which is beyond the clone.
+                let socket = unsafe { BorrowedFd::borrow_raw(descriptor) }.try_clone_to_owned()?;
+                Accepted::new(socket.into())
+            }
+            #[cfg(feature = "simulation")]
+            Socket::Simulated(socket) => Ok(Accepted::simulated(SimulatedAccepted::new(
+                socket,
+                stream.peer,
+            ))),
+        }
+    }
+
     /// Waits for bytes and copies as many as there are and fit; 0 is the end of the stream. Large buffers are cheap:
     /// what has arrived is taken by one call, and each call that empties the socket costs a poll. Panics if `buffer`
     /// is empty.

@@ -65,6 +65,11 @@ impl NetError {
         )
     }
 
+    /// The peer's machine says that nobody listens there.
+    pub fn is_refused(&self) -> bool {
+        matches!(self, Self::Connection { source, .. } if source.kind() == io::ErrorKind::ConnectionRefused)
+    }
+
     pub(super) fn bind(address: SocketAddr, source: io::Error) -> Self {
         match source.kind() {
             io::ErrorKind::AddrInUse => Self::AddressInUse { address },

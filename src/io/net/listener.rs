@@ -186,7 +186,12 @@ enum Arrived {
 }
 
 impl Accepted {
-    fn new(socket: TcpStream) -> io::Result<Self> {
+    #[cfg(feature = "simulation")]
+    pub(super) fn simulated(accepted: SimulatedAccepted) -> Self {
+        Self(Arrived::Simulated(accepted))
+    }
+
+    pub(super) fn new(socket: TcpStream) -> io::Result<Self> {
         let peer = socket.peer_addr()?;
         // Without it a reply in several segments waits for the client's delayed acknowledgement: 40 ms.
         socket.set_nodelay(true)?;

@@ -7,9 +7,11 @@
 mod connection;
 mod error;
 mod listener;
+mod name;
 #[cfg(test)]
 mod tests;
 
 pub use connection::{Closer, Connection, LowWaterMark, Reader, Writer};
 pub use error::{ConnectionOperation, NetError};
 pub use listener::{Accepted, BoundListener, Listener, bind};
+pub use name::resolve;

@@ -32,6 +32,12 @@ pub(in crate::io) fn planted_here() -> Option<Planted> {
     here().and(PLANTED.get())
 }
 
+/// How often the machine of the code that runs has started anew.
+pub(in crate::io) fn boot_count() -> Option<u32> {
+    let node = here()?.node;
+    Some(world().state.borrow().node(node).boot_count)
+}
+
 pub(super) fn plant(planted: Option<Planted>) {
     PLANTED.set(planted);
 }

@@ -45,8 +45,9 @@ pub(in crate::io) use task::{SimulatedTask, spawn};
 
 #[cfg(test)]
 pub use alone::{TestDisk, run_alone};
+pub(in crate::io) use context::boot_count;
 pub use disk::PowerLoss;
 pub use faults::{DiskFaults, NetworkFaults};
 pub use node::NodeId;
 pub(in crate::io) use world::truncation_interval;
-pub use world::{Outcome, World, tell};
+pub use world::{DiskCopy, Outcome, Running, World, tell};

@@ -279,6 +279,10 @@ pub(in crate::io) struct SimulatedAccepted {
 }
 
 impl SimulatedAccepted {
+    pub fn new(stream: SimulatedStream, peer: SocketAddr) -> Self {
+        Self { stream, peer }
+    }
+
     pub fn peer_addr(&self) -> SocketAddr {
         self.peer
     }

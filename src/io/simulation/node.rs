@@ -45,6 +45,8 @@ pub(super) struct Node {
     pub life: Life,
     /// How many lives there were.
     pub lives: u32,
+    /// How often the machine has started anew.
+    pub boot_count: u32,
     /// Operations of the disk since the node was added.
     pub disk_operations: u64,
     /// The operation in which the process is killed.
@@ -70,6 +72,7 @@ impl Node {
             clock_rest: 0,
             life: Life::Off,
             lives: 0,
+            boot_count: 0,
             disk_operations: 0,
             killed_at: None,
             killed_at_word: None,

@@ -17,7 +17,7 @@ use rand::{RngExt, SeedableRng};
 use super::blocking::Call;
 use super::context::{self, Here, enter};
 use super::device::DeviceCall;
-use super::disk::PowerLoss;
+use super::disk::{Disk, PowerLoss};
 use super::faults::{DiskFaults, NetworkFaults};
 use super::network::Network;
 use super::node::{Life, Node, NodeId};
@@ -305,6 +305,19 @@ impl World {
         state.tell(format_args!("node {} loses its power: {loss:?}", node.0));
         let disk = &mut state.nodes[node.index()].disk;
         disk.lose_power(loss, &mut state.rng);
+        state.node_mut(node).boot_count += 1;
+    }
+
+    /// The disk of a node that has no process, as it is now.
+    pub fn copy_disk(&self, node: NodeId) -> DiskCopy {
+        assert!(!self.is_alive(node), "a disk is copied at rest");
+        DiskCopy(self.shared.state.borrow().node(node).disk.clone())
+    }
+
+    /// Puts another disk into a node that has no process.
+    pub fn replace_disk(&self, node: NodeId, disk: &DiskCopy) {
+        assert!(!self.is_alive(node), "a disk is replaced at rest");
+        self.shared.state.borrow_mut().node_mut(node).disk = disk.0.clone();
     }
 
     pub fn is_alive(&self, node: NodeId) -> bool {
@@ -436,6 +449,10 @@ impl Drop for World {
         context::plant(None);
     }
 }
+
+/// See [`World::copy_disk`].
+#[derive(Debug)]
+pub struct DiskCopy(Disk);
 
 /// An executor under way.
 #[derive(Debug)]

@@ -27,13 +27,13 @@ impl PartitionTable {
         self.open.borrow().get(&id).cloned()
     }
 
-    /// The partition if this broker leads it, or what its clients are told.
+    /// The partition if this broker leads it, or what its clients are told. That it exists has been seen in an image.
     pub fn led(&self, id: TopicPartition) -> Result<Rc<HostedPartition>, PartitionError> {
         let Some(partition) = self.get(id) else {
             let pending = self.pending.borrow();
             return Err(pending
                 .get(&id)
-                .map_or(PartitionError::Unknown(id), |it| it.why.clone()));
+                .map_or(PartitionError::NotLeader, |it| it.why.clone()));
         };
         partition.leader_epoch()?;
         Ok(partition)
@@ -103,7 +103,7 @@ mod tests {
             table.insert(partition);
             assert!(table.led(id).is_ok() && table.pending().is_empty());
             assert!(table.remove(id) && !table.remove(id));
-            assert!(matches!(table.led(id), Err(PartitionError::Unknown(_))));
+            assert!(matches!(table.led(id), Err(PartitionError::NotLeader)));
         });
     }
 }

@@ -143,13 +143,8 @@ impl MetadataApplier {
     }
 
     fn take_broker_settings(&self, image: &MetadataImage) {
-        let config = self.context.config();
-        let (cluster, node) = (
-            image.broker_settings(None),
-            image.broker_settings(Some(config.node_id)),
-        );
         // The controller has made the same of them, so that this cannot fail.
-        match config.with_online(&cluster, &node) {
+        match image.config_of(&self.context.config()) {
             Ok(config) => self.context.set_config(Arc::new(config)),
             Err(error) => {
                 tracing::error!(%error, "the settings set online do not hold together; those before stay")
@@ -160,7 +155,9 @@ impl MetadataApplier {
     /// The new partitions that belong here.
     fn created_by(&self, delta: &MetadataDelta) -> Vec<PartitionToOpen> {
         let created = delta.topics.iter().flat_map(|it| it.created_partitions());
+        let node = self.context.config().node_id;
         let created = created
+            .filter(|(_, _, it)| it.replicas.contains(&node))
             .filter(|(_, id, _)| self.context.router().owner_of(*id) == self.context.router().me());
         created
             .map(|(topic, partition, _)| PartitionToOpen {

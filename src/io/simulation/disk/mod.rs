@@ -32,7 +32,7 @@ const ROOT: Inode = Inode(1);
 
 type Names = BTreeMap<OsString, Inode>;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Node {
     body: Body,
     link_count: u64,
@@ -42,13 +42,13 @@ struct Node {
     modified_ms: i64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 enum Body {
     File(FileBody),
     Directory { now: Names, durable: Names },
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 struct FileBody {
     now: Content,
     durable: Content,
@@ -75,7 +75,7 @@ impl FileBody {
 /// The number of a change that no later sync covers.
 const ABANDONED: u64 = u64::MAX;
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Unsynced {
     number: u64,
     change: Change,
@@ -100,7 +100,7 @@ pub(in crate::io) struct Stat {
     pub modified_ms: i64,
 }
 
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Disk {
     nodes: BTreeMap<Inode, Node>,
     next: u64,

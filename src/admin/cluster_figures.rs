@@ -1,0 +1,117 @@
+//! The cluster on `/metrics`, as this node sees it.
+
+use std::fmt;
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use crate::controller::{ClusterView, ClusterWatch};
+use crate::metadata::{Member, Seat};
+
+/// A name, its help, and how it is read.
+type Figure<Read> = (&'static str, &'static str, Read);
+type OfCluster = fn(&ClusterView) -> f64;
+type OfNode = fn(&ClusterView, &Member) -> Option<u64>;
+
+const OF_CLUSTER: &[Figure<OfCluster>] = &[
+    (
+        "corelog_controller_id",
+        "The node that this one hears as the controller; -1 if none",
+        |it| it.leader.map_or(-1, |node| node.0).into(),
+    ),
+    (
+        "corelog_controller_term",
+        "Raft's term at this node",
+        |it| it.term as f64,
+    ),
+    (
+        "corelog_image_version",
+        "The last entry of the metadata log that this node has applied",
+        |it| it.image.version().0 as f64,
+    ),
+    (
+        "corelog_image_age_seconds",
+        "How long ago this node's image was known to be the controller's",
+        |it| it.image_age.as_secs_f64(),
+    ),
+    (
+        "corelog_feature_level",
+        "The finalized feature level of the cluster",
+        |it| it.image.nodes().feature_level().into(),
+    ),
+    (
+        "corelog_brokers",
+        "Brokers that are registered and not fenced",
+        |it| {
+            it.image
+                .nodes()
+                .brokers()
+                .filter(|it| !it.is_fenced)
+                .count() as f64
+        },
+    ),
+    (
+        "corelog_heartbeat_gap_max_seconds",
+        "The longest that this voter has waited between two heartbeats of a broker",
+        |it| it.heartbeat_gap_max.as_secs_f64(),
+    ),
+];
+
+const OF_NODES: &[Figure<OfNode>] = &[
+    ("corelog_node_voter", "1 if the node is a voter", |_, it| {
+        Some((it.seat == Seat::Voter).into())
+    }),
+    (
+        "corelog_node_image_version",
+        "The last entry that the controller knows the node to have",
+        |view, it| Some(view.progress(it.node)?.matched),
+    ),
+    (
+        "corelog_broker_epoch",
+        "The epoch of the broker's registration",
+        |view, it| Some(view.image.nodes().broker(it.node)?.epoch.0),
+    ),
+    (
+        "corelog_broker_fenced",
+        "1 if the broker is fenced",
+        |view, it| Some(view.image.nodes().broker(it.node)?.is_fenced.into()),
+    ),
+];
+
+#[derive(Debug)]
+pub(super) struct ClusterFigures(pub ClusterWatch);
+
+impl Collector for ClusterFigures {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let help = "Connections, frames and messages that the peer listener has refused";
+        let mut family =
+            encoder.encode_descriptor("corelog_peer_refusals", help, None, MetricType::Counter)?;
+        for (reason, count) in self.0.refusals().by_reason() {
+            ConstCounter::new(count).encode(family.encode_family(&[("reason", reason)])?)?;
+        }
+        let Some(view) = self.0.view() else {
+            return Ok(());
+        };
+        for (name, help, read) in OF_CLUSTER {
+            ConstGauge::new(read(&view)).encode(encoder.encode_descriptor(
+                name,
+                help,
+                None,
+                MetricType::Gauge,
+            )?)?;
+        }
+        for (name, help, read) in OF_NODES {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for member in view.image.nodes().members() {
+                if let Some(value) = read(&view, member) {
+                    ConstGauge::new(value)
+                        .encode(family.encode_family(&[("node", member.node.0)])?)?;
+                }
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! The brokers as one client may reach them: by the listener of the name that it came by.
+
+use std::sync::Arc;
+
+use kafka_protocol::messages::BrokerId;
+
+use crate::api::admin_context::AdminContext;
+use crate::config::HostPort;
+use crate::metadata::{MetadataImage, Nodes, Partition, Registration};
+use crate::model::NodeId;
+
+pub struct Brokers<'a> {
+    image: Arc<MetadataImage>,
+    listener: &'a str,
+    me: NodeId,
+}
+
+impl<'a> Brokers<'a> {
+    pub fn of(context: &'a impl AdminContext) -> Self {
+        Self {
+            image: context.image(),
+            listener: context.listener(),
+            me: context.config().node_id,
+        }
+    }
+
+    /// The one that answers is always among them: a client that is told of none has nobody to ask again.
+    pub fn all(&self, with_fenced: bool) -> impl Iterator<Item = (&Registration, &HostPort)> {
+        let listed = self
+            .image
+            .nodes()
+            .brokers()
+            .filter(move |it| with_fenced || !it.is_fenced || it.node == self.me);
+        listed.filter_map(|it| Some((it, it.listener(self.listener)?)))
+    }
+
+    pub fn address_of(&self, node: NodeId) -> Option<&HostPort> {
+        self.all(false)
+            .find(|(it, _)| it.node == node)
+            .map(|(_, address)| address)
+    }
+
+    /// Every broker takes admin requests: the controller is named if clients can reach it, else the first one.
+    pub fn controller(&self) -> BrokerId {
+        let controller = self
+            .image
+            .nodes()
+            .controller()
+            .filter(|it| self.address_of(*it).is_some());
+        BrokerId(
+            controller
+                .or_else(|| Some(self.all(false).next()?.0.node))
+                .unwrap_or(self.me)
+                .0,
+        )
+    }
+}
+
+pub fn offline_replicas(nodes: &Nodes, partition: &Partition) -> Vec<BrokerId> {
+    partition
+        .replicas
+        .iter()
+        .filter(|it| !nodes.serves(**it))
+        .map(|it| BrokerId(it.0))
+        .collect()
+}

@@ -1,0 +1,112 @@
+//! DescribeQuorum (key 55), versions 0 to 2. KIP-595, KIP-836 (times, from version 1 on), KIP-853 (directories and listeners, from 2 on).
+//!
+//! Any broker answers, with what the controller told it at its last heartbeat. An entry's offset is its index.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::describe_quorum_response::{
+    Listener, Node, PartitionData, ReplicaState, TopicData,
+};
+use kafka_protocol::messages::{
+    BrokerId, DescribeQuorumRequest, DescribeQuorumResponse, TopicName,
+};
+use uuid::Uuid;
+
+use crate::api::context::ApiContext;
+use crate::api::text::{message, text};
+use crate::controller::ClusterView;
+use crate::metadata::{Member, Seat};
+use crate::model::TimestampMs;
+use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
+
+const DIRECTORIES_FROM: i16 = 2;
+
+pub async fn handle(
+    context: ApiContext,
+    request: DescribeQuorumRequest,
+    version: i16,
+) -> DescribeQuorumResponse {
+    let response = DescribeQuorumResponse::default().with_error_message(None);
+    let asked = request.topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|it| (topic.topic_name.as_str(), it.partition_index))
+    });
+    if !asked.eq([(CLUSTER_METADATA_TOPIC, 0)]) {
+        return response.with_error_code(ResponseError::UnknownTopicOrPartition.code());
+    }
+    let view = context
+        .cluster
+        .view()
+        .expect("a broker that serves has joined");
+    let log = describe(&view, context.shard.clock().now(), version);
+    let nodes = view
+        .image
+        .nodes()
+        .members()
+        .filter(|_| version >= DIRECTORIES_FROM)
+        .map(|it| {
+            let listener = Listener::default()
+                .with_name(text("CONTROLLER"))
+                .with_host(text(&it.address.host))
+                .with_port(it.address.port);
+            Node::default()
+                .with_node_id(BrokerId(it.node.0))
+                .with_listeners(vec![listener])
+        });
+    let topic = TopicData::default()
+        .with_topic_name(TopicName(text(CLUSTER_METADATA_TOPIC)))
+        .with_partitions(vec![log]);
+    response
+        .with_topics(vec![topic])
+        .with_nodes(nodes.collect())
+}
+
+fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData {
+    let end_after = |index: u64| (index as i64).saturating_add(1);
+    let state = |member: &Member| {
+        let progress = view.progress(member.node);
+        let heard_at = progress
+            .and_then(|it| it.silent_ms)
+            .map_or(-1, |it| now.0.saturating_sub_unsigned(it));
+        ReplicaState::default()
+            .with_replica_id(BrokerId(member.node.0))
+            .with_replica_directory_id(if version >= DIRECTORIES_FROM {
+                Uuid::from_u128(member.directory.0)
+            } else {
+                Uuid::nil()
+            })
+            .with_log_end_offset(
+                progress
+                    .filter(|it| it.matched > 0)
+                    .map_or(-1, |it| end_after(it.matched)),
+            )
+            .with_last_fetch_timestamp(heard_at)
+            .with_last_caught_up_timestamp(
+                if progress.is_some_and(|it| it.matched >= view.report.version.0) {
+                    heard_at
+                } else {
+                    -1
+                },
+            )
+    };
+    let nodes = view.image.nodes();
+    let log = PartitionData::default()
+        .with_leader_id(BrokerId(view.leader.map_or(-1, |it| it.0)))
+        .with_leader_epoch(i32::try_from(view.term).unwrap_or(i32::MAX))
+        .with_high_watermark(end_after(view.report.version.max(view.image.version()).0))
+        .with_current_voters(nodes.voters().map(state).collect())
+        .with_observers(
+            nodes
+                .members()
+                .filter(|it| it.seat != Seat::Voter)
+                .map(state)
+                .collect(),
+        );
+    match view.leader {
+        Some(_) => log.with_error_message(None),
+        None => log
+            .with_error_code(ResponseError::NotLeaderOrFollower.code())
+            .with_error_message(message("this broker hears no controller")),
+    }
+}

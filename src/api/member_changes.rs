@@ -1,0 +1,98 @@
+//! AddRaftVoter (key 80) and RemoveRaftVoter (key 81) of KIP-853, and UnregisterBroker (key 64) of KIP-631; each in version 0.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, AddRaftVoterResponse, RemoveRaftVoterRequest, RemoveRaftVoterResponse,
+    UnregisterBrokerRequest, UnregisterBrokerResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::admin_context::AdminContext;
+use crate::api::error_code;
+use crate::api::text::message;
+use crate::controller::{ControllerCommand, MemberChange};
+use crate::metadata::DirectoryId;
+use crate::model::NodeId;
+
+/// The request's listeners are not needed: a node tells the cluster itself where it listens.
+pub async fn add_voter(
+    context: impl AdminContext,
+    request: AddRaftVoterRequest,
+    _version: i16,
+) -> AddRaftVoterResponse {
+    let change = MemberChange::AddVoter(DirectoryId(request.voter_directory_id.as_u128()));
+    let (code, why) = ask(
+        &context,
+        request.cluster_id,
+        NodeId(request.voter_id),
+        change,
+    )
+    .await;
+    AddRaftVoterResponse::default()
+        .with_error_code(code)
+        .with_error_message(why)
+}
+
+pub async fn remove_voter(
+    context: impl AdminContext,
+    request: RemoveRaftVoterRequest,
+    _version: i16,
+) -> RemoveRaftVoterResponse {
+    let change = MemberChange::RemoveVoter(DirectoryId(request.voter_directory_id.as_u128()));
+    let (code, why) = ask(
+        &context,
+        request.cluster_id,
+        NodeId(request.voter_id),
+        change,
+    )
+    .await;
+    RemoveRaftVoterResponse::default()
+        .with_error_code(code)
+        .with_error_message(why)
+}
+
+pub async fn unregister(
+    context: impl AdminContext,
+    request: UnregisterBrokerRequest,
+    _version: i16,
+) -> UnregisterBrokerResponse {
+    let (code, why) = ask(
+        &context,
+        None,
+        NodeId(request.broker_id.0),
+        MemberChange::Unregister,
+    )
+    .await;
+    UnregisterBrokerResponse::default()
+        .with_error_code(code)
+        .with_error_message(why)
+}
+
+/// Completes with an error code and its message; without an error the change is committed.
+async fn ask(
+    context: &impl AdminContext,
+    cluster: Option<StrBytes>,
+    node: NodeId,
+    change: MemberChange,
+) -> (i16, Option<StrBytes>) {
+    let own = context.image().cluster_id().to_string();
+    if cluster.is_some_and(|it| it.as_str() != own) {
+        return (
+            ResponseError::InconsistentClusterId.code(),
+            message(format!("this is cluster {own}")),
+        );
+    }
+    match context
+        .controller()
+        .ask(|reply| ControllerCommand::ChangeMember {
+            node,
+            change,
+            reply,
+        })
+        .await
+    {
+        Ok(Ok(())) => (0, None),
+        Ok(Err(error)) => (error_code::of_member(&error, change).code(), message(error)),
+        Err(gone) => (error_code::CONTROLLER_GONE.code(), message(gone)),
+    }
+}

@@ -1,0 +1,180 @@
+//! A node's life, as the main task of the controller's executor leads it.
+//!
+//! ```text
+//! join the cluster -> register, fenced -> (its process recovers the logs) -> be unfenced -> serve -> stop the shards -> mark the stop clean
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::controller::{ControllerCommand, ControllerError, Life};
+use crate::io::answer::{Answer, AnswerSender, answer};
+use crate::io::executor;
+use crate::io::mesh::{ForeignReceiver, ForeignSender};
+use crate::metadata::{MetadataImage, Registration};
+use crate::metrics::MetricsRegistry;
+use crate::model::limits::DRAIN_MS;
+use crate::peer::ShardStream;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{Command, Message};
+
+use super::StopError;
+use super::controller_executor::ControllerExecutor;
+use super::metadata_publisher::MetadataPublisher;
+use super::shard_lanes::ShardLanes;
+
+pub struct NodeLife {
+    /// `None`: it is no broker.
+    pub registration: Option<Registration>,
+    pub boot_id: u128,
+    /// Told an image that holds the registration.
+    pub joined: AnswerSender<Result<Arc<MetadataImage>, ControllerError>>,
+    pub service: Answer<Service>,
+}
+
+/// What the process hands over when the logs are open.
+pub struct Service {
+    pub shards: Option<StartedShards>,
+    pub serving: AnswerSender<Result<(), ControllerError>>,
+    pub stop: ForeignReceiver<()>,
+    pub ended: AnswerSender<Result<(), StopError>>,
+}
+
+pub struct StartedShards {
+    /// What they have started with.
+    pub image: Arc<MetadataImage>,
+    pub lanes: ShardLanes,
+    pub streams: Vec<ForeignSender<ShardStream>>,
+    pub ended: Vec<Answer<()>>,
+    pub metrics: MetricsRegistry,
+}
+
+impl NodeLife {
+    /// Completes when the node has ended, or its start has.
+    pub async fn lead(self, controller: &ControllerExecutor) {
+        self.joined.send(
+            controller
+                .unless_failed(join(controller, self.registration, self.boot_id))
+                .await,
+        );
+        let Ok(Service {
+            shards,
+            serving,
+            mut stop,
+            ended,
+        }) = self.service.await
+        else {
+            return;
+        };
+        if let Some(shards) = &shards
+            && let Err(failure) = controller.unless_failed(serve(controller, shards)).await
+        {
+            return serving.send(Err(failure));
+        }
+        controller.tell(|it, _| it.note_started());
+        serving.send(Ok(()));
+        let mut result = controller
+            .unless_failed(stop.recv())
+            .await
+            .map(drop)
+            .map_err(StopError::Controller);
+        if let Some(shards) = shards {
+            result = result.and(stop_shards(shards.lanes, shards.ended).await);
+            if result.is_ok() {
+                // Without the mark the next registration only claims less than is true.
+                let _unmarked = controller
+                    .unless_failed(mark(controller, Life::Stopped))
+                    .await;
+            }
+        }
+        ended.send(result);
+    }
+}
+
+async fn join(
+    controller: &ControllerExecutor,
+    mut unregistered: Option<Registration>,
+    boot_id: u128,
+) -> Arc<MetadataImage> {
+    controller.until(|it, now| it.has_joined(now)).await;
+    while let Some(broker) = unregistered.clone() {
+        let (sender, registered) = answer();
+        controller.tell(|it, now| {
+            it.submit(
+                ControllerCommand::Register {
+                    broker,
+                    reply: Box::new(|it| sender.send(it)),
+                },
+                now,
+            )
+        });
+        match registered.await {
+            Ok(Ok(epoch)) => {
+                controller.tell(|it, _| it.set_epoch(epoch));
+                mark(controller, Life::Running { boot_id }).await;
+                unregistered = None;
+            }
+            Ok(Err(_)) | Err(_) => controller.until(|it, now| it.has_joined(now)).await,
+        }
+    }
+    controller.find(|it, now| it.view(now)).await.image
+}
+
+/// Completes when the shards lead their partitions and have been told to take clients.
+async fn serve(controller: &ControllerExecutor, shards: &StartedShards) {
+    controller.tell(|it, now| it.offer_to_serve(now));
+    let unfenced = controller
+        .find(|it, now| {
+            it.view(now)
+                .filter(|view| view.image.nodes().serves(view.node))
+        })
+        .await;
+    let publisher = MetadataPublisher::start(
+        shards.image.clone(),
+        shards.lanes.clone(),
+        shards.metrics.clone(),
+    );
+    controller.attach_shards(publisher.clone(), shards.streams.clone());
+    let (sender, followed) = answer();
+    publisher.offer(&unfenced.image);
+    publisher.reply_when_followed(Box::new(|it| sender.send(it)));
+    publisher.send_next();
+    drop(followed.await);
+    for lane in shards.lanes.iter() {
+        lane.send(Message::Start).await;
+    }
+}
+
+/// Completes when the mark is synced, or could not be.
+async fn mark(controller: &ControllerExecutor, life: Life) {
+    controller.tell(|it, _| it.set_life(life));
+    controller.until(|it, _| it.is_life_settled()).await;
+}
+
+/// Clients first, then what is in memory. Completes when that is synced.
+async fn stop_shards(shards: ShardLanes, ended: Vec<Answer<()>>) -> Result<(), StopError> {
+    let mut stopped = Vec::with_capacity(shards.count());
+    for shard in shards.iter() {
+        let (reply, answer) = ReplyTo::outside();
+        shard.send(Message::Command(Command::Stop(reply))).await;
+        stopped.push(answer);
+    }
+    let mut failures = Vec::new();
+    for answer in stopped {
+        match answer.await {
+            Ok(stopped) => failures.extend(stopped.err()),
+            Err(_) => failures.push("a shard ended without an answer".to_owned()),
+        }
+    }
+    for shard in shards.iter() {
+        shard.send(Message::End).await;
+    }
+    for shard in ended {
+        // A shard closes its connections at the latest after `DRAIN_MS`.
+        let _late = executor::timeout(Duration::from_millis(2 * DRAIN_MS), shard).await;
+    }
+    match failures.is_empty() {
+        true => Ok(()),
+        false => Err(StopError::Unwritten(failures.join("; "))),
+    }
+}

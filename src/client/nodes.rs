@@ -1,0 +1,170 @@
+//! The nodes of a cluster: which are brokers, which vote, and making one vote.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::add_raft_voter_request::Listener;
+use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, ApiKey, DescribeClusterRequest, DescribeQuorumRequest,
+    DescribeQuorumResponse, RemoveRaftVoterRequest,
+};
+use serde::Serialize;
+use uuid::Uuid;
+
+use super::cluster::Cluster;
+use super::error::ClientError;
+use super::metadata::{host_and_port, topic_name};
+use crate::metadata::DirectoryId;
+use crate::model::NodeId;
+use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
+
+/// As the broker that was asked knows it.
+#[derive(Debug, Default, Serialize)]
+pub struct DescribedCluster {
+    pub cluster_id: String,
+    pub controller: Option<i32>,
+    pub term: i32,
+    pub image_version: i64,
+    pub nodes: Vec<DescribedNode>,
+}
+
+#[derive(Debug, Default, Serialize)]
+pub struct DescribedNode {
+    pub id: i32,
+    pub voter: bool,
+    pub directory_id: Option<String>,
+    /// The last entry of the metadata log that it has.
+    pub image_version: Option<i64>,
+    pub peer: Option<String>,
+    /// `None`: it is no broker.
+    pub client: Option<String>,
+    pub rack: Option<String>,
+    pub fenced: bool,
+}
+
+impl Cluster {
+    pub fn describe(&mut self) -> Result<DescribedCluster, ClientError> {
+        let (contact, quorum) = (self.contact(), self.quorum()?);
+        let cluster = self.ask(&contact, |broker| {
+            let response = broker
+                .call(&DescribeClusterRequest::default().with_include_fenced_brokers(true))?;
+            broker.refuse_error(
+                ApiKey::DescribeCluster,
+                "the cluster",
+                response.error_code,
+                response.error_message.as_deref(),
+            )?;
+            Ok(response)
+        })?;
+        let mut described = DescribedCluster {
+            cluster_id: cluster.cluster_id.to_string(),
+            ..DescribedCluster::default()
+        };
+        let mut nodes: BTreeMap<i32, DescribedNode> = BTreeMap::new();
+        for log in quorum.topics.iter().flat_map(|it| &it.partitions) {
+            described.controller =
+                Some(log.leader_id.0).filter(|it| *it >= 0 && log.error_code == 0);
+            (described.term, described.image_version) =
+                (log.leader_epoch, log.high_watermark.saturating_sub(1));
+            for replica in log.observers.iter().chain(&log.current_voters) {
+                let node = nodes.entry(replica.replica_id.0).or_default();
+                node.voter = log.current_voters.contains(replica);
+                node.directory_id =
+                    Some(DirectoryId(replica.replica_directory_id.as_u128()).to_string());
+                node.image_version =
+                    (replica.log_end_offset > 0).then(|| replica.log_end_offset - 1);
+            }
+        }
+        for node in &quorum.nodes {
+            nodes.entry(node.node_id.0).or_default().peer = node
+                .listeners
+                .first()
+                .map(|it| host_and_port(&it.host, it.port.into()));
+        }
+        for broker in cluster.brokers {
+            let node = nodes.entry(broker.broker_id.0).or_default();
+            node.client = Some(host_and_port(&broker.host, broker.port));
+            (node.rack, node.fenced) = (broker.rack.map(|it| it.to_string()), broker.is_fenced);
+        }
+        described.nodes = nodes
+            .into_iter()
+            .map(|(id, it)| DescribedNode { id, ..it })
+            .collect();
+        Ok(described)
+    }
+
+    /// The node has joined already; its directory and its listeners are those that the cluster knows.
+    pub fn add_voter(&mut self, node: NodeId) -> Result<(), ClientError> {
+        self.until_ready(|cluster| {
+            let (contact, quorum) = (cluster.contact(), cluster.quorum()?);
+            let listeners = quorum
+                .nodes
+                .iter()
+                .filter(|it| it.node_id.0 == node.0)
+                .flat_map(|it| it.listeners.clone());
+            let listeners = listeners.map(|it| {
+                Listener::default()
+                    .with_name(it.name)
+                    .with_host(it.host)
+                    .with_port(it.port)
+            });
+            let request = AddRaftVoterRequest::default()
+                .with_cluster_id(None)
+                .with_timeout_ms(cluster.change_timeout_ms())
+                .with_voter_id(node.0)
+                .with_voter_directory_id(directory_of(&quorum, node))
+                .with_listeners(listeners.collect());
+            cluster.ask(&contact, |broker| {
+                let response = broker.call(&request)?;
+                broker.refuse_error(
+                    ApiKey::AddRaftVoter,
+                    &format!("node {node}"),
+                    response.error_code,
+                    response.error_message.as_deref(),
+                )
+            })
+        })
+    }
+
+    pub fn remove_voter(&mut self, node: NodeId) -> Result<(), ClientError> {
+        let (contact, quorum) = (self.contact(), self.quorum()?);
+        let request = RemoveRaftVoterRequest::default()
+            .with_cluster_id(None)
+            .with_voter_id(node.0)
+            .with_voter_directory_id(directory_of(&quorum, node));
+        self.ask(&contact, |broker| {
+            let response = broker.call(&request)?;
+            broker.refuse_error(
+                ApiKey::RemoveRaftVoter,
+                &format!("node {node}"),
+                response.error_code,
+                response.error_message.as_deref(),
+            )
+        })
+    }
+
+    fn quorum(&mut self) -> Result<DescribeQuorumResponse, ClientError> {
+        let log = TopicData::default()
+            .with_topic_name(topic_name(CLUSTER_METADATA_TOPIC))
+            .with_partitions(vec![PartitionData::default()]);
+        self.ask(&self.contact(), |broker| {
+            let response = broker.call(&DescribeQuorumRequest::default().with_topics(vec![log]))?;
+            broker.refuse_error(
+                ApiKey::DescribeQuorum,
+                "the voters",
+                response.error_code,
+                response.error_message.as_deref(),
+            )?;
+            Ok(response)
+        })
+    }
+}
+
+/// Nil for a node that is not known: the cluster then says so.
+fn directory_of(quorum: &DescribeQuorumResponse, node: NodeId) -> Uuid {
+    let logs = quorum.topics.iter().flat_map(|it| &it.partitions);
+    let mut replicas = logs.flat_map(|it| it.current_voters.iter().chain(&it.observers));
+    replicas
+        .find(|it| it.replica_id.0 == node.0)
+        .map_or(Uuid::nil(), |it| it.replica_directory_id)
+}

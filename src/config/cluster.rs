@@ -1,0 +1,155 @@
+//! The settings that say who a node is among others.
+
+use std::collections::BTreeMap;
+
+use super::check::parse_list;
+use super::error::ConfigError;
+use super::listener::HostPort;
+use crate::model::NodeId;
+use crate::model::limits::MEMBERS_MAX;
+
+/// Connections of other nodes that a node takes where no voters are set: enough for the first ones that join it.
+const PEER_CONNECTIONS_OF_SINGLE_NODE: usize = 8;
+
+/// `process.roles`
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ProcessRoles {
+    Broker,
+    Controller,
+    Both,
+}
+
+impl ProcessRoles {
+    pub(super) fn parse(raw: &str) -> Result<Self, String> {
+        match parse_list(raw).collect::<Vec<_>>()[..] {
+            ["broker"] => Ok(Self::Broker),
+            ["controller"] => Ok(Self::Controller),
+            ["broker", "controller"] | ["controller", "broker"] => Ok(Self::Both),
+            _ => Err("expected broker, controller or broker,controller".into()),
+        }
+    }
+
+    /// It hosts partitions and serves clients.
+    pub fn is_broker(self) -> bool {
+        self != Self::Controller
+    }
+
+    pub fn may_vote(self) -> bool {
+        self != Self::Broker
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ClusterConfig {
+    pub roles: ProcessRoles,
+    pub peer_listener: HostPort,
+    pub advertised_peer_listener: HostPort,
+    /// Neither voters nor a peer listener are set: the node does without its port if another process has it.
+    pub is_single: bool,
+    /// Who forms the cluster, and where a node looks for it. Who votes after that is in the image.
+    pub voters: BTreeMap<NodeId, HostPort>,
+    pub session_timeout_ms: u64,
+    pub election_timeout_ms: u64,
+}
+
+impl ClusterConfig {
+    /// Connections that the peer listener holds, and as many that the node makes. A node may be known under two addresses.
+    pub fn peer_connections_max(&self) -> usize {
+        if self.voters.is_empty() {
+            PEER_CONNECTIONS_OF_SINGLE_NODE
+        } else {
+            2 * MEMBERS_MAX
+        }
+    }
+
+    /// What these settings must agree on.
+    pub(super) fn checked(self, node: NodeId) -> Result<Self, ConfigError> {
+        let advertised = &self.advertised_peer_listener;
+        let name = if *advertised == self.peer_listener {
+            "peer.listener"
+        } else {
+            "advertised.peer.listener"
+        };
+        let refused = |reason| Err(ConfigError::invalid(name, &advertised.to_string(), reason));
+        if advertised.is_wildcard() {
+            return refused("is every interface: say in advertised.peer.listener what other nodes can connect to".into());
+        }
+        let elsewhere = self
+            .voters
+            .iter()
+            .find(|(id, at)| **id != node && !at.is_loopback());
+        if let Some((id, at)) = elsewhere
+            && advertised.is_loopback()
+        {
+            return refused(format!(
+                "is a loopback address, which voter {id} at {at} cannot reach"
+            ));
+        }
+        if !self.roles.may_vote() && (self.voters.is_empty() || self.voters.contains_key(&node)) {
+            let reason =
+                "a node that is no controller needs controller.quorum.voters, and is none of them";
+            return Err(ConfigError::invalid(
+                "process.roles",
+                "broker",
+                reason.into(),
+            ));
+        }
+        Ok(self)
+    }
+}
+
+/// `1@host:port,2@host:port`
+pub(super) fn parse_voters(raw: &str) -> Result<BTreeMap<NodeId, HostPort>, String> {
+    let mut voters = BTreeMap::new();
+    for element in parse_list(raw) {
+        let wrong = || format!("{element:?} is not ID@host:port");
+        let (id, address) = element.split_once('@').ok_or_else(wrong)?;
+        let id = id.parse().ok().filter(|it| *it >= 0).ok_or_else(wrong)?;
+        let address = HostPort::parse(address)?;
+        if address.is_wildcard() || address.port == 0 {
+            return Err(format!("nobody can connect to {address}"));
+        }
+        if voters.values().any(|it| *it == address) || voters.insert(NodeId(id), address).is_some()
+        {
+            return Err(format!(
+                "{element:?} has the id or the address of another voter"
+            ));
+        }
+    }
+    if voters.len() > MEMBERS_MAX {
+        return Err(format!("a cluster has at most {MEMBERS_MAX} nodes"));
+    }
+    Ok(voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::config::BrokerConfig;
+
+    #[test]
+    fn settings_that_make_no_cluster_are_refused_by_name() {
+        let voters = "controller.quorum.voters";
+        for (setting, told) in [
+            ((voters, "1@a:1,1@b:1"), "of another voter"),
+            ((voters, "1@a:1,2@a:1"), "of another voter"),
+            ((voters, "a:1"), "is not ID@host:port"),
+            (
+                (voters, "1@a:9093,2@b:9093"),
+                "peer.listener=127.0.0.1:9093: is a loopback",
+            ),
+            (
+                ("peer.listener", "0.0.0.0:9093"),
+                "advertised.peer.listener",
+            ),
+            (
+                ("process.roles", "broker"),
+                "needs controller.quorum.voters",
+            ),
+            (("process.roles", "voter"), "expected broker"),
+        ] {
+            let error =
+                BrokerConfig::from_file_settings([setting].into_iter().collect()).unwrap_err();
+            assert!(error.to_string().contains(told), "{error}");
+        }
+    }
+}

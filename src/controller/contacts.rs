@@ -1,0 +1,191 @@
+//! Which process speaks for each node id, and when it last did.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::config::HostPort;
+use crate::io::clock::Monotonic;
+use crate::metadata::{Member, Nodes};
+use crate::model::NodeId;
+use crate::model::limits::MEMBERS_MAX;
+use crate::peer::{Heartbeat, Identity, Refusal, Sender};
+
+/// A node that was heard within this time counts as running, and keeps its id against another process.
+pub(super) const PRESENCE: Duration = Duration::from_secs(2);
+
+/// At the limit the one that has been silent longest is forgotten.
+const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
+
+/// An empty node is sent no more than one image in this time.
+const WELCOME_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+pub(super) struct Contacts {
+    by_node: BTreeMap<NodeId, Contact>,
+    heartbeat_gap_max: Duration,
+}
+
+pub(super) struct Contact {
+    pub identity: Identity,
+    pub known_since: Monotonic,
+    pub heard_at: Monotonic,
+    /// The last one, and when it came.
+    pub heartbeat: Option<(Heartbeat, Monotonic)>,
+    /// Its process has ended.
+    pub is_gone: bool,
+    connection: u64,
+    welcome_at: Monotonic,
+}
+
+impl Contact {
+    pub fn is_present(&self, now: Monotonic) -> bool {
+        !self.is_gone && now.since(self.heard_at) < PRESENCE
+    }
+
+    fn new(identity: &Identity, connection: u64, now: Monotonic) -> Self {
+        Self {
+            identity: identity.clone(),
+            known_since: now,
+            heard_at: now,
+            heartbeat: None,
+            is_gone: false,
+            connection,
+            welcome_at: now,
+        }
+    }
+}
+
+impl Contacts {
+    /// Whether to listen to the sender: not if it is a process that a later one has taken the place of. `nodes` are those of this node's image.
+    pub fn hear(
+        &mut self,
+        sender: &Sender,
+        me: &Identity,
+        nodes: Option<&Nodes>,
+        now: Monotonic,
+    ) -> Result<bool, Refusal> {
+        let new = &sender.identity;
+        let in_use = |by: &Identity| {
+            Err(Refusal::NodeIdInUse {
+                node: by.node,
+                address: by.address.clone(),
+            })
+        };
+        if new.node == me.node {
+            return if new.address == me.address {
+                Ok(false)
+            } else {
+                in_use(me)
+            };
+        }
+        let is_member = nodes
+            .and_then(|it| it.member(new.node))
+            .is_some_and(|it| new.is(it));
+        match self.by_node.get_mut(&new.node) {
+            Some(known) if known.identity.incarnation == new.incarnation => {
+                (known.heard_at, known.is_gone) = (now, false);
+                return Ok(true);
+            }
+            Some(known)
+                if known.identity.address == new.address
+                    && sender.connection < known.connection =>
+            {
+                return Ok(false);
+            }
+            Some(known)
+                if known.identity.address != new.address && known.is_present(now) && !is_member =>
+            {
+                return in_use(&known.identity);
+            }
+            _ => {}
+        }
+        if self.by_node.len() >= CONTACTS_MAX
+            && let Some(oldest) = self
+                .iter()
+                .min_by_key(|it| it.heard_at)
+                .map(|it| it.identity.node)
+        {
+            self.by_node.remove(&oldest);
+        }
+        self.by_node
+            .insert(new.node, Contact::new(new, sender.connection, now));
+        Ok(true)
+    }
+
+    /// A node is its own contact too, and never silent.
+    pub fn hear_self(&mut self, me: &Identity, heartbeat: Heartbeat, now: Monotonic) {
+        let own = self
+            .by_node
+            .entry(me.node)
+            .or_insert_with(|| Contact::new(me, 0, now));
+        (own.heard_at, own.is_gone, own.heartbeat) = (now, false, Some((heartbeat, now)));
+    }
+
+    pub fn note_heartbeat(&mut self, node: NodeId, heartbeat: Heartbeat, now: Monotonic) {
+        let before = self
+            .by_node
+            .get_mut(&node)
+            .and_then(|it| it.heartbeat.replace((heartbeat, now)));
+        if let Some((Heartbeat { serves_in: Some(_) }, at)) = before {
+            self.heartbeat_gap_max = self.heartbeat_gap_max.max(now.since(at));
+        }
+    }
+
+    pub fn note_gone(&mut self, address: &HostPort) {
+        for contact in self.by_node.values_mut() {
+            contact.is_gone |= contact.identity.address == *address;
+        }
+    }
+
+    /// Whether the node may be sent an image now, which is then taken as done.
+    pub fn take_welcome(&mut self, node: NodeId, now: Monotonic) -> bool {
+        let due = self
+            .by_node
+            .get_mut(&node)
+            .filter(|it| it.welcome_at <= now);
+        due.map(|it| it.welcome_at = now + WELCOME_INTERVAL)
+            .is_some()
+    }
+
+    pub fn get(&self, node: NodeId) -> Option<&Contact> {
+        self.by_node.get(&node)
+    }
+
+    /// Only if it has the member's directory.
+    pub fn of_member(&self, member: &Member) -> Option<&Contact> {
+        self.get(member.node)
+            .filter(|it| it.identity.directory == member.directory)
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &Contact> {
+        self.by_node.values()
+    }
+
+    /// Who has this Raft id, and where. What a running node says of itself goes before the image, which may be old or may not know it.
+    pub fn find<'a>(
+        &'a self,
+        raft_id: u64,
+        nodes: &'a Nodes,
+        now: Monotonic,
+    ) -> Option<(NodeId, &'a HostPort)> {
+        let heard = self.iter().filter(|it| it.is_present(now)).map(|it| {
+            (
+                it.identity.directory,
+                it.identity.node,
+                &it.identity.address,
+            )
+        });
+        let mut all = heard.chain(
+            nodes
+                .members()
+                .map(|it| (it.directory, it.node, &it.address)),
+        );
+        all.find(|(directory, ..)| directory.raft_id() == raft_id)
+            .map(|(_, node, address)| (node, address))
+    }
+
+    /// The longest time between two heartbeats of one serving broker.
+    pub fn heartbeat_gap_max(&self) -> Duration {
+        self.heartbeat_gap_max
+    }
+}

@@ -1,0 +1,111 @@
+//! What an entry or a snapshot holds, little-endian:
+//!
+//! ```text
+//!  0                1    9
+//! | layout version | id | records (rkyv) ...
+//! ```
+
+use crate::metadata::{
+    ApplyError, FEATURE_LEVEL, ImageVersion, Member, MetadataImage, MetadataRecord, NodeRecord,
+    RECORD_LAYOUT_VERSION, RecordError, UnfittingNode, decode_records, encode_records,
+};
+use crate::peer::Snapshot;
+
+/// One entry. A larger change is refused.
+pub const CHANGE_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// Records that apply whole or not at all.
+#[derive(Debug, Default)]
+pub struct Change {
+    /// By which the node that proposed it knows it again; 0 where nobody waits for it.
+    pub id: u64,
+    pub records: Vec<MetadataRecord>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum BadChange {
+    #[error("it ends within its head")]
+    Short,
+    #[error(transparent)]
+    Records(#[from] RecordError),
+    #[error(transparent)]
+    Unfitting(#[from] ApplyError),
+    #[error("it changes more than one member")]
+    Members,
+}
+
+impl Change {
+    pub fn encode(&self) -> Vec<u8> {
+        [
+            &[RECORD_LAYOUT_VERSION][..],
+            &self.id.to_le_bytes(),
+            &encode_records(&self.records),
+        ]
+        .concat()
+    }
+
+    /// No bytes are no change.
+    pub fn decode(bytes: &[u8]) -> Result<Self, BadChange> {
+        let Some((version, rest)) = bytes.split_first() else {
+            return Ok(Self::default());
+        };
+        let (id, records) = rest.split_first_chunk().ok_or(BadChange::Short)?;
+        Ok(Self {
+            id: u64::from_le_bytes(*id),
+            records: decode_records(*version, records)?,
+        })
+    }
+
+    /// An entry may change one: then a majority before it and a majority after it share a voter (Ongaro's thesis, 4.1).
+    pub fn changes_members(&self) -> Result<bool, BadChange> {
+        let is_of_member = |record: &&MetadataRecord| match record {
+            MetadataRecord::Node(it) => {
+                matches!(**it, NodeRecord::MemberSet(_) | NodeRecord::NodeRemoved(_))
+            }
+            _ => false,
+        };
+        match self.records.iter().filter(is_of_member).count() {
+            0 => Ok(false),
+            1 => Ok(true),
+            _ => Err(BadChange::Members),
+        }
+    }
+}
+
+/// `term` is that of the image's last entry.
+pub fn snapshot_of(image: &MetadataImage, term: u64) -> Snapshot {
+    let change = Change {
+        id: 0,
+        records: image.to_records(),
+    };
+    Snapshot {
+        index: image.version().0,
+        term,
+        change: change.encode(),
+    }
+}
+
+pub fn image_of(snapshot: &Snapshot) -> Result<MetadataImage, BadChange> {
+    let image = MetadataImage::from_records(&Change::decode(&snapshot.change)?.records)?;
+    if image.nodes().voters().next().is_none() {
+        return Err(ApplyError::from(UnfittingNode::NoVoter).into());
+    }
+    Ok(image.at_version(ImageVersion(snapshot.index)))
+}
+
+/// The first snapshot of a cluster, of `image` with these voters.
+pub fn founded(
+    image: &MetadataImage,
+    voters: impl IntoIterator<Item = Member>,
+) -> Result<Snapshot, ApplyError> {
+    let mut records = vec![NodeRecord::FeatureLevelFinalized(FEATURE_LEVEL).into()];
+    records.extend(
+        voters
+            .into_iter()
+            .map(|it| MetadataRecord::from(NodeRecord::MemberSet(it))),
+    );
+    Ok(snapshot_of(
+        &image.apply(&records)?.at_version(ImageVersion(1)),
+        1,
+    ))
+}

@@ -1,0 +1,319 @@
+//! Raft's log, hard state and snapshot as one durable value.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use super::change::{founded, snapshot_of};
+use super::data_directory::{self, DataDirectoryError};
+use super::frame::FRAME_VERSION;
+use super::frame_log::{FrameLog, MetadataLogError, Unusable};
+use super::save::{Life, NodeState, Save};
+use crate::config::BrokerConfig;
+use crate::io::archive;
+use crate::io::checksum_frame::NumberedFrame;
+use crate::io::planted::Planted;
+use crate::metadata::{Member, MetadataImage, MetadataRecord, Seat, decode_records};
+
+pub struct MetadataLog {
+    file: FrameLog,
+    saved: Save,
+}
+
+/// A save counts as not made.
+pub struct SaveFailure {
+    pub error: Arc<MetadataLogError>,
+    /// None will succeed before a restart.
+    pub is_lasting: bool,
+    /// What is durable.
+    pub saved: Box<Save>,
+}
+
+/// What the frames of a directory come to.
+#[derive(Default)]
+struct Replay {
+    before_raft: Vec<MetadataRecord>,
+    saved: Option<Save>,
+}
+
+impl MetadataLog {
+    /// Opens the log of the data directory, or makes an empty one in a new directory. With it comes its image, if the node is in a cluster.
+    /// The directory of a single broker from before Raft becomes that of a cluster's only voter.
+    pub fn open(
+        config: &BrokerConfig,
+    ) -> Result<(Self, Option<MetadataImage>), DataDirectoryError> {
+        let (data, node) = (&config.log_dir, config.node_id);
+        let new = Save::of_new_directory(node);
+        let directory = data_directory::format_if_new(data, &archive::encode(&new))?;
+        let mut replay = Replay::default();
+        let mut file = FrameLog::open(
+            &directory,
+            config.metadata_snapshot_interval_bytes,
+            |frame| replay.take(frame),
+        )?;
+        let path = file.path();
+        let is_from_before_raft = replay.saved.is_none();
+        let mut saved = match replay.saved {
+            Some(saved) => saved,
+            None => {
+                as_only_voter(&replay.before_raft, new.state, config).map_err(no_image(&path))?
+            }
+        };
+        let image = saved.image().map_err(no_image(&path))?;
+        data_directory::check_identity(data, node, image.as_ref().map(MetadataImage::cluster_id))?;
+        if saved.state.node != node {
+            return Err(DataDirectoryError::OtherNode {
+                path,
+                found: saved.state.node.to_string(),
+                configured: node,
+            });
+        }
+        if is_from_before_raft {
+            file.append(&archive::encode(&saved))?;
+        }
+        if Planted::VoteForgotten.is_here() {
+            saved.state.vote = 0;
+        }
+        Ok((Self { file, saved }, image))
+    }
+
+    pub fn saved(&self) -> &Save {
+        &self.saved
+    }
+
+    /// Returns when it is synced, with the index of the snapshot. Where the log has grown long, `applied` becomes the snapshot.
+    pub fn save(&mut self, save: Save, applied: &MetadataImage) -> Result<u64, SaveFailure> {
+        let Self { file, saved } = self;
+        if let Err(error) = file.append(&archive::encode(&save)) {
+            return Err(SaveFailure {
+                error: Arc::new(error),
+                is_lasting: file.is_offline(),
+                saved: Box::new(saved.clone()),
+            });
+        }
+        saved.absorb(save).expect("Raft leaves no gap");
+        file.compact_if_long(|| {
+            let index = if Planted::SnapshotSkipsEntry.is_here() {
+                saved.state.commit
+            } else {
+                applied.version().0
+            };
+            if let Some(at) = saved.entries.iter().position(|it| it.index == index) {
+                saved
+                    .snapshot
+                    .insert(snapshot_of(applied, saved.entries[at].term))
+                    .index = index;
+                saved.entries.drain(..=at);
+            }
+            archive::encode(saved).into_vec()
+        });
+        Ok(saved.snapshot.as_ref().map_or(0, |it| it.index))
+    }
+}
+
+impl Replay {
+    fn take(&mut self, frame: NumberedFrame<'_>) -> Result<(), Unusable> {
+        match frame.version {
+            FRAME_VERSION => {
+                let next: Save = archive::decode(frame.body)?;
+                self.saved
+                    .get_or_insert(Save {
+                        state: next.state,
+                        snapshot: None,
+                        entries: Vec::new(),
+                    })
+                    .absorb(next)?;
+            }
+            1..FRAME_VERSION if self.saved.is_none() => self
+                .before_raft
+                .extend(decode_records(frame.version, frame.body)?),
+            other => {
+                return Err(format!(
+                    "it has format version {other}; this program writes version {FRAME_VERSION}"
+                )
+                .into());
+            }
+        }
+        Ok(())
+    }
+}
+
+fn as_only_voter(
+    records: &[MetadataRecord],
+    state: NodeState,
+    config: &BrokerConfig,
+) -> Result<Save, Unusable> {
+    let address = config.cluster.advertised_peer_listener.clone();
+    let voter = Member {
+        node: state.node,
+        directory: state.directory,
+        address,
+        may_vote: true,
+        seat: Seat::Voter,
+    };
+    // How it ended is not known; no boot has this id.
+    let state = NodeState {
+        life: Life::Running { boot_id: u128::MAX },
+        ..state
+    };
+    Ok(Save::of_first_snapshot(
+        state,
+        founded(&MetadataImage::from_records(records)?, [voter])?,
+    ))
+}
+
+fn no_image<E: Into<Unusable>>(path: &Path) -> impl FnOnce(E) -> MetadataLogError {
+    move |reason| MetadataLogError::NoImage {
+        path: path.into(),
+        reason: reason.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::controller::log::Change;
+    use crate::metadata::{DirectoryId, NodeRecord, Registration, encode_records};
+    use crate::model::{NodeId, ProducerId};
+    use crate::peer::Entry;
+
+    fn ids(next_producer_id: i64) -> MetadataRecord {
+        MetadataRecord::ProducerIdsAllocated { next_producer_id }
+    }
+
+    /// A directory whose only frame has this version, and records as a broker from before Raft wrote them.
+    fn directory_of(version: u8) -> (tempfile::TempDir, BrokerConfig) {
+        let data = tempfile::tempdir().unwrap();
+        let mut config = BrokerConfig::default();
+        config.log_dir = data.path().into();
+        let path = MetadataLog::open(&config).unwrap().0.file.path();
+        let body = &encode_records(&[MetadataRecord::ClusterFormed { cluster_id: 7 }, ids(10)]);
+        fs::write(
+            path,
+            NumberedFrame {
+                version,
+                sequence: 1,
+                body,
+            }
+            .encode(),
+        )
+        .unwrap();
+        (data, config)
+    }
+
+    fn step(log: &MetadataLog, index: u64, commit: u64, record: MetadataRecord) -> Save {
+        let change = Change {
+            id: 0,
+            records: vec![record],
+        }
+        .encode();
+        Save {
+            state: NodeState {
+                commit,
+                vote: 9,
+                ..log.saved.state
+            },
+            snapshot: None,
+            entries: vec![Entry {
+                index,
+                term: 1,
+                changes_members: false,
+                change,
+            }],
+        }
+    }
+
+    #[test]
+    fn a_directory_from_before_raft_becomes_a_cluster_of_one_voter_once() {
+        for version in [1, 2] {
+            let (_data, config) = directory_of(version);
+            let image = MetadataLog::open(&config).unwrap().1.unwrap();
+            assert_eq!(
+                (
+                    image.cluster_id().to_bits(),
+                    image.next_producer_id(),
+                    image.nodes().voters().count()
+                ),
+                (7, ProducerId(10), 1)
+            );
+            assert_eq!(MetadataLog::open(&config).unwrap().1, Some(image));
+        }
+    }
+
+    #[test]
+    fn entries_that_raft_took_back_stay_gone_with_and_without_snapshots() {
+        for interval_bytes in [1, u64::MAX] {
+            let (_data, mut config) = directory_of(2);
+            config.metadata_snapshot_interval_bytes = interval_bytes;
+            for (index, commit, value, applied) in [
+                (2, 1, 20, 10),
+                (3, 2, 30, 20),
+                (4, 2, 40, 20),
+                (3, 3, 35, 35),
+            ] {
+                let (mut log, image) = MetadataLog::open(&config).unwrap();
+                assert!(
+                    log.save(step(&log, index, commit, ids(value)), &image.unwrap())
+                        .is_ok()
+                );
+                let (log, image) = MetadataLog::open(&config).unwrap();
+                assert_eq!(image.unwrap().next_producer_id(), ProducerId(applied));
+                assert_eq!(
+                    (
+                        log.saved.entries.last().unwrap().index,
+                        log.saved.state.vote
+                    ),
+                    (index, 9)
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn what_a_later_program_wrote_is_refused_by_name() {
+        let refusal = |config| MetadataLog::open(config).map(drop).unwrap_err().to_string();
+        let (_data, config) = directory_of(4);
+        assert!(refusal(&config).contains(
+            "metadata.log: the batch at position 0 cannot be used: it has format version 4"
+        ));
+        let (_data, config) = directory_of(2);
+        let (mut log, image) = MetadataLog::open(&config).unwrap();
+        assert!(
+            log.save(
+                step(&log, 2, 2, NodeRecord::FeatureLevelFinalized(99).into()),
+                &image.unwrap()
+            )
+            .is_ok()
+        );
+        assert!(refusal(&config).contains("feature level 99"));
+    }
+
+    /// Data directories in use hold these bytes.
+    #[test]
+    fn the_archived_layout_is_pinned() {
+        let state = NodeState {
+            directory: DirectoryId(5),
+            ..Save::of_new_directory(NodeId(1)).state
+        };
+        let broker =
+            NodeRecord::BrokerRegistered(Registration::example(NodeId(1), Some("rack".into())));
+        let mut save = as_only_voter(
+            &[
+                MetadataRecord::ClusterFormed { cluster_id: 7 },
+                broker.into(),
+            ],
+            state,
+            &BrokerConfig::default(),
+        )
+        .unwrap();
+        save.entries.push(Entry {
+            index: 2,
+            term: 3,
+            changes_members: true,
+            change: vec![4],
+        });
+        let bytes = archive::encode(&save);
+        assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (0, 0));
+    }
+}

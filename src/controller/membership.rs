@@ -1,0 +1,360 @@
+//! A node that has a cluster: its Raft, its clients' commands and, while it leads, the leader's work.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::action::Action;
+use super::command::ControllerCommand;
+use super::contacts::Contacts;
+use super::error::{ControllerError, NotStored};
+use super::leader_news::LeaderNews;
+use super::leadership::Leadership;
+use super::log::{CHANGE_BYTES_MAX, Life, Save, SaveFailure};
+use super::plan::Basis;
+use super::quorum::{Quorum, QuorumEvent};
+use super::requests::Requests;
+use super::view::ClusterView;
+use crate::config::{BrokerConfig, HostPort};
+use crate::io::clock::Monotonic;
+use crate::metadata::{DirectoryId, MetadataImage, Nodes};
+use crate::model::{BrokerEpoch, NodeId};
+use crate::peer::{
+    HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage, Refusal,
+};
+
+/// After the second save in a row has failed Raft rests so long, as if the node were down.
+const REST_AFTER_FAILURE: Duration = Duration::from_millis(500);
+
+/// So long a time between two ticks means that this process has stood still, and not that the others were silent.
+const PAUSE_MIN: Duration = Duration::from_millis(400);
+
+pub(super) struct Membership {
+    quorum: Quorum,
+    /// The image whose events have been dealt with, and the settings under it.
+    basis: Basis,
+    requests: Requests,
+    leadership: Option<Leadership>,
+    news: LeaderNews,
+    ticked_at: Monotonic,
+    /// `Some` from a failed save to the next one that succeeds.
+    rests_until: Option<Monotonic>,
+    /// The node ends when its new directory id is saved.
+    is_older_copy: bool,
+}
+
+impl Membership {
+    pub fn new(
+        saved: &Save,
+        image: Arc<MetadataImage>,
+        config: &BrokerConfig,
+        now: Monotonic,
+    ) -> Result<Self, ControllerError> {
+        Ok(Self {
+            quorum: Quorum::new(saved, image.clone(), config.cluster.election_timeout_ms),
+            basis: Basis {
+                config: Arc::new(image.config_of(config)?),
+                image,
+                following: Vec::new(),
+            },
+            requests: Requests::default(),
+            leadership: None,
+            news: LeaderNews::new(now),
+            ticked_at: now,
+            rests_until: None,
+            is_older_copy: false,
+        })
+    }
+
+    pub fn quorum(&self) -> &Quorum {
+        &self.quorum
+    }
+
+    pub fn nodes(&self) -> &Nodes {
+        self.basis.image.nodes()
+    }
+
+    pub fn leader<'a>(
+        &'a self,
+        contacts: &'a Contacts,
+        now: Monotonic,
+    ) -> Option<(NodeId, &'a HostPort)> {
+        contacts.find(self.quorum.leader()?, self.nodes(), now)
+    }
+
+    pub fn view(&self, me: &Identity, contacts: &Contacts, now: Monotonic) -> ClusterView {
+        ClusterView {
+            node: me.node,
+            directory: me.directory,
+            term: self.quorum.saved().term,
+            vote: self.quorum.saved().vote,
+            leader: self.leader(contacts, now).map(|(node, _)| node),
+            image: self.basis.image.clone(),
+            image_age: self.news.image_age(now),
+            report: self.news.report().clone(),
+            heartbeat_gap_max: contacts.heartbeat_gap_max(),
+        }
+    }
+
+    pub fn set_life(&mut self, life: Life, epoch: BrokerEpoch) {
+        let state = self.quorum.state_mut();
+        (state.life, state.epoch) = (life, epoch);
+    }
+
+    pub fn has_room(&self) -> bool {
+        self.requests.has_room()
+    }
+
+    pub fn submit(&mut self, command: ControllerCommand, now: Monotonic) {
+        self.requests.push(command, &self.basis, now);
+    }
+
+    pub fn answer_heartbeat(&self, contacts: &Contacts, now: Monotonic) -> HeartbeatAnswer {
+        match self.leadership {
+            Some(_) => HeartbeatAnswer::Leader(self.news.report().clone()),
+            None => HeartbeatAnswer::Follower {
+                leader: self.leader(contacts, now).map(|(_, at)| at.clone()),
+            },
+        }
+    }
+
+    pub fn on_report(&mut self, report: LeaderReport, now: Monotonic) {
+        if report.term >= self.quorum.saved().term {
+            self.basis.following = report
+                .members
+                .iter()
+                .filter(|it| it.is_following)
+                .map(|it| it.node)
+                .collect();
+            self.news.hear(report, self.basis.image.version(), now);
+        }
+    }
+
+    pub fn on_raft(
+        &mut self,
+        from: &Identity,
+        message: RaftMessage,
+        now: Monotonic,
+    ) -> Result<(), Refusal> {
+        if self.rests(now) || self.is_older_copy {
+            return Ok(());
+        }
+        self.quorum.receive(from.directory, message)
+    }
+
+    pub fn on_proposal(&mut self, from: &Identity, proposal: Proposal) -> Result<(), Refusal> {
+        if proposal.change.len() > CHANGE_BYTES_MAX {
+            return Err(Refusal::Size(proposal.change.len() as u64));
+        }
+        if self.nodes().member(from.node).is_some_and(|it| from.is(it))
+            && let Some(leadership) = &mut self.leadership
+        {
+            leadership.offer(from.node, proposal);
+        }
+        Ok(())
+    }
+
+    pub fn on_gone(&mut self, address: &HostPort, contacts: &Contacts, now: Monotonic) {
+        if !self.quorum.leads()
+            && self
+                .leader(contacts, now)
+                .is_some_and(|(_, at)| at == address)
+        {
+            self.quorum.forget_leader();
+        }
+    }
+
+    pub fn on_saved(&mut self, snapshot_index: u64) -> Result<(), ControllerError> {
+        self.rests_until = None;
+        self.quorum.on_saved(snapshot_index)
+    }
+
+    /// Raft goes on from what is durable, as after a crash. A node that can never follow the others again ends; one that is the whole cluster
+    /// goes on serving what it has.
+    pub fn on_save_failed(
+        &mut self,
+        failure: SaveFailure,
+        now: Monotonic,
+    ) -> Result<(), ControllerError> {
+        let SaveFailure {
+            error,
+            is_lasting,
+            saved,
+        } = failure;
+        if self.is_older_copy || is_lasting && self.nodes().members().count() > 1 {
+            return Err(error.into());
+        }
+        if self.rests_until.is_none() {
+            tracing::error!(%error, "a change of the metadata could not be stored");
+        }
+        self.rests_until = Some(self.rests_until.map_or(now, |_| now + REST_AFTER_FAILURE));
+        self.quorum = Quorum::new(
+            &saved,
+            self.basis.image.clone(),
+            self.basis.config.cluster.election_timeout_ms,
+        );
+        self.leadership = None;
+        if self.quorum.is_only_voter() {
+            self.requests
+                .on_not_stored(&NotStored::Disk(error), &self.basis, now);
+        }
+        Ok(())
+    }
+
+    pub fn tick(&mut self, now: Monotonic) {
+        self.note_pause(now);
+        self.ticked_at = now;
+        if !self.rests(now) && !self.is_older_copy {
+            self.quorum.tick();
+        }
+    }
+
+    /// Does all that can be done without waiting.
+    pub fn advance(
+        &mut self,
+        me: &Identity,
+        contacts: &Contacts,
+        now: Monotonic,
+        actions: &mut Vec<Action>,
+    ) -> Result<(), ControllerError> {
+        self.note_pause(now);
+        let mut events = self.quorum.take_events();
+        loop {
+            for event in events {
+                self.on_event(event, me, contacts, now, actions)?;
+            }
+            self.follow_role(me, contacts, now);
+            if let Some(proposal) = self.requests.advance(&mut self.quorum, &self.basis, now) {
+                if let Some(leadership) = &mut self.leadership {
+                    leadership.offer(me.node, proposal);
+                } else if let Some((_, leader)) = self.leader(contacts, now) {
+                    actions.push(Action::Send(leader.clone(), PeerMessage::Propose(proposal)));
+                }
+            }
+            if let Some(leadership) = &mut self.leadership {
+                leadership.advance(&mut self.quorum, contacts, now);
+            }
+            if !self.rests(now)
+                && let Some(save) = self.quorum.advance()?
+            {
+                actions.push(Action::Save(save, self.quorum.image().clone()));
+            }
+            events = self.quorum.take_events();
+            if events.is_empty() {
+                break;
+            }
+        }
+        actions.extend(self.requests.take_done().into_iter().map(Action::Reply));
+        if self.is_older_copy && self.quorum.is_state_saved() {
+            return Err(ControllerError::OlderCopy);
+        }
+        Ok(())
+    }
+
+    fn on_event(
+        &mut self,
+        event: QuorumEvent,
+        me: &Identity,
+        contacts: &Contacts,
+        now: Monotonic,
+        actions: &mut Vec<Action>,
+    ) -> Result<(), ControllerError> {
+        match event {
+            QuorumEvent::Send(message) => {
+                if let Some((_, to)) = contacts.find(message.to, self.quorum.image().nodes(), now) {
+                    actions.push(Action::Send(to.clone(), PeerMessage::Raft(message)));
+                }
+            }
+            QuorumEvent::Committed { question, version } => {
+                self.requests.on_committed(question, version)
+            }
+            QuorumEvent::RolledBack => {
+                (self.is_older_copy, self.quorum.state_mut().directory) =
+                    (true, DirectoryId::random())
+            }
+            QuorumEvent::Applied(image, change) => {
+                if me.epoch.is_some()
+                    && image.nodes().broker(me.node).map(|it| it.epoch) != me.epoch
+                {
+                    return Err(ControllerError::Displaced(me.node));
+                }
+                if [None, Some(me.node)]
+                    .iter()
+                    .any(|it| image.broker_settings(*it) != self.basis.image.broker_settings(*it))
+                {
+                    self.basis.config = Arc::new(image.config_of(&self.basis.config)?);
+                }
+                tell_changes(self.nodes(), image.nodes());
+                self.requests.on_applied(&image, change, now);
+                self.news.on_applied(image.version());
+                self.basis.image = image.clone();
+                actions.push(Action::Publish(image));
+            }
+        }
+        Ok(())
+    }
+
+    fn follow_role(&mut self, me: &Identity, contacts: &Contacts, now: Monotonic) {
+        let leads_in = self.quorum.leads().then_some(self.quorum.saved().term);
+        if self.leadership.as_ref().map(Leadership::term) != leads_in {
+            let session_timeout =
+                Duration::from_millis(self.basis.config.cluster.session_timeout_ms);
+            self.leadership =
+                leads_in.map(|term| Leadership::new(me.node, term, session_timeout, now));
+        }
+        if let Some(leadership) = &self.leadership {
+            self.on_report(leadership.report(&self.quorum, contacts, now), now);
+        }
+    }
+
+    fn note_pause(&mut self, now: Monotonic) {
+        if now.since(self.ticked_at) >= PAUSE_MIN
+            && let Some(leadership) = &mut self.leadership
+        {
+            leadership.note_pause(now);
+        }
+    }
+
+    fn rests(&self, now: Monotonic) -> bool {
+        self.rests_until.is_some_and(|it| now < it)
+    }
+}
+
+/// A line in the log for each; a single node has nothing to tell.
+fn tell_changes(before: &Nodes, after: &Nodes) {
+    if after.members().count() == 1 {
+        return;
+    }
+    if let Some(node) = after
+        .controller()
+        .filter(|it| before.controller() != Some(*it))
+    {
+        tracing::info!("node {node} is the controller");
+    }
+    for it in after
+        .members()
+        .filter(|it| before.member(it.node) != Some(it))
+    {
+        tracing::info!(seat = it.seat.name(), directory = %it.directory, address = %it.address, "node {} is a member", it.node);
+    }
+    for it in after
+        .brokers()
+        .filter(|it| before.broker(it.node) != Some(it))
+    {
+        let (node, epoch) = (it.node, it.epoch.0);
+        match before.broker(node) {
+            Some(was) if was.directory != it.directory => tracing::warn!(
+                epoch,
+                "broker {node} has another data directory: its partitions go on without what the one before held"
+            ),
+            Some(was) if was.epoch == it.epoch && it.is_fenced => {
+                tracing::warn!(epoch, "broker {node} is fenced")
+            }
+            Some(was) if was.epoch == it.epoch => tracing::info!(epoch, "broker {node} serves"),
+            _ => tracing::info!(
+                epoch,
+                ending = it.ending.name(),
+                "broker {node} has registered"
+            ),
+        }
+    }
+}

@@ -1,0 +1,78 @@
+use std::collections::BTreeMap;
+
+use super::placement::Placement;
+use crate::controller::command::NewPartitions;
+use crate::controller::error::{CreatePartitionsError, LayoutError};
+
+use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord, Topic};
+use crate::model::NodeId;
+use crate::model::internal_topic::is_internal;
+use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
+
+/// The record that gives each topic its new partitions, or why it cannot be.
+pub(super) fn plan(
+    image: &MetadataImage,
+
+    topics: &[NewPartitions],
+) -> Vec<Result<MetadataRecord, CreatePartitionsError>> {
+    let mut named: BTreeMap<&str, usize> = BTreeMap::new();
+    for topic in topics {
+        *named.entry(&topic.name).or_default() += 1;
+    }
+    let mut placement = Placement::of(image);
+    let mut plan_one = |wanted: &NewPartitions| {
+        if named[wanted.name.as_str()] > 1 {
+            return Err(CreatePartitionsError::Twice(wanted.name.clone()));
+        }
+        let Some(topic) = image.topic(&wanted.name) else {
+            return Err(CreatePartitionsError::UnknownTopic(wanted.name.clone()));
+        };
+        if is_internal(&wanted.name) {
+            return Err(CreatePartitionsError::Internal(wanted.name.clone()));
+        }
+        let current = topic.partition_count();
+        if wanted.total_count <= current {
+            let (topic, wanted) = (wanted.name.clone(), wanted.total_count);
+            return Err(CreatePartitionsError::NoIncrease {
+                topic,
+                current,
+                wanted,
+            });
+        }
+        if wanted.total_count > PARTITIONS_PER_TOPIC_MAX {
+            return Err(LayoutError::PartitionCount.into());
+        }
+        let more = wanted.total_count - current;
+        placement.check_room(more as usize)?;
+        let partitions = new_partitions(&placement, topic, more, wanted.assignments.as_deref())?;
+        placement.count(&partitions);
+        Ok(MetadataRecord::PartitionsAdded {
+            topic_id: topic.id.0.as_u128(),
+            partitions,
+        })
+    };
+    topics.iter().map(&mut plan_one).collect()
+}
+
+fn new_partitions(
+    placement: &Placement,
+    topic: &Topic,
+    count: i32,
+    assignments: Option<&[Vec<NodeId>]>,
+) -> Result<Vec<PartitionRecord>, LayoutError> {
+    match assignments {
+        None => placement.spread(
+            &topic.partitions,
+            count as usize,
+            topic.replication_factor(),
+        ),
+        Some(assignments) if assignments.len() == count as usize => assignments
+            .iter()
+            .map(|replicas| placement.assigned(replicas, topic.partitions[0].replicas.len()))
+            .collect(),
+        Some(assignments) => Err(LayoutError::AssignmentCount {
+            wanted: count,
+            assigned: assignments.len(),
+        }),
+    }
+}

@@ -1,0 +1,75 @@
+//! For tests: one broker whose plans are in effect as soon as they are made.
+
+use std::sync::Arc;
+
+use super::{Basis, Planner};
+use crate::config::BrokerConfig;
+use crate::controller::{ControllerCommand, Execution, NotStored};
+use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Registration};
+
+pub struct LonePlanner {
+    planner: Planner,
+    basis: Basis,
+    /// What becomes of changes instead.
+    pub failure: Option<NotStored>,
+}
+
+impl LonePlanner {
+    pub fn new(config: BrokerConfig) -> Self {
+        let broker = NodeRecord::BrokerRegistered(Registration::example(
+            config.node_id,
+            config.rack.clone(),
+        ));
+        let image = MetadataImage::new(ClusterId::random())
+            .apply(&[broker.into()])
+            .unwrap();
+        let basis = Basis {
+            image: Arc::new(image),
+            config: Arc::new(config),
+            following: Vec::new(),
+        };
+        Self {
+            planner: Planner::default(),
+            basis,
+            failure: None,
+        }
+    }
+
+    /// Keeps only what a snapshot holds.
+    pub fn restart(&mut self) {
+        self.planner = Planner::default();
+        self.follow(Arc::new(
+            MetadataImage::from_records(&self.image().to_records()).unwrap(),
+        ));
+    }
+
+    pub fn image(&self) -> &Arc<MetadataImage> {
+        &self.basis.image
+    }
+
+    pub fn config(&self) -> &BrokerConfig {
+        &self.basis.config
+    }
+
+    pub fn execute(&mut self, command: ControllerCommand) -> Execution {
+        let basis = self.basis.clone();
+        let records = Planner::plan(&command, &basis);
+        let after = Arc::new(basis.image.apply(&records).unwrap());
+        let is_change = !(records.is_empty()
+            || command.is_validate_only()
+            || self.planner.needs_no_controller(&command));
+        if is_change && self.failure.is_none() {
+            self.follow(after.clone());
+        }
+        self.planner.conclude(
+            command,
+            &basis,
+            &self.failure.clone().map_or(Ok(after), Err),
+        )
+    }
+
+    fn follow(&mut self, image: Arc<MetadataImage>) {
+        self.basis.config = Arc::new(image.config_of(self.config()).unwrap());
+        self.basis.image = image;
+    }
+}

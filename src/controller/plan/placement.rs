@@ -1,0 +1,246 @@
+//! Which brokers get new partitions.
+//!
+//! A partition is led by the broker that leads the fewest of its topic; among those by one whose rack does, then by the one that leads the
+//! fewest of all. Its further replicas go to other racks where there are any. Nothing is copied to them, so the leader alone is in sync.
+
+use crate::controller::error::LayoutError;
+use crate::metadata::{MetadataImage, Partition, PartitionRecord};
+use crate::model::NodeId;
+use crate::model::limits::PARTITIONS_PER_BROKER_MAX;
+
+#[derive(Clone)]
+pub(super) struct Placement {
+    /// In the order of their ids.
+    brokers: Vec<Load>,
+    partition_count: usize,
+}
+
+#[derive(Clone, Copy)]
+struct Load {
+    node: NodeId,
+    /// The position of the first broker of its rack.
+    rack: usize,
+    is_fenced: bool,
+    leader_count: usize,
+    replica_count: usize,
+}
+
+impl Placement {
+    pub fn of(image: &MetadataImage) -> Self {
+        let nodes = image.nodes();
+        let brokers = nodes.brokers().map(|broker| Load {
+            node: broker.node,
+            rack: nodes
+                .brokers()
+                .take_while(|it| it.rack != broker.rack)
+                .count(),
+            is_fenced: broker.is_fenced,
+            leader_count: 0,
+            replica_count: 0,
+        });
+        let mut placement = Self {
+            brokers: brokers.collect(),
+            partition_count: 0,
+        };
+        for partition in image.topics().flat_map(|it| &it.partitions) {
+            placement.count_one(partition.replicas.iter().copied());
+        }
+        placement
+    }
+
+    /// These will be there too.
+    pub fn count(&mut self, partitions: &[PartitionRecord]) {
+        for partition in partitions {
+            self.count_one(partition.replicas.iter().copied().map(NodeId));
+        }
+    }
+
+    /// Whether so many partitions more fit, before anything is made of them. Every broker holds the image of all.
+    pub fn check_room(&self, more: usize) -> Result<(), LayoutError> {
+        if self.partition_count + more > PARTITIONS_PER_BROKER_MAX {
+            return Err(LayoutError::TooManyPartitions);
+        }
+        Ok(())
+    }
+
+    /// `count` more partitions for a topic that has `present`.
+    pub fn spread(
+        &self,
+        present: &[Partition],
+        count: usize,
+        replication_factor: i16,
+    ) -> Result<Vec<PartitionRecord>, LayoutError> {
+        let brokers = self.brokers.len();
+        if replication_factor < 1 {
+            return Err(LayoutError::ReplicationFactor);
+        }
+        if replication_factor as usize > brokers {
+            return Err(LayoutError::TooFewBrokers {
+                wanted: replication_factor,
+                brokers,
+            });
+        }
+        self.check_room(count)?;
+        let (mut led_by_broker, mut led_by_rack) = (vec![0; brokers], vec![0; brokers]);
+        for at in present
+            .iter()
+            .filter_map(|it| self.position(*it.replicas.first()?))
+        {
+            led_by_broker[at] += 1;
+            led_by_rack[self.brokers[at].rack] += 1;
+        }
+        let mut placed = self.clone();
+        let place_one = |_| {
+            let serving = placed
+                .brokers
+                .iter()
+                .enumerate()
+                .filter(|(_, it)| !it.is_fenced);
+            let least = serving
+                .min_by_key(|(at, it)| (led_by_broker[*at], led_by_rack[it.rack], it.leader_count));
+            let (at, leader) = least.ok_or(LayoutError::AllFenced)?;
+            led_by_broker[at] += 1;
+            led_by_rack[leader.rack] += 1;
+            let replicas = placed.with_followers(at, replication_factor as usize);
+            placed.count_one(replicas.iter().copied());
+            self.assigned(&replicas, replicas.len())
+        };
+        (0..count).map(place_one).collect()
+    }
+
+    /// A new partition with these replicas, if they can be. The first one that is not fenced leads.
+    pub fn assigned(
+        &self,
+        replicas: &[NodeId],
+        replication_factor: usize,
+    ) -> Result<PartitionRecord, LayoutError> {
+        let mut leader = None;
+        for (index, &replica) in replicas.iter().enumerate() {
+            let at = self
+                .position(replica)
+                .ok_or(LayoutError::UnknownBroker(replica))?;
+            if replicas[..index].contains(&replica) {
+                return Err(LayoutError::BrokerTwice(replica));
+            }
+            leader = leader.or((!self.brokers[at].is_fenced).then_some(replica));
+        }
+        match leader {
+            _ if replicas.is_empty() => Err(LayoutError::NoBroker),
+            _ if replicas.len() != replication_factor => Err(LayoutError::UnequalReplicas),
+            None => Err(LayoutError::AssignedFenced),
+            Some(leader) => Ok((&Partition {
+                replicas: replicas.to_vec(),
+                ..Partition::new(vec![leader])
+            })
+                .into()),
+        }
+    }
+
+    fn with_followers(&self, leader: usize, replication_factor: usize) -> Vec<NodeId> {
+        let mut free = self.brokers.clone();
+        free.rotate_left(leader);
+        let mut in_rack = vec![0; free.len()];
+        let mut next = 0;
+        let take_one = |_| {
+            let taken = free.remove(next);
+            in_rack[taken.rack] += 1;
+            let burden = |at: &usize| {
+                (
+                    in_rack[free[*at].rack],
+                    free[*at].is_fenced,
+                    free[*at].replica_count - free[*at].leader_count,
+                )
+            };
+            next = (0..free.len()).min_by_key(burden).unwrap_or(0);
+            taken.node
+        };
+        (0..replication_factor).map(take_one).collect()
+    }
+
+    fn count_one(&mut self, replicas: impl Iterator<Item = NodeId>) {
+        self.partition_count += 1;
+        for (index, replica) in replicas.enumerate() {
+            if let Some(at) = self.position(replica) {
+                self.brokers[at].leader_count += usize::from(index == 0);
+                self.brokers[at].replica_count += 1;
+            }
+        }
+    }
+
+    fn position(&self, node: NodeId) -> Option<usize> {
+        self.brokers.binary_search_by_key(&node, |it| it.node).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::metadata::{ClusterId, NodeRecord, Registration};
+
+    /// Brokers 0 to 5; 0 and 1 share a rack, and so on.
+    fn six_brokers() -> Placement {
+        let broker = |id| Registration::example(NodeId(id), Some(format!("rack-{}", id / 2)));
+        let records: Vec<_> = (0..6)
+            .map(|id| NodeRecord::BrokerRegistered(broker(id)).into())
+            .collect();
+        Placement::of(
+            &MetadataImage::new(ClusterId::from_bits(1))
+                .apply(&records)
+                .unwrap(),
+        )
+    }
+
+    fn racks(brokers: impl Iterator<Item = i32>) -> usize {
+        brokers.map(|it| it / 2).collect::<BTreeSet<_>>().len()
+    }
+
+    #[test]
+    fn leaders_and_replicas_are_spread_over_brokers_and_racks() {
+        let mut placement = six_brokers();
+        let partitions = placement.spread(&[], 60, 3).unwrap();
+        assert_eq!(racks(partitions[..3].iter().filter_map(|it| it.leader)), 3);
+        assert!(
+            partitions
+                .iter()
+                .all(|it| racks(it.replicas.iter().copied()) == 3 && it.isr.len() == 1)
+        );
+        placement.count(&partitions);
+        assert!(
+            placement
+                .brokers
+                .iter()
+                .all(|it| (it.leader_count, it.replica_count) == (10, 30))
+        );
+    }
+
+    #[test]
+    fn topics_of_one_partition_go_round_the_brokers_that_serve() {
+        let mut placement = six_brokers();
+        placement.brokers[0].is_fenced = true;
+        for _ in 0..10 {
+            placement.count(&placement.spread(&[], 1, 1).unwrap());
+        }
+        let leaders: Vec<_> = placement.brokers.iter().map(|it| it.leader_count).collect();
+        assert_eq!(leaders, [0, 2, 2, 2, 2, 2]);
+        assert_eq!(
+            placement.assigned(&[NodeId(0)], 1),
+            Err(LayoutError::AssignedFenced)
+        );
+        assert_eq!(
+            placement
+                .assigned(&[NodeId(0), NodeId(4)], 2)
+                .unwrap()
+                .leader,
+            Some(4)
+        );
+        assert_eq!(
+            placement.spread(&[], 1, 7),
+            Err(LayoutError::TooFewBrokers {
+                wanted: 7,
+                brokers: 6
+            })
+        );
+    }
+}

@@ -1,0 +1,256 @@
+//! A command is planned as often as other changes get ahead of it, and concluded once.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use super::{alter_configs, change_member, create_partitions, create_topics, delete_topics};
+use crate::config::BrokerConfig;
+use crate::controller::command::{ControllerCommand, Execution, Reply};
+use crate::controller::error::{ElectionError, NotStored, ProducerIdError};
+use crate::controller::followed::{Followed, NotFollowed};
+use crate::io::planted::Planted;
+use crate::metadata::{
+    Ending, MetadataImage, MetadataRecord, NodeRecord, Partition, Registration, Topic,
+};
+use crate::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
+
+/// Producer ids that a broker sets aside with one change (Kafka's number). A restart leaves the rest unused.
+const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
+
+/// All that a plan depends on.
+#[derive(Clone)]
+pub struct Basis {
+    pub image: Arc<MetadataImage>,
+    pub config: Arc<BrokerConfig>,
+    /// The members that the leader hears and that are not far behind.
+    pub following: Vec<NodeId>,
+}
+
+/// The image with the planned records in it.
+type Outcome = Result<Arc<MetadataImage>, NotStored>;
+
+#[derive(Default)]
+pub struct Planner {
+    /// Set aside and not yet handed out.
+    producer_ids: Range<i64>,
+}
+
+impl Planner {
+    /// Whether it can be concluded as it is, on any image.
+    pub fn needs_no_controller(&self, command: &ControllerCommand) -> bool {
+        matches!(command, ControllerCommand::AllocateProducerId { .. })
+            && !self.producer_ids.is_empty()
+    }
+
+    /// The records for all of the command that can be done.
+    pub fn plan(command: &ControllerCommand, basis: &Basis) -> Vec<MetadataRecord> {
+        let Basis { image, config, .. } = basis;
+        match command {
+            ControllerCommand::CreateTopics { topics, .. } => {
+                feasible(create_topics::plan(image, config, topics)).collect()
+            }
+            ControllerCommand::DeleteTopics { topics, .. } => {
+                feasible(delete_topics::plan(image, config, topics))
+                    .map(|it| MetadataRecord::TopicDeleted {
+                        topic_id: it.id.0.as_u128(),
+                    })
+                    .collect()
+            }
+            ControllerCommand::CreatePartitions { topics, .. } => {
+                feasible(create_partitions::plan(image, topics)).collect()
+            }
+            ControllerCommand::AlterConfigs { changes, .. } => {
+                feasible(alter_configs::plan(image, config, changes))
+                    .flatten()
+                    .collect()
+            }
+            ControllerCommand::ElectLeader { partition: id, .. } => feasible([elected(image, *id)])
+                .map(|it| MetadataRecord::PartitionChanged {
+                    topic_id: id.topic.0.as_u128(),
+                    index: id.partition.0,
+                    partition: Box::new((&it).into()),
+                })
+                .collect(),
+            ControllerCommand::AllocateProducerId { .. } => feasible([next_block(image)])
+                .map(|it| MetadataRecord::ProducerIdsAllocated {
+                    next_producer_id: it.end,
+                })
+                .collect(),
+            ControllerCommand::Register { broker, .. } => {
+                vec![NodeRecord::BrokerRegistered(registered(image, broker)).into()]
+            }
+            ControllerCommand::ChangeMember { node, change, .. } => {
+                feasible([change_member::plan(basis, *node, *change)]).collect()
+            }
+        }
+    }
+
+    /// The reply to a command that was last planned on `basis`.
+    pub fn conclude(
+        &mut self,
+        command: ControllerCommand,
+        basis: &Basis,
+        outcome: &Outcome,
+    ) -> Execution {
+        let Basis { image, config, .. } = basis;
+        let awaits_shards =
+            outcome.is_ok() && !matches!(command, ControllerCommand::AllocateProducerId { .. });
+        let reply = match command {
+            ControllerCommand::CreateTopics { topics, reply, .. } => {
+                let plans = create_topics::plan(image, config, &topics)
+                    .into_iter()
+                    .zip(&topics);
+                when_in_effect(
+                    plans
+                        .map(|(plan, it)| topic_after(plan, outcome, &it.name))
+                        .collect(),
+                    reply,
+                )
+            }
+            ControllerCommand::DeleteTopics { topics, reply } => {
+                let plans = delete_topics::plan(image, config, &topics).into_iter();
+                when_in_effect(plans.map(|plan| settle(plan, outcome)).collect(), reply)
+            }
+            ControllerCommand::CreatePartitions { topics, reply, .. } => {
+                let plans = create_partitions::plan(image, &topics)
+                    .into_iter()
+                    .zip(&topics);
+                let results = plans
+                    .map(|(plan, it)| topic_after(plan, outcome, &it.name))
+                    .collect();
+                when_in_effect(
+                    results,
+                    Box::new(|all| reply(all.into_iter().map(|it| it.map(drop)).collect())),
+                )
+            }
+            ControllerCommand::AlterConfigs { changes, reply, .. } => {
+                let plans = alter_configs::plan(image, config, &changes).into_iter();
+                with(
+                    plans.map(|plan| settle(plan, outcome).map(drop)).collect(),
+                    reply,
+                )
+            }
+            ControllerCommand::ElectLeader { partition, reply } => with(
+                settle(elected(image, partition), outcome).map(|it| it.leader_epoch),
+                reply,
+            ),
+            ControllerCommand::AllocateProducerId { reply } => {
+                with(self.next_producer_id(image, outcome), reply)
+            }
+            ControllerCommand::Register { broker, reply } => {
+                with(settle(Ok(registered(image, &broker).epoch), outcome), reply)
+            }
+            ControllerCommand::ChangeMember {
+                node,
+                change,
+                reply,
+            } => with(
+                settle(change_member::plan(basis, node, change), outcome).map(drop),
+                reply,
+            ),
+        };
+        Execution {
+            awaits_shards,
+            reply,
+        }
+    }
+
+    fn next_producer_id(
+        &mut self,
+        image: &MetadataImage,
+        outcome: &Outcome,
+    ) -> Result<ProducerId, ProducerIdError> {
+        if self.producer_ids.is_empty() {
+            self.producer_ids = settle(next_block(image), outcome)?;
+        }
+        self.producer_ids
+            .next()
+            .map(ProducerId)
+            .ok_or(ProducerIdError::Exhausted)
+    }
+}
+
+fn elected(image: &MetadataImage, id: TopicPartition) -> Result<Partition, ElectionError> {
+    let before = image
+        .partition(id)
+        .ok_or(ElectionError::UnknownPartition(id))?;
+    Ok(before.led_by(
+        before
+            .isr
+            .iter()
+            .copied()
+            .find(|it| image.nodes().serves(*it)),
+    ))
+}
+
+fn next_block(image: &MetadataImage) -> Result<Range<i64>, ProducerIdError> {
+    let first = image.next_producer_id().0;
+    Ok(first
+        ..first
+            .checked_add(PRODUCER_ID_BLOCK_COUNT)
+            .ok_or(ProducerIdError::Exhausted)?)
+}
+
+fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
+    let told_of = broker.epoch;
+    let mut broker = Registration {
+        epoch: BrokerEpoch(image.version().0 + 1),
+        ..broker.clone()
+    };
+    if let Some(before) = image.nodes().broker(broker.node) {
+        if before.directory != broker.directory {
+            broker.ending = Ending::NewDirectory;
+        } else if before.epoch != told_of {
+            // Nothing came of that registration, so that what it told still holds.
+            broker.ending = broker.ending.max(before.ending);
+        }
+        if Planted::BrokerEpochReused.is_here() {
+            broker.epoch = before.epoch;
+        }
+    }
+    broker
+}
+
+fn feasible<T, E>(plans: impl IntoIterator<Item = Result<T, E>>) -> impl Iterator<Item = T> {
+    plans.into_iter().flatten()
+}
+
+fn settle<T, E: From<NotStored>>(plan: Result<T, E>, outcome: &Outcome) -> Result<T, E> {
+    match outcome {
+        Ok(_) => plan,
+        // The image may be an old one, and so may its reasons against the plan.
+        Err(NotStored::Unconfirmed) => Err(NotStored::Unconfirmed.into()),
+        Err(error) => plan.and(Err(error.clone().into())),
+    }
+}
+
+fn topic_after<T, E: From<NotStored>>(
+    plan: Result<T, E>,
+    outcome: &Outcome,
+    name: &str,
+) -> Result<Arc<Topic>, E> {
+    settle(plan, outcome)?;
+    Ok(outcome
+        .clone()?
+        .topic(name)
+        .expect("what was planned is in the image")
+        .clone())
+}
+
+fn with<T: Send + 'static>(result: T, reply: Reply<T>) -> Reply<Followed> {
+    Box::new(move |_| reply(result))
+}
+
+/// Replies with the results, less those that are stored but not in effect on this broker.
+fn when_in_effect<E: From<NotFollowed> + Send + 'static>(
+    results: Vec<Result<Arc<Topic>, E>>,
+    reply: Reply<Vec<Result<Arc<Topic>, E>>>,
+) -> Reply<Followed> {
+    Box::new(move |followed| {
+        let check = |topic: Arc<Topic>| followed.check(topic.id).map(|()| topic).map_err(E::from);
+        reply(results.into_iter().map(|it| it.and_then(check)).collect());
+    })
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,194 @@
+//! The commands of this node's clients on their way into the log, one after the other.
+//!
+//! ```text
+//! ask the leader what is committed -> apply that much -> plan on the image, version V -> propose -> see entry V + 1
+//!                                                          ^------------------- it is another change ---------'
+//! ```
+//!
+//! A proposal becomes entry V + 1 or none. So it may be sent again and again, to whoever leads, and is made once; and the node reads its
+//! fate in its own log, also where the leader has died over it.
+
+use std::collections::VecDeque;
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::command::{ControllerCommand, Execution};
+use super::error::NotStored;
+use super::log::{CHANGE_BYTES_MAX, Change};
+use super::plan::{Basis, Planner};
+use super::quorum::Quorum;
+use crate::io::clock::Monotonic;
+use crate::io::random;
+use crate::metadata::{ImageVersion, MetadataImage};
+use crate::peer::Proposal;
+
+/// A command that has waited so long, with no other one getting through meanwhile, is answered with REQUEST_TIMED_OUT.
+const PATIENCE: Duration = Duration::from_secs(5);
+
+const RESEND_AFTER: Duration = Duration::from_millis(250);
+
+/// At the limit further commands wait in the lane from the shards.
+const QUEUED_MAX: usize = 1024;
+
+#[derive(Default)]
+pub(super) struct Requests {
+    planner: Planner,
+    queue: VecDeque<(ControllerCommand, Monotonic)>,
+    /// Of the first one.
+    step: Step,
+    send_at: Monotonic,
+    progressed_at: Monotonic,
+    done: Vec<Execution>,
+}
+
+#[derive(Default)]
+enum Step {
+    #[default]
+    New,
+    Asking {
+        question: u64,
+    },
+    CatchingUp(ImageVersion),
+    Proposed {
+        id: u64,
+        change: Vec<u8>,
+        basis: Basis,
+    },
+}
+
+impl Requests {
+    pub fn has_room(&self) -> bool {
+        self.queue.len() < QUEUED_MAX
+    }
+
+    pub fn push(&mut self, command: ControllerCommand, basis: &Basis, now: Monotonic) {
+        if self.planner.needs_no_controller(&command) {
+            self.done.push(
+                self.planner
+                    .conclude(command, basis, &Ok(basis.image.clone())),
+            );
+        } else {
+            self.queue.push_back((command, now));
+        }
+    }
+
+    /// Goes as far as it can, and gives what is to be sent to the leader.
+    pub fn advance(
+        &mut self,
+        quorum: &mut Quorum,
+        basis: &Basis,
+        now: Monotonic,
+    ) -> Option<Proposal> {
+        loop {
+            let (command, since) = self.queue.front()?;
+            // The only voter waits for nothing but its disk.
+            if now.since(self.progressed_at.max(*since)) >= PATIENCE && !quorum.is_only_voter() {
+                self.conclude(basis, Err(NotStored::Unconfirmed), now);
+                continue;
+            }
+            match &self.step {
+                Step::New if self.planner.needs_no_controller(command) => {
+                    self.conclude(basis, Ok(basis.image.clone()), now)
+                }
+                Step::New => (self.step, self.send_at) = (Step::Asking { question: new_id() }, now),
+                Step::CatchingUp(version) if basis.image.version() >= *version => {
+                    self.plan(basis, now)
+                }
+                Step::Asking { question }
+                    if now >= self.send_at && quorum.ask_committed(*question) =>
+                {
+                    self.send_at = now + RESEND_AFTER
+                }
+                Step::Proposed { change, basis, .. } if now >= self.send_at => {
+                    self.send_at = now + RESEND_AFTER;
+                    return Some(Proposal {
+                        based_on: basis.image.version(),
+                        change: change.clone(),
+                    });
+                }
+                Step::Asking { .. } | Step::CatchingUp(_) | Step::Proposed { .. } => return None,
+            }
+        }
+    }
+
+    pub fn on_committed(&mut self, answered: u64, version: ImageVersion) {
+        if matches!(self.step, Step::Asking { question } if question == answered) {
+            self.step = Step::CatchingUp(version);
+        }
+    }
+
+    /// See `QuorumEvent::Applied`.
+    pub fn on_applied(&mut self, image: &Arc<MetadataImage>, change: Option<u64>, now: Monotonic) {
+        let Step::Proposed { id, basis, .. } = &self.step else {
+            return;
+        };
+        match change {
+            Some(applied) if applied == *id => {
+                self.conclude(&basis.clone(), Ok(image.clone()), now)
+            }
+            Some(_) => self.step = Step::CatchingUp(image.version()),
+            None => self.conclude(&basis.clone(), Err(NotStored::Unconfirmed), now),
+        }
+    }
+
+    /// The only voter could not save. If that was a change, a smaller one may find room; if not, nothing will.
+    pub fn on_not_stored(&mut self, why: &NotStored, basis: &Basis, now: Monotonic) {
+        let count = if matches!(self.step, Step::Proposed { .. }) {
+            1
+        } else {
+            self.queue.len()
+        };
+        for _ in 0..count {
+            self.conclude(basis, Err(why.clone()), now);
+        }
+    }
+
+    pub fn take_done(&mut self) -> Vec<Execution> {
+        mem::take(&mut self.done)
+    }
+
+    fn plan(&mut self, basis: &Basis, now: Monotonic) {
+        let (command, _) = &self.queue[0];
+        let (id, records) = (new_id(), Planner::plan(command, basis));
+        if records.is_empty() || command.is_validate_only() {
+            let would_be = basis
+                .image
+                .apply(&records)
+                .expect("a change fits the image that it was planned on");
+            return self.conclude(basis, Ok(Arc::new(would_be)), now);
+        }
+        let change = Change { id, records }.encode();
+        if change.len() > CHANGE_BYTES_MAX {
+            return self.conclude(basis, Err(NotStored::TooLarge(change.len())), now);
+        }
+        (self.step, self.send_at) = (
+            Step::Proposed {
+                id,
+                change,
+                basis: basis.clone(),
+            },
+            now,
+        );
+    }
+
+    fn conclude(
+        &mut self,
+        basis: &Basis,
+        outcome: Result<Arc<MetadataImage>, NotStored>,
+        now: Monotonic,
+    ) {
+        let (command, _) = self.queue.pop_front().expect("a step is that of a command");
+        if outcome.is_ok() {
+            self.progressed_at = now;
+        }
+        self.step = Step::New;
+        self.done
+            .push(self.planner.conclude(command, basis, &outcome));
+    }
+}
+
+/// Never 0: these are the bits with a UUID's variant.
+fn new_id() -> u64 {
+    random::uuid().as_u64_pair().1
+}

@@ -1,0 +1,27 @@
+//! Values as rkyv archives them, in files and between nodes.
+
+use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
+use rkyv::bytecheck::CheckBytes;
+use rkyv::rancor::Error;
+use rkyv::ser::allocator::ArenaHandle;
+use rkyv::util::AlignedVec;
+use rkyv::{Archive, Deserialize, Serialize};
+
+/// Panics from 2 GiB on.
+pub fn encode(
+    value: &impl for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Error>>,
+) -> AlignedVec {
+    rkyv::to_bytes::<Error>(value).expect("what is archived is bounded")
+}
+
+/// The bytes may stand at any address and hold anything: they are checked before they are read.
+pub fn decode<T>(bytes: &[u8]) -> Result<T, Error>
+where
+    T: Archive,
+    T::Archived:
+        for<'a> CheckBytes<HighValidator<'a, Error>> + Deserialize<T, HighDeserializer<Error>>,
+{
+    let mut aligned: AlignedVec = AlignedVec::with_capacity(bytes.len());
+    aligned.extend_from_slice(bytes);
+    rkyv::from_bytes(&aligned)
+}

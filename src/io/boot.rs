@@ -1,0 +1,16 @@
+//! Which run of the machine this is.
+
+use uuid::Uuid;
+
+/// The same for all processes until the machine starts anew (`boot_id` of random(4)). Where the kernel does not tell, each call gives
+/// another one: that errs towards a power loss.
+pub fn id() -> u128 {
+    #[cfg(feature = "simulation")]
+    if let Some(count) = super::simulation::boot_count() {
+        return count.into();
+    }
+    let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
+    Uuid::parse_str(text.trim())
+        .unwrap_or_else(|_| super::random::uuid())
+        .as_u128()
+}

@@ -1,0 +1,154 @@
+//! The part of the image that is about the cluster itself: who is in it, who votes, which brokers serve.
+
+use std::collections::BTreeMap;
+
+use super::member::{Member, Seat};
+use super::record::MetadataRecord;
+use super::registration::Registration;
+use crate::model::limits::MEMBERS_MAX;
+use crate::model::{BrokerEpoch, NodeId};
+
+/// The highest level that this program knows. A level stands for the records that may be in the log, and for what applying them does.
+pub const FEATURE_LEVEL: u16 = 1;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Nodes {
+    feature_level: u16,
+    controller: Option<NodeId>,
+    members: BTreeMap<NodeId, Member>,
+    brokers: BTreeMap<NodeId, Registration>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum NodeRecord {
+    FeatureLevelFinalized(u16),
+    ControllerElected(NodeId),
+    /// In the place of the member with that node id, if there is one.
+    MemberSet(Member),
+    /// As a member and as a broker.
+    NodeRemoved(NodeId),
+    BrokerRegistered(Registration),
+    FencingChanged {
+        node: NodeId,
+        epoch: BrokerEpoch,
+        is_fenced: bool,
+    },
+}
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnfittingNode {
+    #[error("the cluster has feature level {0}; this program knows levels up to {FEATURE_LEVEL}")]
+    FeatureLevel(u16),
+    #[error("node {0} has the directory id of another node")]
+    DirectoryTwice(NodeId),
+    #[error("a cluster has at most {MEMBERS_MAX} nodes")]
+    TooMany,
+    #[error("no voter would be left")]
+    NoVoter,
+    #[error("broker {0} is not registered with that epoch")]
+    NoSuchBroker(NodeId),
+}
+
+impl Nodes {
+    pub fn feature_level(&self) -> u16 {
+        self.feature_level
+    }
+
+    /// The last one that was elected; it may be gone since.
+    pub fn controller(&self) -> Option<NodeId> {
+        self.controller
+    }
+
+    pub fn member(&self, node: NodeId) -> Option<&Member> {
+        self.members.get(&node)
+    }
+
+    pub fn members(&self) -> impl Iterator<Item = &Member> {
+        self.members.values()
+    }
+
+    pub fn voters(&self) -> impl Iterator<Item = &Member> {
+        self.members().filter(|it| it.seat == Seat::Voter)
+    }
+
+    pub fn broker(&self, node: NodeId) -> Option<&Registration> {
+        self.brokers.get(&node)
+    }
+
+    /// The fenced ones too.
+    pub fn brokers(&self) -> impl Iterator<Item = &Registration> {
+        self.brokers.values()
+    }
+
+    /// Whether it is a broker, and not fenced.
+    pub fn serves(&self, node: NodeId) -> bool {
+        self.broker(node).is_some_and(|it| !it.is_fenced)
+    }
+
+    /// Whether `MemberSet` of it finds a place.
+    pub fn check_room(&self, member: &Member) -> Result<(), UnfittingNode> {
+        let others = || self.members().filter(|it| it.node != member.node);
+        if others().any(|it| it.directory.raft_id() == member.directory.raft_id()) {
+            return Err(UnfittingNode::DirectoryTwice(member.node));
+        }
+        if others().count() >= MEMBERS_MAX {
+            return Err(UnfittingNode::TooMany);
+        }
+        Ok(())
+    }
+
+    /// Gives the broker that may have begun or ceased to serve.
+    pub(super) fn apply(&mut self, record: &NodeRecord) -> Result<Option<NodeId>, UnfittingNode> {
+        let had_voter = self.voters().next().is_some();
+        let mut changed = None;
+        match record {
+            NodeRecord::FeatureLevelFinalized(level @ ..=FEATURE_LEVEL) => {
+                self.feature_level = *level
+            }
+            NodeRecord::FeatureLevelFinalized(level) => {
+                return Err(UnfittingNode::FeatureLevel(*level));
+            }
+            NodeRecord::ControllerElected(node) => self.controller = Some(*node),
+            NodeRecord::MemberSet(member) => {
+                self.check_room(member)?;
+                self.members.insert(member.node, member.clone());
+            }
+            NodeRecord::NodeRemoved(node) => {
+                self.members.remove(node);
+                changed = self.brokers.remove(node).map(|it| it.node);
+            }
+            NodeRecord::BrokerRegistered(broker) => {
+                self.brokers.insert(broker.node, broker.clone());
+                changed = Some(broker.node);
+            }
+            NodeRecord::FencingChanged {
+                node,
+                epoch,
+                is_fenced,
+            } => {
+                let broker = self.brokers.get_mut(node).filter(|it| it.epoch == *epoch);
+                broker.ok_or(UnfittingNode::NoSuchBroker(*node))?.is_fenced = *is_fenced;
+                changed = Some(*node);
+            }
+        }
+        if had_voter && self.voters().next().is_none() {
+            return Err(UnfittingNode::NoVoter);
+        }
+        Ok(changed)
+    }
+
+    pub(super) fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
+        [NodeRecord::FeatureLevelFinalized(self.feature_level)]
+            .into_iter()
+            .chain(self.controller.map(NodeRecord::ControllerElected))
+            .chain(self.members().cloned().map(NodeRecord::MemberSet))
+            .chain(self.brokers().cloned().map(NodeRecord::BrokerRegistered))
+            .map(MetadataRecord::from)
+    }
+}
+
+impl From<NodeRecord> for MetadataRecord {
+    fn from(record: NodeRecord) -> Self {
+        Self::Node(Box::new(record))
+    }
+}

@@ -1,0 +1,202 @@
+//! The peer listener, and the connections that others have made to it.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use super::frame::FrameKind;
+use super::hello::{Hello, Target};
+use super::local::{LocalEnd, PeerEvent, Sender};
+use super::refusal::{Refusal, RefusalCounts};
+use super::shard_stream::ShardStream;
+use super::stream::{StreamEnd, read_frame, write_frame, write_verdict};
+use crate::io::clock::Clock;
+use crate::io::descriptors::DescriptorShare;
+use crate::io::mesh::ForeignSender;
+use crate::io::net::{Closer, Connection, Listener, Reader, Writer};
+use crate::io::{archive, executor};
+use crate::model::limits::SHORTAGE_RETRY_MS;
+
+/// The pieces of unfinished messages, of all connections together. The connection that brings more is closed.
+const UNFINISHED_BYTES_MAX: usize = 128 * 1024 * 1024;
+
+const RECEIPT_INTERVAL: Duration = Duration::from_millis(500);
+
+pub(super) struct Acceptor {
+    local: Rc<LocalEnd>,
+    refusals: RefusalCounts,
+    /// At the limit the oldest connection that has not named the cluster makes room; if all have, the new one is closed.
+    connections_max: usize,
+    connections: RefCell<BTreeMap<u64, Open>>,
+    unfinished_bytes: Cell<usize>,
+    shards: RefCell<Vec<ForeignSender<ShardStream>>>,
+    /// For the connections that were passed on to shards.
+    shard_streams: DescriptorShare,
+}
+
+struct Open {
+    closer: Closer,
+    is_of_cluster: bool,
+}
+
+impl Acceptor {
+    pub fn new(local: Rc<LocalEnd>, refusals: RefusalCounts, connections_max: usize) -> Rc<Self> {
+        Rc::new(Self {
+            local,
+            refusals,
+            connections_max,
+            connections: RefCell::default(),
+            unfinished_bytes: Cell::new(0),
+            shards: RefCell::default(),
+            shard_streams: DescriptorShare::new(connections_max),
+        })
+    }
+
+    pub fn set_shards(&self, shards: Vec<ForeignSender<ShardStream>>) {
+        self.shards.replace(shards);
+    }
+
+    /// Runs as long as the executor does.
+    pub async fn run(self: Rc<Self>, listener: Listener) {
+        for number in 0.. {
+            let Ok(accepted) = listener.accept().await else {
+                executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+                continue;
+            };
+            let source = accepted.peer_addr().ip();
+            if self.make_room(source) {
+                let connection = accepted.into_connection();
+                self.connections.borrow_mut().insert(
+                    number,
+                    Open {
+                        closer: connection.closer(),
+                        is_of_cluster: false,
+                    },
+                );
+                executor::spawn_local(self.clone().serve(connection, source, number)).detach();
+            }
+            executor::yield_now().await;
+        }
+    }
+
+    fn make_room(&self, source: IpAddr) -> bool {
+        let mut connections = self.connections.borrow_mut();
+        if connections.len() < self.connections_max {
+            return true;
+        }
+        self.refusals.note(source, &Refusal::Connections);
+        let stranger = connections
+            .iter()
+            .find(|(_, it)| !it.is_of_cluster)
+            .map(|(number, _)| *number);
+        let stranger = stranger.and_then(|it| connections.remove(&it));
+        stranger.inspect(|it| it.closer.close()).is_some()
+    }
+
+    async fn serve(self: Rc<Self>, connection: Connection, source: IpAddr, number: u64) {
+        let (mut reader, mut writer) = connection.split();
+        let end = match self.read_hello(&mut reader, source).await {
+            Ok(Hello {
+                target: Target::Shard(shard),
+                ..
+            }) => {
+                let lane = self.shards.borrow().get(usize::from(shard)).cloned();
+                if let Some((lane, place)) = lane.zip(self.shard_streams.take(self.connections_max))
+                {
+                    self.connections.borrow_mut().remove(&number);
+                    if let Ok(socket) = reader.release(writer) {
+                        // Where the lane is full the connection is closed, and the peer comes again.
+                        drop(lane.try_send(ShardStream::new(socket, place, self.refusals.clone())));
+                    }
+                    return;
+                }
+                Refusal::Shard(shard).into()
+            }
+            Ok(hello) => {
+                if let Some(open) = self.connections.borrow_mut().get_mut(&number) {
+                    open.is_of_cluster = hello.from.cluster.is_some();
+                }
+                let sender = Sender {
+                    identity: hello.from.clone(),
+                    source,
+                    connection: number,
+                };
+                let mut unfinished = Vec::new();
+                let Err(end) = self
+                    .receive(&mut reader, &mut writer, &hello, &sender, &mut unfinished)
+                    .await;
+                self.release(&mut unfinished);
+                end
+            }
+            Err(end) => end,
+        };
+        if let StreamEnd::Refused(refusal) = end {
+            self.refusals.note(source, &refusal);
+            let _closed = write_verdict(&mut writer, Err(refusal)).await;
+        }
+        self.connections.borrow_mut().remove(&number);
+    }
+
+    async fn read_hello(&self, reader: &mut Reader, source: IpAddr) -> Result<Hello, StreamEnd> {
+        let (_, body) = read_frame(reader, &[FrameKind::Hello]).await?;
+        let hello: Hello = archive::decode(&body).map_err(Refusal::body)?;
+        hello.judge(&self.local.identity(), source)?;
+        Ok(hello)
+    }
+
+    async fn receive(
+        &self,
+        reader: &mut Reader,
+        writer: &mut Writer,
+        hello: &Hello,
+        sender: &Sender,
+        unfinished: &mut Vec<u8>,
+    ) -> Result<Infallible, StreamEnd> {
+        write_verdict(writer, Ok(())).await?;
+        // An empty node has nothing long to say.
+        let expected: &[_] = match hello.from.cluster {
+            Some(_) => &[FrameKind::Message, FrameKind::Piece],
+            None => &[FrameKind::Message],
+        };
+        let clock = Clock::system();
+        let mut receipt_at = clock.monotonic();
+        loop {
+            let (kind, body) = read_frame(reader, expected).await?;
+            // This node may have joined a cluster meanwhile.
+            hello.judge(&self.local.identity(), sender.source)?;
+            if kind == FrameKind::Piece {
+                self.keep(unfinished, &body)?;
+            } else {
+                let mut whole = self.release(unfinished);
+                whole.extend_from_slice(&body);
+                let message = archive::decode(&whole).map_err(Refusal::body)?;
+                self.local.tell(PeerEvent::Message(sender, message));
+            }
+            if clock.monotonic() >= receipt_at {
+                write_frame(writer, FrameKind::Receipt, &[]).await?;
+                receipt_at = clock.monotonic() + RECEIPT_INTERVAL;
+            }
+            // What a message leads to is done before the next one is read.
+            executor::yield_now().await;
+        }
+    }
+
+    fn keep(&self, unfinished: &mut Vec<u8>, piece: &[u8]) -> Result<(), Refusal> {
+        let all_bytes = self.unfinished_bytes.get() + piece.len();
+        if all_bytes > UNFINISHED_BYTES_MAX {
+            return Err(Refusal::Size(all_bytes as u64));
+        }
+        self.unfinished_bytes.set(all_bytes);
+        unfinished.extend_from_slice(piece);
+        Ok(())
+    }
+
+    fn release(&self, unfinished: &mut Vec<u8>) -> Vec<u8> {
+        self.unfinished_bytes
+            .set(self.unfinished_bytes.get() - unfinished.len());
+        std::mem::take(unfinished)
+    }
+}

@@ -1,0 +1,99 @@
+//! What travels between nodes, little-endian. The header is the same in all versions.
+//!
+//! ```text
+//!  0             4         6      8        12
+//! | body length | version | kind | CRC-32 | body ...
+//! ```
+//!
+//! The CRC (IEEE) covers everything but itself. Who connects sends a `Hello` and is sent a `Verdict`; then it sends messages, each as any
+//! number of `Piece` and one `Message`, and is sent a `Receipt` now and then.
+
+use super::refusal::Refusal;
+use crate::io::checksum_frame::checksum;
+
+pub const PROTOCOL_VERSION: u16 = 1;
+pub const HEADER_BYTES: usize = 12;
+
+/// A longer message, such as a snapshot, goes in pieces of this size.
+pub const PIECE_BYTES: usize = 64 * 1024;
+
+/// The body of a hello or a verdict. A longer one is refused.
+const GREETING_BYTES_MAX: usize = 1024;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FrameKind {
+    Hello = 1,
+    Verdict = 2,
+    Piece = 3,
+    Message = 4,
+    Receipt = 5,
+}
+
+impl FrameKind {
+    fn body_bytes_max(self) -> usize {
+        match self {
+            Self::Hello | Self::Verdict => GREETING_BYTES_MAX,
+            Self::Piece | Self::Message => PIECE_BYTES,
+            Self::Receipt => 0,
+        }
+    }
+}
+
+/// A header whose version, kind and length may be believed.
+#[derive(Clone, Copy, Debug)]
+pub struct Header {
+    bytes: [u8; HEADER_BYTES],
+    kind: FrameKind,
+    body_bytes: usize,
+}
+
+impl Header {
+    pub fn parse(bytes: [u8; HEADER_BYTES], expected: &[FrameKind]) -> Result<Self, Refusal> {
+        let length = u32::from_le_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
+        let found = u16::from_le_bytes([bytes[4], bytes[5]]);
+        let number = u16::from_le_bytes([bytes[6], bytes[7]]);
+        if found != PROTOCOL_VERSION {
+            return Err(Refusal::Version {
+                found,
+                spoken: PROTOCOL_VERSION,
+            });
+        }
+        let kind = *expected
+            .iter()
+            .find(|it| **it as u16 == number)
+            .ok_or(Refusal::Kind(number))?;
+        if length as usize > kind.body_bytes_max() {
+            return Err(Refusal::Size(length.into()));
+        }
+        Ok(Self {
+            bytes,
+            kind,
+            body_bytes: length as usize,
+        })
+    }
+
+    pub fn kind(&self) -> FrameKind {
+        self.kind
+    }
+
+    pub fn body_bytes(&self) -> usize {
+        self.body_bytes
+    }
+
+    pub fn check(&self, body: &[u8]) -> Result<(), Refusal> {
+        (header_of(self.kind, body) == self.bytes)
+            .then_some(())
+            .ok_or(Refusal::Checksum)
+    }
+}
+
+/// What stands before `body`.
+pub fn header_of(kind: FrameKind, body: &[u8]) -> [u8; HEADER_BYTES] {
+    let mut header = [0; HEADER_BYTES];
+    header[..4].copy_from_slice(&(body.len() as u32).to_le_bytes());
+    header[4..6].copy_from_slice(&PROTOCOL_VERSION.to_le_bytes());
+    header[6..8].copy_from_slice(&(kind as u16).to_le_bytes());
+    let crc = checksum(&[&header[..8], body]);
+    header[8..].copy_from_slice(&crc.to_le_bytes());
+    header
+}

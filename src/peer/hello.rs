@@ -1,0 +1,91 @@
+//! The first frame of a connection: who speaks, and to whom.
+
+use std::net::IpAddr;
+
+use super::refusal::Refusal;
+use crate::config::HostPort;
+use crate::metadata::{ClusterId, DirectoryId, Member, Seat};
+use crate::model::{BrokerEpoch, NodeId};
+
+/// The longest name of a host (RFC 1035).
+const HOST_BYTES_MAX: usize = 255;
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Hello {
+    pub from: Identity,
+    pub target: Target,
+}
+
+/// What a hello is answered.
+pub type Verdict = Result<(), Refusal>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum Target {
+    Raft,
+    Shard(u16),
+}
+
+/// One process.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Identity {
+    /// `None`: its directory is empty.
+    pub cluster: Option<ClusterId>,
+    pub node: NodeId,
+    pub directory: DirectoryId,
+    /// Drawn at each start.
+    pub incarnation: u128,
+    /// `None` until it has registered.
+    pub epoch: Option<BrokerEpoch>,
+    /// Of its peer listener.
+    pub address: HostPort,
+    pub may_vote: bool,
+}
+
+impl Identity {
+    pub fn as_member(&self, seat: Seat) -> Member {
+        Member {
+            node: self.node,
+            directory: self.directory,
+            address: self.address.clone(),
+            may_vote: self.may_vote,
+            seat,
+        }
+    }
+
+    /// Whether the image describes this process.
+    pub fn is(&self, member: &Member) -> bool {
+        self.as_member(member.seat) == *member
+    }
+}
+
+impl Hello {
+    /// What the node `me` says to it, where it came from `source`.
+    pub fn judge(&self, me: &Identity, source: IpAddr) -> Verdict {
+        let Identity {
+            node,
+            cluster,
+            ref address,
+            ..
+        } = self.from;
+        let is_address =
+            address.host.len() <= HOST_BYTES_MAX && HostPort::parse(&address.to_string()).is_ok();
+        if node.0 < 0 || !is_address || address.is_wildcard() {
+            return Err(Refusal::body("the hello names no node"));
+        }
+        if address.is_loopback() && !source.to_canonical().is_loopback() {
+            return Err(Refusal::Loopback {
+                node,
+                address: address.clone(),
+            });
+        }
+        match (cluster.zip(me.cluster), self.target) {
+            (Some((its, expected)), _) if its != expected => Err(Refusal::OtherCluster {
+                node,
+                its,
+                expected,
+            }),
+            (None, Target::Shard(shard)) => Err(Refusal::Shard(shard)),
+            _ => Ok(()),
+        }
+    }
+}

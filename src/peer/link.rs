@@ -1,0 +1,173 @@
+//! The way to one other node: what waits to be sent, and a connection that is made again whenever it ends.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use futures_lite::future;
+use rkyv::util::AlignedVec;
+
+use super::frame::{FrameKind, PIECE_BYTES};
+use super::hello::{Hello, Target, Verdict};
+use super::local::{LocalEnd, PeerEvent};
+use super::message::PeerMessage;
+use super::refusal::Refusal;
+use super::stream::{StreamEnd, read_frame, write_frame};
+use crate::config::HostPort;
+use crate::io::event::Signal;
+use crate::io::executor::{sleep, timeout};
+use crate::io::net::{self, Connection, Reader, Writer};
+use crate::io::turns::Turns;
+use crate::io::{archive, blocking};
+
+/// While so much waits for a peer, further messages to it are dropped.
+const QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Between two attempts to connect.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
+
+pub(super) struct Link {
+    address: HostPort,
+    local: Rc<LocalEnd>,
+    /// One name is looked up at a time, so that a slow resolver leaves a blocking thread to the metadata log.
+    lookups: Rc<Turns>,
+    queue: RefCell<VecDeque<AlignedVec>>,
+    queued_bytes: Cell<usize>,
+    has_more: Signal,
+}
+
+enum Unconnected {
+    NobodyListens,
+    Unreachable,
+}
+
+impl Link {
+    pub fn new(address: HostPort, local: Rc<LocalEnd>, lookups: Rc<Turns>) -> Rc<Self> {
+        Rc::new(Self {
+            address,
+            local,
+            lookups,
+            queue: RefCell::default(),
+            queued_bytes: Cell::new(0),
+            has_more: Signal::new(),
+        })
+    }
+
+    pub fn push(&self, message: &PeerMessage) {
+        if self.queued_bytes.get() < QUEUED_BYTES_MAX {
+            let bytes = archive::encode(message);
+            self.queued_bytes.set(self.queued_bytes.get() + bytes.len());
+            self.queue.borrow_mut().push_back(bytes);
+            self.has_more.raise();
+        }
+    }
+
+    /// Runs until it is dropped.
+    pub async fn run(self: Rc<Self>) {
+        let mut was_there = false;
+        // A process that is dying may still take a connection, so a loss is looked into more than once.
+        let mut looks_left = 0;
+        loop {
+            if looks_left > 0 {
+                looks_left -= 1;
+            } else {
+                self.wait_for_message().await;
+            }
+            match self.connect().await.map(Connection::split) {
+                Ok((mut reader, mut writer)) => match self.greet(&mut reader, &mut writer).await {
+                    Ok(()) => {
+                        let Err(end) =
+                            future::or(self.send_all(writer), take_receipts(reader)).await;
+                        tracing::debug!(peer = %self.address, %end, "a connection to a peer has ended");
+                        (was_there, looks_left) = (true, 3);
+                    }
+                    Err(StreamEnd::Refused(why)) => {
+                        self.local.tell(PeerEvent::Refused(&self.address, why))
+                    }
+                    Err(StreamEnd::Closed) => {}
+                },
+                Err(Unconnected::NobodyListens) if was_there => {
+                    was_there = false;
+                    self.local.tell(PeerEvent::Gone(&self.address));
+                }
+                Err(_) => {}
+            }
+            self.queue.take();
+            self.queued_bytes.set(0);
+            sleep(RECONNECT_PAUSE).await;
+        }
+    }
+
+    async fn wait_for_message(&self) {
+        while self.queue.borrow().is_empty() {
+            self.has_more.wait().await;
+        }
+    }
+
+    async fn connect(&self) -> Result<Connection, Unconnected> {
+        let mut why = Unconnected::Unreachable;
+        for address in self.resolve().await {
+            match timeout(CONNECT_TIMEOUT, Connection::connect(address)).await {
+                Ok(Ok(connection)) => return Ok(connection),
+                Ok(Err(error)) if error.is_refused() => why = Unconnected::NobodyListens,
+                Ok(Err(_)) | Err(_) => {}
+            }
+        }
+        Err(why)
+    }
+
+    async fn resolve(&self) -> Vec<SocketAddr> {
+        let HostPort { host, port } = self.address.clone();
+        if let Ok(ip) = host.parse() {
+            return vec![SocketAddr::new(ip, port)];
+        }
+        let _turn = self.lookups.take().await;
+        blocking::run(move || net::resolve(&host, port))
+            .await
+            .unwrap_or_default()
+    }
+
+    async fn greet(&self, reader: &mut Reader, writer: &mut Writer) -> Result<(), StreamEnd> {
+        let hello = Hello {
+            from: self.local.identity().clone(),
+            target: Target::Raft,
+        };
+        write_frame(writer, FrameKind::Hello, &archive::encode(&hello)).await?;
+        let (_, body) = read_frame(reader, &[FrameKind::Verdict]).await?;
+        let verdict: Verdict = archive::decode(&body).map_err(Refusal::body)?;
+        Ok(verdict?)
+    }
+
+    async fn send_all(&self, mut writer: Writer) -> Result<Infallible, StreamEnd> {
+        loop {
+            self.wait_for_message().await;
+            let message = self
+                .queue
+                .borrow_mut()
+                .pop_front()
+                .expect("it was waited for");
+            let mut pieces = message.chunks(PIECE_BYTES);
+            let last = pieces.next_back().unwrap_or_default();
+            for piece in pieces {
+                write_frame(&mut writer, FrameKind::Piece, piece).await?;
+            }
+            write_frame(&mut writer, FrameKind::Message, last).await?;
+            self.queued_bytes
+                .set(self.queued_bytes.get() - message.len());
+        }
+    }
+}
+
+/// Without receipts a connection over a way that was cut would look sound for as long as TCP tries.
+async fn take_receipts(mut reader: Reader) -> Result<Infallible, StreamEnd> {
+    loop {
+        read_frame(&mut reader, &[FrameKind::Receipt]).await?;
+        // They are rare; a flood of them is not worth the core.
+        sleep(Duration::from_millis(1)).await;
+    }
+}

@@ -1,0 +1,53 @@
+//! This node's end of all its connections: who it is, and whom it tells what happens on them.
+
+use std::cell::{Ref, RefCell};
+use std::net::IpAddr;
+
+use super::hello::Identity;
+use super::message::PeerMessage;
+use super::refusal::Refusal;
+use crate::config::HostPort;
+
+/// Whose message it is.
+#[derive(Clone, Debug)]
+pub struct Sender {
+    pub identity: Identity,
+    pub source: IpAddr,
+    /// Connections are numbered as they are accepted: of two processes at one address the later one has the higher number.
+    pub connection: u64,
+}
+
+#[derive(Debug)]
+pub enum PeerEvent<'a> {
+    Message(&'a Sender, PeerMessage),
+    /// A connection to it has closed, and nobody listens there any more.
+    Gone(&'a HostPort),
+    /// It has refused this node's hello.
+    Refused(&'a HostPort, Refusal),
+}
+
+pub(super) struct LocalEnd {
+    identity: RefCell<Identity>,
+    on_event: Box<dyn Fn(PeerEvent<'_>)>,
+}
+
+impl LocalEnd {
+    pub fn new(identity: Identity, on_event: impl Fn(PeerEvent<'_>) + 'static) -> Self {
+        Self {
+            identity: RefCell::new(identity),
+            on_event: Box::new(on_event),
+        }
+    }
+
+    pub fn identity(&self) -> Ref<'_, Identity> {
+        self.identity.borrow()
+    }
+
+    pub fn set_identity(&self, identity: &Identity) {
+        self.identity.borrow_mut().clone_from(identity);
+    }
+
+    pub fn tell(&self, event: PeerEvent<'_>) {
+        (self.on_event)(event);
+    }
+}

@@ -1,0 +1,116 @@
+//! What the controllers of two nodes say to each other. The archived layout is the protocol: a change needs a new `PROTOCOL_VERSION`.
+
+use super::refusal::Refusal;
+use crate::config::HostPort;
+use crate::metadata::ImageVersion;
+use crate::model::{BrokerEpoch, NodeId};
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum PeerMessage {
+    Heartbeat(Heartbeat),
+    HeartbeatAnswer(HeartbeatAnswer),
+    /// To an empty node: an image in which it is a member.
+    Welcome(Snapshot),
+    Refused(Refusal),
+    Raft(RaftMessage),
+    Propose(Proposal),
+}
+
+/// From every node to every voter. From a node that is no member it also asks to become one.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct Heartbeat {
+    /// The registration under which its shards are ready to lead.
+    pub serves_in: Option<BrokerEpoch>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum HeartbeatAnswer {
+    /// It has no cluster either, and would form one of these voters.
+    Empty {
+        asker_incarnation: u128,
+        voters: Vec<NodeId>,
+    },
+    Follower {
+        leader: Option<HostPort>,
+    },
+    Leader(LeaderReport),
+}
+
+/// What only the leader knows.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct LeaderReport {
+    pub term: u64,
+    pub version: ImageVersion,
+    pub members: Vec<MemberProgress>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct MemberProgress {
+    pub node: NodeId,
+    /// The last entry that it has stored.
+    pub matched: u64,
+    /// `None`: it was never heard.
+    pub silent_ms: Option<u64>,
+    /// It is heard, and not far behind.
+    pub is_following: bool,
+}
+
+/// A change that is to be the entry right after the image that it was planned on, or none at all.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Proposal {
+    pub based_on: ImageVersion,
+    pub change: Vec<u8>,
+}
+
+/// One entry of the metadata log, also as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Entry {
+    pub index: u64,
+    pub term: u64,
+    pub changes_members: bool,
+    /// Empty in the first entry of a term.
+    pub change: Vec<u8>,
+}
+
+/// The image after the entry `index`, as one change; also as it is stored.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Snapshot {
+    pub index: u64,
+    pub term: u64,
+    pub change: Vec<u8>,
+}
+
+/// The fields of `raft::eraftpb::Message` that are used. Who sent it is in the connection's hello.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct RaftMessage {
+    pub kind: RaftKind,
+    pub to: u64,
+    pub term: u64,
+    pub index: u64,
+    pub log_term: u64,
+    pub commit: u64,
+    pub commit_term: u64,
+    pub reject: bool,
+    pub reject_hint: u64,
+    /// Tells the questions for the commit index apart.
+    pub context: Option<u128>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum RaftKind {
+    Append(Vec<Entry>),
+    AppendResponse,
+    Snapshot(Snapshot),
+    Heartbeat,
+    HeartbeatResponse,
+    PreVote,
+    PreVoteResponse,
+    Vote,
+    VoteResponse,
+    ReadIndex,
+    ReadIndexResponse,
+}

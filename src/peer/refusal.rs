@@ -1,0 +1,107 @@
+//! Why a node does not listen to another one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use crate::config::HostPort;
+use crate::metadata::ClusterId;
+use crate::model::NodeId;
+
+/// Refusals that are remembered as logged. Beyond it they are only counted.
+const LOGGED_MAX: usize = 1024;
+
+/// Each reads right at both ends.
+#[derive(
+    Clone, Debug, PartialEq, Eq, thiserror::Error, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub enum Refusal {
+    #[error(
+        "a frame has peer protocol version {found}, where version {spoken} is spoken (is it Kafka's protocol?)"
+    )]
+    Version { found: u16, spoken: u16 },
+    #[error("a frame of kind {0} is unknown or out of place")]
+    Kind(u16),
+    #[error("{0} bytes are more than there is room for")]
+    Size(u64),
+    #[error("a frame's checksum does not fit")]
+    Checksum,
+    #[error("a message makes no sense: {0}")]
+    Body(String),
+    #[error("the data directory of node {node} is of cluster {its}, not of cluster {expected}")]
+    OtherCluster {
+        node: NodeId,
+        its: ClusterId,
+        expected: ClusterId,
+    },
+    #[error("node.id {node} is in use by the node at {address}")]
+    NodeIdInUse { node: NodeId, address: HostPort },
+    #[error(
+        "node {node} is on another machine, but its peer listener is the loopback address {address}"
+    )]
+    Loopback { node: NodeId, address: HostPort },
+    #[error("shard {0} does not exist, or takes no connection now")]
+    Shard(u16),
+    #[error("the cluster has no place for the node: {0}")]
+    NoPlace(String),
+    #[error("the peer listener has no room for another connection")]
+    Connections,
+}
+
+impl Refusal {
+    /// Its label in the metrics.
+    pub fn reason(&self) -> &'static str {
+        match self {
+            Self::Version { .. } => "version",
+            Self::Kind(_) => "kind",
+            Self::Size(_) => "size",
+            Self::Checksum => "checksum",
+            Self::Body(_) => "body",
+            Self::OtherCluster { .. } => "cluster_id",
+            Self::NodeIdInUse { .. } => "node_id",
+            Self::Loopback { .. } => "loopback",
+            Self::Shard(_) => "shard",
+            Self::NoPlace(_) => "no_place",
+            Self::Connections => "connections",
+        }
+    }
+
+    pub fn body(why: impl ToString) -> Self {
+        // It goes back in a verdict, which is short.
+        Self::Body(why.to_string().chars().take(200).collect())
+    }
+}
+
+/// What this node has refused. A clone counts in the same place, on any thread.
+#[derive(Clone, Debug, Default)]
+pub struct RefusalCounts(Arc<Mutex<Counts>>);
+
+#[derive(Debug, Default)]
+struct Counts {
+    by_reason: BTreeMap<&'static str, u64>,
+    logged: BTreeSet<(&'static str, IpAddr, Option<NodeId>)>,
+}
+
+impl RefusalCounts {
+    /// Counts it, and logs the first of its kind from that peer.
+    pub fn note(&self, from: IpAddr, refusal: &Refusal) {
+        let node = match refusal {
+            Refusal::OtherCluster { node, .. } | Refusal::NodeIdInUse { node, .. } => Some(*node),
+            _ => None,
+        };
+        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        *counts.by_reason.entry(refusal.reason()).or_default() += 1;
+        if counts.logged.len() < LOGGED_MAX && counts.logged.insert((refusal.reason(), from, node))
+        {
+            tracing::error!(%from, "a peer is refused: {refusal}");
+        }
+    }
+
+    pub fn by_reason(&self) -> BTreeMap<&'static str, u64> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .by_reason
+            .clone()
+    }
+}

@@ -1,0 +1,70 @@
+//! Frames on a connection. No wait here is without an end.
+
+use std::io::IoSlice;
+use std::time::Duration;
+
+use super::frame::{FrameKind, HEADER_BYTES, Header, header_of};
+use super::hello::Verdict;
+use super::refusal::Refusal;
+use crate::io::archive;
+use crate::io::executor::timeout;
+use crate::io::net::{Reader, Writer};
+
+/// A connection on which no whole frame arrives or leaves for so long is closed.
+const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+/// Why a connection is over.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StreamEnd {
+    #[error("the connection was closed, or fell silent")]
+    Closed,
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+}
+
+/// Takes the next frame, and no byte behind it.
+pub(super) async fn read_frame(
+    reader: &mut Reader,
+    expected: &[FrameKind],
+) -> Result<(FrameKind, Vec<u8>), StreamEnd> {
+    let read = async {
+        let mut header = [0; HEADER_BYTES];
+        fill(reader, &mut header).await?;
+        let header = Header::parse(header, expected)?;
+        let mut body = vec![0; header.body_bytes()];
+        fill(reader, &mut body).await?;
+        header.check(&body)?;
+        Ok((header.kind(), body))
+    };
+    timeout(SILENCE_MAX, read)
+        .await
+        .unwrap_or(Err(StreamEnd::Closed))
+}
+
+/// Completes when the kernel has the frame.
+pub(super) async fn write_frame(
+    writer: &mut Writer,
+    kind: FrameKind,
+    body: &[u8],
+) -> Result<(), StreamEnd> {
+    let header = header_of(kind, body);
+    let mut parts = [IoSlice::new(&header), IoSlice::new(body)];
+    match timeout(SILENCE_MAX, writer.write_all(&mut parts, || {})).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(_)) | Err(_) => Err(StreamEnd::Closed),
+    }
+}
+
+pub(super) async fn write_verdict(writer: &mut Writer, verdict: Verdict) -> Result<(), StreamEnd> {
+    write_frame(writer, FrameKind::Verdict, &archive::encode(&verdict)).await
+}
+
+async fn fill(reader: &mut Reader, mut rest: &mut [u8]) -> Result<(), StreamEnd> {
+    while !rest.is_empty() {
+        match reader.read(rest).await {
+            Ok(0) | Err(_) => return Err(StreamEnd::Closed),
+            Ok(read_bytes) => rest = &mut rest[read_bytes..],
+        }
+    }
+    Ok(())
+}

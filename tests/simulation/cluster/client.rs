@@ -1,0 +1,353 @@
+//! Clients that change topics at any broker and write to them, and what they were told.
+//!
+//! Each has topics of its own, so that it knows what every answer must be, whichever broker gives it. A topic about which an answer was lost is
+//! given up.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use corelog::io::executor::sleep;
+use corelog::io::random::up_to;
+use corelog::metadata::{Member, MetadataImage, Seat};
+use corelog::model::TimestampMs;
+use corelog::record::encode::BatchBuilder;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::CreatableTopic;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{
+    AddRaftVoterRequest, CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest,
+    FetchRequest, IncrementalAlterConfigsRequest, InitProducerIdRequest, MetadataRequest,
+    ProduceRequest, RemoveRaftVoterRequest, TopicName,
+};
+use kafka_protocol::protocol::StrBytes;
+use uuid::Uuid;
+
+use crate::counts::Counts;
+use crate::wire::{Client, Lost};
+
+const SETTING: &str = "max.message.bytes";
+
+/// Where a batch's CRC begins: the broker stamps nothing from here on.
+const UNSTAMPED_FROM: usize = 17;
+
+#[derive(Default)]
+pub struct ClusterClients {
+    brokers: Vec<SocketAddr>,
+    /// `None`: deleted. A topic that is being changed is not here.
+    topics: RefCell<BTreeMap<String, Option<Confirmed>>>,
+    producer_ids: RefCell<BTreeSet<i64>>,
+    /// Brokers that have lost a disk, and with it the only copies of records.
+    bereft: RefCell<BTreeSet<SocketAddr>>,
+    is_over: Cell<bool>,
+    pub counts: RefCell<Counts>,
+}
+
+#[derive(Clone, Debug, Default)]
+struct Confirmed {
+    id: Uuid,
+    partition_count: i32,
+    setting: Option<String>,
+    /// Who took it, its partition, its offset.
+    batches: Vec<(SocketAddr, i32, i64, Bytes)>,
+}
+
+impl ClusterClients {
+    pub fn new(brokers: Vec<SocketAddr>) -> Rc<Self> {
+        Rc::new(Self {
+            brokers,
+            ..Self::default()
+        })
+    }
+
+    pub fn note_lost_disk(&self, broker: SocketAddr) {
+        self.bereft.borrow_mut().insert(broker);
+    }
+
+    pub fn end(&self) {
+        self.is_over.set(true);
+    }
+
+    /// One client, until `end`. Panics at a wrong answer.
+    pub async fn run(self: Rc<Self>, number: usize) {
+        let (pause_ms_max, mut serial) = ([60, 300, 600][up_to(2) as usize], 0);
+        while !self.is_over.get() {
+            sleep(Duration::from_millis(up_to(pause_ms_max))).await;
+            let mut client = self.any_broker();
+            if self.take_producer_id(&mut client).await.is_err() {
+                continue;
+            }
+            let name = format!("c{number}-{serial}");
+            let before = self.topics.borrow_mut().remove(&name).flatten();
+            match self.change(&mut client, &name, before).await {
+                Ok(after) => {
+                    self.counts.borrow_mut().admin += 1;
+                    self.topics.borrow_mut().insert(name, after);
+                    serial += u64::from(up_to(15) == 0);
+                }
+                Err(_) => serial += 1,
+            }
+        }
+    }
+
+    /// Makes a voter of an observer, or the other way round, if the cluster agrees.
+    pub async fn change_seat(self: Rc<Self>, member: Member) {
+        let (mut client, id, directory) = (
+            self.any_broker(),
+            member.node.0,
+            Uuid::from_u128(member.directory.0),
+        );
+        let code = if member.seat == Seat::Voter {
+            let request = RemoveRaftVoterRequest::default()
+                .with_cluster_id(None)
+                .with_voter_id(id)
+                .with_voter_directory_id(directory);
+            client.ask(0, &request).await.map(|it| it.error_code)
+        } else {
+            let request = AddRaftVoterRequest::default()
+                .with_cluster_id(None)
+                .with_voter_id(id)
+                .with_voter_directory_id(directory);
+            client.ask(0, &request).await.map(|it| it.error_code)
+        };
+        self.counts.borrow_mut().voter_changes += u64::from(code == Ok(0));
+    }
+
+    /// In a cluster at rest: panics unless all that was confirmed is there, and every broker says the same and takes a change.
+    pub async fn inspect(self: Rc<Self>, image: MetadataImage) {
+        let mut said = Vec::new();
+        for broker in &self.brokers {
+            said.push(
+                Client::new(*broker, "inspection")
+                    .ask(12, &MetadataRequest::default().with_topics(None))
+                    .await
+                    .unwrap(),
+            );
+        }
+        assert!(
+            said.iter()
+                .all(|it| *it == said[0] && it.brokers.len() == self.brokers.len()),
+            "brokers disagree: {said:?}"
+        );
+        for (name, confirmed) in self.topics.take() {
+            let found = image
+                .topic(&name)
+                .map(|it| (it.id.0, it.partition_count(), it.overrides.get(SETTING)));
+            assert_eq!(
+                found,
+                confirmed
+                    .as_ref()
+                    .map(|it| (it.id, it.partition_count, it.setting.as_deref())),
+                "a confirmed change is lost: {name}"
+            );
+            for (broker, partition, offset, batch) in confirmed.unwrap_or_default().batches {
+                if self.bereft.borrow().contains(&broker) {
+                    continue;
+                }
+                let partition = FetchPartition::default()
+                    .with_partition(partition)
+                    .with_fetch_offset(offset)
+                    .with_partition_max_bytes(1000);
+                let request = FetchRequest::default().with_topics(vec![
+                    FetchTopic::default()
+                        .with_topic(topic_name(&name))
+                        .with_partitions(vec![partition]),
+                ]);
+                let response = Client::new(broker, "inspection")
+                    .ask(12, &request)
+                    .await
+                    .unwrap();
+                let records = response.responses[0].partitions[0]
+                    .records
+                    .clone()
+                    .unwrap_or_default();
+                assert!(
+                    records.get(UNSTAMPED_FROM..batch.len()) == batch.get(UNSTAMPED_FROM..),
+                    "a confirmed record is lost: {request:?} {response:?}"
+                );
+                self.counts.borrow_mut().read += 1;
+            }
+        }
+        for (number, broker) in self.brokers.iter().enumerate() {
+            create(
+                &mut Client::new(*broker, "inspection"),
+                &format!("last-{number}"),
+            )
+            .await
+            .expect("a broker takes no change");
+        }
+    }
+
+    fn any_broker(&self) -> Client {
+        Client::new(
+            self.brokers[up_to(self.brokers.len() as u64 - 1) as usize],
+            "admin",
+        )
+    }
+
+    async fn take_producer_id(&self, client: &mut Client) -> Result<(), Lost> {
+        let response = client
+            .ask(
+                2,
+                &InitProducerIdRequest::default().with_transactional_id(None),
+            )
+            .await?;
+        judge(response.error_code)?;
+        assert!(
+            self.producer_ids
+                .borrow_mut()
+                .insert(response.producer_id.0),
+            "a confirmed change is lost: a producer id is given twice"
+        );
+        Ok(())
+    }
+
+    async fn change(
+        &self,
+        client: &mut Client,
+        name: &str,
+        before: Option<Confirmed>,
+    ) -> Result<Option<Confirmed>, Lost> {
+        let Some(mut topic) = before else {
+            return create(client, name).await.map(Some);
+        };
+        match up_to(6) {
+            0 => {
+                let request =
+                    DeleteTopicsRequest::default().with_topic_names(vec![topic_name(name)]);
+                return judge(client.ask(5, &request).await?.responses[0].error_code)
+                    .map(|()| None);
+            }
+            1 => {
+                topic.partition_count += 1;
+                let grown = CreatePartitionsTopic::default()
+                    .with_name(topic_name(name))
+                    .with_count(topic.partition_count)
+                    .with_assignments(None);
+                judge(
+                    client
+                        .ask(
+                            3,
+                            &CreatePartitionsRequest::default().with_topics(vec![grown]),
+                        )
+                        .await?
+                        .results[0]
+                        .error_code,
+                )?;
+            }
+            2..5 => {
+                topic.setting = Some((10_000 + up_to(1_000_000)).to_string());
+                let setting = AlterableConfig::default()
+                    .with_name(SETTING.into())
+                    .with_value(topic.setting.clone().map(StrBytes::from));
+                let resource = AlterConfigsResource::default()
+                    .with_resource_type(2)
+                    .with_resource_name(topic_name(name).0)
+                    .with_configs(vec![setting]);
+                judge(
+                    client
+                        .ask(
+                            1,
+                            &IncrementalAlterConfigsRequest::default()
+                                .with_resources(vec![resource]),
+                        )
+                        .await?
+                        .responses[0]
+                        .error_code,
+                )?;
+            }
+            _ => self.produce(&mut topic).await,
+        }
+        Ok(Some(topic))
+    }
+
+    /// Offers a batch to all brokers, of which only its partition's leader may take it.
+    async fn produce(&self, topic: &mut Confirmed) {
+        let (partition, batch) = (up_to(topic.partition_count as u64 - 1) as i32, some_batch());
+        let data = PartitionProduceData::default()
+            .with_index(partition)
+            .with_records(Some(batch.clone()));
+        let request = ProduceRequest::default()
+            .with_acks(-1)
+            .with_timeout_ms(5_000)
+            .with_topic_data(vec![
+                TopicProduceData::default()
+                    .with_topic_id(topic.id)
+                    .with_partition_data(vec![data]),
+            ]);
+        for broker in &self.brokers {
+            let Ok(response) = Client::new(*broker, "producer").ask(13, &request).await else {
+                continue;
+            };
+            let answer = &response.responses[0].partition_responses[0];
+            if answer.error_code == 0 {
+                assert!(
+                    topic
+                        .batches
+                        .iter()
+                        .all(|it| it.1 != partition || it.0 == *broker),
+                    "two brokers lead a partition"
+                );
+                topic
+                    .batches
+                    .push((*broker, partition, answer.base_offset, batch.clone()));
+                self.counts.borrow_mut().confirmed += 1;
+            }
+        }
+    }
+}
+
+async fn create(client: &mut Client, name: &str) -> Result<Confirmed, Lost> {
+    let partition_count = 1 + up_to(2) as i32;
+    let topic = CreatableTopic::default()
+        .with_name(topic_name(name))
+        .with_num_partitions(partition_count)
+        .with_replication_factor(1 + i16::from(up_to(5) == 0));
+    let response = client
+        .ask(7, &CreateTopicsRequest::default().with_topics(vec![topic]))
+        .await?;
+    judge(response.topics[0].error_code)?;
+    Ok(Confirmed {
+        id: response.topics[0].topic_id,
+        partition_count,
+        ..Confirmed::default()
+    })
+}
+
+/// Faults explain some errors; the others say that the topic is not as it was confirmed.
+fn judge(code: i16) -> Result<(), Lost> {
+    use ResponseError::{
+        CoordinatorLoadInProgress, InvalidReplicationFactor, KafkaStorageError, NotController,
+        RequestTimedOut,
+    };
+    match ResponseError::try_from_code(code) {
+        None => Ok(()),
+        Some(
+            CoordinatorLoadInProgress
+            | InvalidReplicationFactor
+            | KafkaStorageError
+            | NotController
+            | RequestTimedOut,
+        ) => Err(Lost::Closed),
+        Some(other) => panic!("a confirmed change is lost, or made twice: {other:?}"),
+    }
+}
+
+fn some_batch() -> Bytes {
+    BatchBuilder::new()
+        .record(TimestampMs(1), None, Some(&up_to(1 << 40).to_be_bytes()))
+        .build()
+        .into()
+}
+
+fn topic_name(name: &str) -> TopicName {
+    TopicName(name.to_owned().into())
+}

@@ -1,0 +1,110 @@
+//! One node of the cluster over all its lives, with what each registration has to say.
+
+use corelog::io::simulation::{DiskCopy, NodeId, PowerLoss, World};
+use corelog::metadata::Ending;
+use corelog::model::BrokerEpoch;
+
+use crate::broker::{Broker, Setup, Started};
+
+pub struct Machine {
+    pub host: NodeId,
+    pub broker: Broker,
+    /// Words of an error with which its process may end.
+    pub excuse: Option<&'static str>,
+    settings: Vec<(String, String)>,
+    last_epoch: Option<BrokerEpoch>,
+    /// Of the last life, if it ended now. Not known of one that does not come to serve.
+    ending: Option<Ending>,
+    /// What the life that is starting has to say of the one before.
+    to_tell: Option<Ending>,
+}
+
+impl Machine {
+    pub fn new(host: NodeId, settings: Vec<(String, String)>) -> Self {
+        Self {
+            host,
+            broker: Broker::new(host),
+            excuse: None,
+            settings,
+            last_epoch: None,
+            ending: Some(Ending::NewDirectory),
+            to_tell: None,
+        }
+    }
+
+    pub fn begin(&mut self, world: &World, shard_count: usize) {
+        self.to_tell = self.ending.take();
+        let started = self.broker.begin(
+            world,
+            &Setup {
+                settings: self.settings.clone(),
+                shard_count,
+            },
+        );
+        self.judge(world, started);
+    }
+
+    pub fn go_on(&mut self, world: &World) {
+        let started = self.broker.go_on(world);
+        self.judge(world, started);
+    }
+
+    pub fn kill(&mut self, world: &World) {
+        if world.is_alive(self.host) {
+            world.kill(self.host);
+        }
+        self.go_on(world);
+    }
+
+    pub fn stop(&mut self, world: &World) {
+        if self.broker.serves() {
+            let is_clean = self.broker.stop(world) && self.excuse.is_none();
+            self.ending = is_clean.then_some(Ending::Clean);
+        }
+        self.kill(world);
+    }
+
+    pub fn lose_power(&mut self, world: &World, loss: PowerLoss) {
+        self.kill(world);
+        world.lose_power(self.host, loss);
+        if self.ending == Some(Ending::Killed) {
+            self.ending = Some(Ending::PowerLost);
+        }
+    }
+
+    /// Gives the disk that it had.
+    pub fn swap_disk(&mut self, world: &World, disk: &DiskCopy) -> DiskCopy {
+        self.kill(world);
+        let had = world.copy_disk(self.host);
+        world.replace_disk(self.host, disk);
+        self.ending = Some(Ending::NewDirectory);
+        had
+    }
+
+    fn judge(&mut self, world: &World, started: Option<Started>) {
+        match started {
+            Some(Started::Serves) => self.judge_registration(world),
+            Some(Started::Refused(why)) if !self.excuse.is_some_and(|it| why.contains(it)) => {
+                world.fail(format!("a node ends by itself: {}: {why}", self.host.0))
+            }
+            Some(Started::Refused(_) | Started::Died) | None => {}
+        }
+    }
+
+    fn judge_registration(&mut self, world: &World) {
+        let view = self.broker.view().expect("it has joined");
+        let Some(own) = view.image.nodes().broker(view.node) else {
+            return;
+        };
+        if self.last_epoch.replace(own.epoch) >= Some(own.epoch) {
+            world.fail(format!("a return is taken for the old broker: {own:?}"));
+        }
+        if self.to_tell.is_some_and(|it| it != own.ending) {
+            world.fail(format!(
+                "a broker that ended as {:?} registers as {own:?}",
+                self.to_tell
+            ));
+        }
+        self.ending = Some(Ending::Killed);
+    }
+}

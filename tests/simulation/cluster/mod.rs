@@ -1,0 +1,11 @@
+//! Three or five whole nodes as one cluster.
+//!
+//! Owns: what happens to them (`scenario`), what clients do and were told (`client`), and what no node may ever show (`watcher`).
+//! Must never know: more of a node than its clients and its status page do. Runs on: one thread for each seed. After a crash: the seed is all it takes.
+
+mod client;
+mod machine;
+mod scenario;
+mod watcher;
+
+pub use scenario::run;

@@ -1,0 +1,84 @@
+//! What fuzzing asserts of the peer port: whatever a node of the cluster sends, the controller does not panic.
+
+use corelog::config::BrokerConfig;
+use corelog::controller::{Action, ClusterWatch, Controller, Save};
+use corelog::io::archive;
+use corelog::io::clock::Monotonic;
+use corelog::metadata::DirectoryId;
+use corelog::model::NodeId;
+use corelog::peer::frame::{FrameKind, Header, PIECE_BYTES, header_of};
+use corelog::peer::{Hello, Identity, PeerEvent, PeerMessage, Sender, Verdict};
+
+/// Of the node that is sent the messages.
+pub const DIRECTORY: DirectoryId = DirectoryId(1);
+
+/// The bytes as a frame, as a hello, and as messages that a leader is sent one after the other.
+pub fn peer_frame(bytes: &[u8]) {
+    let kinds = [FrameKind::Hello, FrameKind::Piece, FrameKind::Message];
+    if let Some((head, body)) = bytes.split_first_chunk()
+        && let Ok(header) = Header::parse(*head, &kinds)
+    {
+        assert!(header.body_bytes() <= PIECE_BYTES);
+        assert_eq!(
+            header.check(body).is_ok(),
+            header_of(header.kind(), body) == *head
+        );
+    }
+    let _either = archive::decode::<Verdict>(bytes);
+    if let Ok(hello) = archive::decode::<Hello>(bytes) {
+        let _either = hello.judge(&hello.from, [10, 0, 0, 1].into());
+    }
+    if let Ok(messages) = archive::decode(bytes) {
+        tell_a_leader(messages);
+    }
+}
+
+/// `None` where the node ends with an error, which a member of its cluster can bring about.
+fn tell_a_leader(messages: Vec<PeerMessage>) -> Option<()> {
+    let (mut saved, mut now) = (Save::of_new_directory(NodeId(1)), Monotonic::ZERO);
+    saved.state.directory = DIRECTORY;
+    let mut controller = Controller::new(
+        BrokerConfig::default(),
+        &saved,
+        None,
+        ClusterWatch::default(),
+        now,
+    )
+    .unwrap();
+    advance(&mut controller, now).unwrap();
+    assert!(controller.has_joined(now));
+    let mut identity = Identity {
+        node: NodeId(2),
+        directory: DirectoryId(2),
+        ..controller.identity().clone()
+    };
+    identity.address.port += 1;
+    let sender = Sender {
+        identity,
+        source: [127, 0, 0, 1].into(),
+        connection: 0,
+    };
+    // Two at a time, so that one meets what the other has left unsaved.
+    for some in messages.chunks(2) {
+        for message in some {
+            controller
+                .on_peer(PeerEvent::Message(&sender, message.clone()), now)
+                .ok()?;
+        }
+        now = now + controller.tick(now);
+        advance(&mut controller, now)?;
+    }
+    Some(())
+}
+
+fn advance(controller: &mut Controller, now: Monotonic) -> Option<()> {
+    while controller
+        .advance(now)
+        .ok()?
+        .iter()
+        .any(|it| matches!(it, Action::Save(..)))
+    {
+        controller.on_saved(Ok(0), now).ok()?;
+    }
+    Some(())
+}

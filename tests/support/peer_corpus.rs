@@ -1,0 +1,116 @@
+//! Frames, hellos and rows of messages for the peer port. Their numbers are small, so that they meet those of a young log.
+
+use corelog::config::HostPort;
+use corelog::io::archive;
+use corelog::metadata::{
+    DirectoryId, ImageVersion, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION, Seat,
+    encode_records,
+};
+use corelog::model::NodeId;
+use corelog::peer::frame::{FrameKind, header_of};
+use corelog::peer::{
+    Entry, Heartbeat, Hello, Identity, PeerMessage, Proposal, RaftKind, RaftMessage, Snapshot,
+    Target,
+};
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use super::fuzzed_peer::DIRECTORY;
+
+pub fn corpus(rng: &mut StdRng) -> Vec<Vec<u8>> {
+    let hello = archive::encode(&Hello {
+        from: identity(2),
+        target: Target::Raft,
+    })
+    .to_vec();
+    let mut corpus = vec![
+        [&header_of(FrameKind::Hello, &hello)[..], &hello].concat(),
+        hello,
+    ];
+    corpus.extend((0..300).map(|_| {
+        archive::encode(
+            &(0..30)
+                .map(|step| message(rng, 4 + step / 3))
+                .collect::<Vec<_>>(),
+        )
+        .to_vec()
+    }));
+    corpus
+}
+
+fn identity(node: u16) -> Identity {
+    let address = HostPort {
+        host: "127.0.0.1".into(),
+        port: 9092 + node,
+    };
+    Identity {
+        cluster: None,
+        node: NodeId(node.into()),
+        directory: DirectoryId(node.into()),
+        incarnation: 0,
+        epoch: None,
+        address,
+        may_vote: true,
+    }
+}
+
+fn change(records: &[MetadataRecord]) -> Vec<u8> {
+    [&[RECORD_LAYOUT_VERSION; 9][..], &encode_records(records)].concat()
+}
+
+fn message(rng: &mut StdRng, number_max: u64) -> PeerMessage {
+    let [term, index, log_term, commit, commit_term, reject_hint] =
+        [(); 6].map(|()| rng.random_range(0..=number_max));
+    let [own, other] = [1, 2].map(|node| {
+        let seat = [Seat::Voter, Seat::Learner, Seat::Observer][rng.random_range(0..3)];
+        MetadataRecord::from(NodeRecord::MemberSet(identity(node).as_member(seat)))
+    });
+    let one = change(&[if rng.random() {
+        own.clone()
+    } else {
+        other.clone()
+    }]);
+    let snapshot = Snapshot {
+        index,
+        term: log_term,
+        change: change(&[MetadataRecord::ClusterFormed { cluster_id: 1 }, own, other]),
+    };
+    let kind = match rng.random_range(0..19) {
+        0..2 => return PeerMessage::Heartbeat(Heartbeat::default()),
+        2..5 => {
+            return PeerMessage::Propose(Proposal {
+                based_on: ImageVersion(index),
+                change: one,
+            });
+        }
+        5 => return PeerMessage::Welcome(snapshot),
+        6 => RaftKind::Snapshot(snapshot),
+        7 => RaftKind::AppendResponse,
+        8 => RaftKind::Heartbeat,
+        9 => RaftKind::HeartbeatResponse,
+        10 => RaftKind::PreVote,
+        11 => RaftKind::PreVoteResponse,
+        12 => RaftKind::Vote,
+        13 => RaftKind::VoteResponse,
+        14 => RaftKind::ReadIndex,
+        15 => RaftKind::ReadIndexResponse,
+        _ => RaftKind::Append(vec![Entry {
+            index: index + 1,
+            term,
+            changes_members: true,
+            change: one,
+        }]),
+    };
+    PeerMessage::Raft(RaftMessage {
+        kind,
+        to: DIRECTORY.raft_id(),
+        term,
+        index,
+        log_term,
+        commit,
+        commit_term,
+        reject: rng.random(),
+        reject_hint,
+        context: Some(1),
+    })
+}

@@ -53,6 +53,10 @@ pub enum StartError {
     Listen(#[from] NetError),
     #[error("peer.listener: {0}")]
     PeerListener(NetError),
+    #[error(
+        "process.roles has no controller, but this node is a voter: remove it first (corelog cluster voter remove)"
+    )]
+    StillVoter,
     #[error(transparent)]
     Executor(#[from] ExecutorError),
     #[error(transparent)]
@@ -150,7 +154,7 @@ impl Broker {
         let [lock] = locks;
         let (node, events) = node.serve();
         events.serving.wait().expect("the controller answers")?;
-        readiness.advance(Phase::Ready);
+
         let admin_address = admin.address();
         Ok(Self {
             readiness,
@@ -163,6 +167,11 @@ impl Broker {
             })),
             shard_count,
         })
+    }
+
+    /// `/readyz` says so from now on. For whoever can pass a request to stop on.
+    pub fn show_ready(&self) {
+        self.readiness.advance(Phase::Ready);
     }
 
     /// Where clients are served; the ports are known here if 0 was asked for.

@@ -135,7 +135,8 @@ pub fn of_member(error: &MemberError, change: MemberChange) -> ResponseError {
 
 fn of_not_stored(error: &NotStored) -> ResponseError {
     match error {
-        NotStored::Disk(_) | NotStored::TooLarge(_) => ResponseError::KafkaStorageError,
+        NotStored::TooLarge(_) | NotStored::TooMany(_) => ResponseError::PolicyViolation,
+        NotStored::Disk(_) => ResponseError::KafkaStorageError,
         NotStored::Unconfirmed => ResponseError::RequestTimedOut,
     }
 }

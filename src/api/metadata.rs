@@ -41,6 +41,9 @@ const CLUSTER_OPERATIONS: std::ops::RangeInclusive<i16> = 8..=10;
 /// From this version on topics have authorized operations.
 const TOPIC_OPERATIONS_FROM: i16 = 8;
 
+/// From this version on clients know LISTENER_NOT_FOUND.
+const LISTENER_ERROR_FROM: i16 = 6;
+
 pub async fn handle(
     context: impl AdminContext,
     request: MetadataRequest,
@@ -63,6 +66,7 @@ pub async fn handle(
     let image = context.image();
     let answer = TopicAnswer {
         nodes: image.nodes(),
+        listener: context.listener(),
         version,
         with_operations: request.include_topic_authorized_operations,
     };
@@ -164,6 +168,7 @@ fn new_topic(name: &str, config: &BrokerConfig) -> NewTopic {
 /// How topics are shown in one answer.
 struct TopicAnswer<'a> {
     nodes: &'a Nodes,
+    listener: &'a str,
     version: i16,
     with_operations: bool,
 }
@@ -194,10 +199,9 @@ impl TopicAnswer<'_> {
     }
 
     fn present(&self, topic: &Topic) -> MetadataResponseTopic {
-        let partitions = topic.partitions_from(0).map(|(id, partition)| {
-            describe(id.partition.0, partition)
-                .with_offline_replicas(offline_replicas(self.nodes, partition))
-        });
+        let partitions = topic
+            .partitions_from(0)
+            .map(|(id, partition)| self.partition(id.partition.0, partition));
         let response = MetadataResponseTopic::default()
             .with_name(Some(name_of(topic)))
             .with_is_internal(self.version >= INTERNAL_FROM && is_internal(topic.name.as_str()))
@@ -213,6 +217,22 @@ impl TopicAnswer<'_> {
             ));
         }
         response
+    }
+
+    fn partition(&self, index: i32, partition: &Partition) -> MetadataResponsePartition {
+        let described = describe(index, partition)
+            .with_offline_replicas(offline_replicas(self.nodes, partition));
+        let leader = partition.leader.and_then(|it| self.nodes.broker(it));
+        if leader.is_none_or(|it| it.listener(self.listener).is_some()) {
+            return described;
+        }
+        let error = match self.version >= LISTENER_ERROR_FROM {
+            true => ResponseError::ListenerNotFound,
+            false => ResponseError::LeaderNotAvailable,
+        };
+        described
+            .with_leader_id(BrokerId(-1))
+            .with_error_code(error.code())
     }
 
     fn absent(&self, asked: &MetadataRequestTopic, error: ResponseError) -> MetadataResponseTopic {

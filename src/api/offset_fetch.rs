@@ -20,7 +20,7 @@ use crate::group::{
     GroupRequest, TopicPartitions,
 };
 use crate::metadata::MetadataImage;
-use crate::model::{PartitionIndex, TopicName};
+use crate::model::{PartitionIndex, TopicId, TopicName};
 use crate::shard::command::GroupReply;
 
 /// From this version on several groups are asked about, and each has its answer.
@@ -64,7 +64,9 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest
     });
     let replies = ask_each(context, requests.collect());
     Box::pin(async move {
-        let found = put_together(asked, &groups, replies.await);
+        let mut replies = replies.await;
+        replies.iter_mut().for_each(|it| hide_deleted(it, &image));
+        let found = put_together(asked, &groups, replies);
         let codes: Vec<i16> = found.iter().map(|it| it.error_code).collect();
         let response = respond(found, id.version);
         Ok(Reply::of(&id, &response)?.with_error_codes(codes))
@@ -106,6 +108,18 @@ fn partitions(
         })
     });
     FetchPartitions::These(topics.collect())
+}
+
+/// A coordinator that was down while a topic was deleted has its offsets until they expire.
+fn hide_deleted(reply: &mut GroupReply, image: &MetadataImage) {
+    let Ok(GroupAnswer::FetchOffsets(Ok(offsets))) = reply else {
+        return;
+    };
+    for fetched in offsets.iter_mut().filter(|it| it.topic_id != TopicId::ZERO) {
+        if image.topic_by_id(fetched.topic_id).is_none() {
+            fetched.committed = None;
+        }
+    }
 }
 
 fn put_together(
@@ -172,7 +186,7 @@ fn fill(topics: &mut [(WireTopicName, Vec<Place>)], offsets: Vec<FetchedOffset>)
 
 fn by_topic(offsets: Vec<FetchedOffset>) -> Vec<(WireTopicName, Vec<Place>)> {
     let mut topics: Vec<(TopicName, Vec<Place>)> = Vec::new();
-    for fetched in offsets {
+    for fetched in offsets.into_iter().filter(|it| it.committed.is_some()) {
         let place = Place {
             index: fetched.partition.0,
             committed: fetched.committed,
@@ -262,6 +276,7 @@ mod tests {
 
     fn fetched(topic: &str, index: i32, offset: Option<i64>) -> FetchedOffset {
         FetchedOffset {
+            topic_id: TopicId::ZERO,
             topic: TopicName::new(topic).unwrap(),
             partition: PartitionIndex(index),
             committed: offset.map(|offset| Committed {

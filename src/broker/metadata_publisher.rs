@@ -122,7 +122,7 @@ mod tests {
     use crate::metrics::Gauge;
 
     #[test]
-    fn a_shard_that_takes_nothing_is_a_metric_and_holds_up_only_the_replies_that_need_it() {
+    fn a_shard_that_takes_nothing_is_a_metric_and_holds_no_reply_up_for_ever() {
         run_alone(async |_| {
             let image = || Arc::new(MetadataImage::new(ClusterId::from_bits(1)));
             let (lane, _never_read) = foreign_lane(4);

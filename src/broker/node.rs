@@ -19,8 +19,8 @@ use crate::io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
 use crate::io::net::{self, BoundListener, NetError};
 use crate::metadata::{DirectoryId, MetadataImage, Registration};
 use crate::metrics::MetricsRegistry;
-use crate::model::ShardId;
 use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
+use crate::model::{BrokerEpoch, ShardId};
 use crate::shard::cache_budget::CacheBudget;
 
 use crate::shard::lifecycle::opening;
@@ -109,10 +109,21 @@ impl JoiningNode {
         let (log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
         let (state, boot_id) = (log.saved().state, boot::id());
         let bound = bind_all(&parts)?;
+        let listener = bind_peer_listener(&mut parts, image.as_ref())?;
+        let clock = Clock::system();
+        let controller = Controller::new(
+            parts.config.clone(),
+            log.saved(),
+            image,
+            parts.cluster.clone(),
+            clock.monotonic(),
+        )?;
         let registration = bound.first().map(|sockets| Registration {
             node: state.node,
             directory: state.directory,
             epoch: state.epoch,
+            incarnation: controller.identity().incarnation,
+            served_epoch: BrokerEpoch(0),
             rack: parts.config.rack.clone(),
             listeners: parts
                 .config
@@ -125,22 +136,14 @@ impl JoiningNode {
             ending: state.life.ending(boot_id),
             is_fenced: true,
         });
-        let listener = bind_peer_listener(&mut parts, image.as_ref())?;
         let bound = parts
             .listeners
             .iter()
             .any(|it| it.port() == 0)
             .then_some(bound);
         let (commands, commanded) = foreign_lane(CONTROLLER_COMMANDS_MAX);
-        let clock = Clock::system();
         let seat = ControllerSeat {
-            controller: Controller::new(
-                parts.config.clone(),
-                log.saved(),
-                image,
-                parts.cluster.clone(),
-                clock.monotonic(),
-            )?,
+            controller,
             log,
             clock,
             listener,
@@ -190,6 +193,15 @@ impl JoiningNode {
             self.directory,
         )
         .map_err(ControllerError::from)?;
+        let (roles, nodes) = (config.cluster.roles, image.nodes());
+        if !roles.may_vote() && nodes.voters().any(|it| it.node == config.node_id) {
+            return Err(StartError::StillVoter);
+        }
+        if !roles.is_broker() && nodes.broker(config.node_id).is_some() {
+            tracing::warn!(
+                "this node was a broker, and process.roles has none now: its partitions have no leader"
+            );
+        }
         let (asks_to_stop, stop) = foreign_lane(1);
         let mut node = Node {
             addresses: Vec::new(),

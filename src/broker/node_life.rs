@@ -97,7 +97,7 @@ async fn join(
     boot_id: u128,
 ) -> Arc<MetadataImage> {
     controller.until(|it, now| it.has_joined(now)).await;
-    while let Some(broker) = unregistered.clone() {
+    while let Some(broker) = unregistered.clone().map(Box::new) {
         let (sender, registered) = answer();
         controller.tell(|it, now| {
             it.submit(
@@ -140,6 +140,19 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards) {
     publisher.reply_when_followed(Box::new(|it| sender.send(it)));
     publisher.send_next();
     drop(followed.await);
+    if unfenced.image.nodes().members().count() > 1 {
+        // With a block at hand it takes new producers also while there is no controller.
+        let (sender, allocated) = answer();
+        controller.tell(|it, now| {
+            it.submit(
+                ControllerCommand::AllocateProducerId {
+                    reply: Box::new(|it| sender.send(it)),
+                },
+                now,
+            )
+        });
+        drop(allocated.await);
+    }
     for lane in shards.lanes.iter() {
         lane.send(Message::Start).await;
     }

@@ -117,7 +117,8 @@ struct Produced {
 
 pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
-    let partitions = topic(&mut cluster, arguments)?.partitions.len();
+    let topic = topic(&mut cluster, arguments)?;
+    let partitions = topic.partitions.len();
     if let Some(partition) = arguments.partition
         && partition as usize >= partitions
     {
@@ -157,6 +158,8 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         arguments.header.clone(),
         producer,
     );
+    let led = topic.partitions.iter().filter(|it| it.leader.is_some());
+    batches.prefer(led.map(|it| it.index).collect());
     let mut confirmed = 0;
     let sent = send_all(
         &mut cluster,

@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use super::args::BrokerArguments;
 use super::exit::{CliError, Outcome};
@@ -27,9 +27,17 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     }
     check_machine(&config)?;
     let (node, data) = (config.node_id, config.log_dir.clone());
-    let broker = Arc::new(Broker::start(config, &RecoveryBar::default())?);
-    let asked = broker.clone();
-    signals::on_stop_signal(move || asked.stop()).map_err(CliError::Signals)?;
+    let started = Arc::new(OnceLock::<Broker>::new());
+    let asked = started.clone();
+    signals::on_stop_signal(move || match asked.get() {
+        Some(broker) => broker.stop(),
+        // A start may wait for its cluster without end, and may be cut off anywhere.
+        None => std::process::exit(0),
+    })
+    .map_err(CliError::Signals)?;
+    let broker = Broker::start(config, &RecoveryBar::default())?;
+    let broker = started.get_or_init(|| broker);
+    broker.show_ready();
     let clients: Vec<String> = broker.addresses().iter().map(ToString::to_string).collect();
     let serves = match clients.is_empty() {
         true => "a controller only".to_owned(),

@@ -229,6 +229,8 @@ impl Cluster {
         let address = metadata
             .controller
             .and_then(|node| metadata.address_of(node))
+            // One that has just died is named until the next one is elected; any broker passes a change on.
+            .filter(|address| self.at(address).is_ok())
             .map_or_else(|| self.contact(), str::to_owned);
         self.controller = Some(address.clone());
         Ok(address)

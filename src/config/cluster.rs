@@ -78,12 +78,14 @@ impl ClusterConfig {
             .voters
             .iter()
             .find(|(id, at)| **id != node && !at.is_loopback());
-        if let Some((id, at)) = elsewhere
-            && advertised.is_loopback()
-        {
-            return refused(format!(
-                "is a loopback address, which voter {id} at {at} cannot reach"
-            ));
+        for (name, own) in [("peer.listener", &self.peer_listener), (name, advertised)] {
+            if let Some((id, at)) = elsewhere
+                && own.is_loopback()
+            {
+                let reason =
+                    format!("is a loopback address, which voter {id} at {at} cannot reach");
+                return Err(ConfigError::invalid(name, &own.to_string(), reason));
+            }
         }
         if !self.roles.may_vote() && (self.voters.is_empty() || self.voters.contains_key(&node)) {
             let reason =

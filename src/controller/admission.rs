@@ -18,14 +18,17 @@ use crate::model::limits::MEMBERS_MAX;
 use crate::peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
 /// How long an answer or a refusal counts, and how long a node that needs nobody waits for one.
-const ANSWER_TIME: Duration = Duration::from_secs(1);
+pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {
     /// Of the settings, in order.
     voters: Vec<NodeId>,
     /// Their addresses, without this node's own.
     addresses: Vec<HostPort>,
-    started_at: Monotonic,
+    /// Until when others may object; not at all to a node without any setting of a cluster.
+    listens_until: Monotonic,
+    /// A node that has a cluster takes this one for a member.
+    is_called: bool,
     empty_voters: BTreeMap<NodeId, (Member, Monotonic)>,
     /// Of at most `MEMBERS_MAX` nodes.
     refusals: BTreeMap<HostPort, Refused>,
@@ -63,7 +66,12 @@ impl Admission {
         Self {
             voters,
             addresses: others.map(|(_, at)| at.clone()).collect(),
-            started_at: now,
+            listens_until: if config.is_single {
+                now
+            } else {
+                now + ANSWER_TIME
+            },
+            is_called: false,
             empty_voters: BTreeMap::new(),
             refusals: BTreeMap::new(),
         }
@@ -97,6 +105,17 @@ impl Admission {
         }
     }
 
+    /// An empty node whose settings name no other voter may be the first one of a cluster that has grown since: it asks who calls it.
+    pub fn on_called_by_cluster(&mut self, caller: &Identity) {
+        if self.voters.len() == 1
+            && self.addresses.len() < MEMBERS_MAX
+            && !self.addresses.contains(&caller.address)
+        {
+            self.is_called = true;
+            self.addresses.push(caller.address.clone());
+        }
+    }
+
     /// The other voters that have not said that they are empty and have the same voters in their settings.
     pub fn missing(&self, me: &Identity, now: Monotonic) -> Vec<NodeId> {
         let has_answered = |node: &NodeId| {
@@ -113,7 +132,8 @@ impl Admission {
 
     /// The first image of a new cluster, if this empty node is to make it now.
     pub fn found(&self, me: &Identity, now: Monotonic) -> Option<Snapshot> {
-        let has_asked = self.voters.len() > 1 || self.is_unopposed(now);
+        let has_asked = self.voters.len() > 1
+            || now >= self.listens_until && !self.is_called && self.is_unopposed(now);
         if self.voters[0] != me.node || !has_asked || !self.missing(me, now).is_empty() {
             return None;
         }
@@ -128,7 +148,7 @@ impl Admission {
     /// Whether the nodes of its settings have had the time to refuse it, and do not.
     pub fn is_unopposed(&self, now: Monotonic) -> bool {
         self.addresses.is_empty()
-            || now.since(self.started_at) >= ANSWER_TIME && self.current_refusals(now).count() == 0
+            || now >= self.listens_until && self.current_refusals(now).count() == 0
     }
 
     /// An error if the node is to end. One stray node at a voter's address does not keep the members of a cluster from starting.
@@ -158,10 +178,9 @@ impl Admission {
             },
         );
         let ends = match refusal {
-            // The other process may be this node's own last one, at the address that it had.
+            // Nodes that disagree on which of the two is the member have the time to catch up.
             Refusal::NodeIdInUse { .. } => {
-                now.since(since) > PRESENCE + ANSWER_TIME
-                    && (standing.is_starting || !standing.is_alone)
+                now.since(since) > PRESENCE && (standing.is_starting || !standing.is_alone)
             }
             _ => {
                 let voter_count = self

@@ -46,7 +46,7 @@ pub enum ControllerCommand {
     },
     /// A broker begins a life, fenced. It comes with the epoch of the life whose ending it tells, and gets a new one.
     Register {
-        broker: Registration,
+        broker: Box<Registration>,
         reply: Reply<Result<BrokerEpoch, NotStored>>,
     },
     ChangeMember {
@@ -56,7 +56,42 @@ pub enum ControllerCommand {
     },
 }
 
+/// Topics or resources in one command (Kafka's number). One with more is refused: while it is planned Raft stands still.
+pub(super) const COMMAND_ITEMS_MAX: usize = 10_000;
+
 impl ControllerCommand {
+    pub(super) fn item_count(&self) -> usize {
+        match self {
+            Self::CreateTopics { topics, .. } => topics.len(),
+            Self::DeleteTopics { topics, .. } => topics.len(),
+            Self::CreatePartitions { topics, .. } => topics.len(),
+            Self::AlterConfigs { changes, .. } => changes.len(),
+            Self::ElectLeader { .. }
+            | Self::AllocateProducerId { .. }
+            | Self::Register { .. }
+            | Self::ChangeMember { .. } => 1,
+        }
+    }
+
+    /// Answers all of it with `why`, without a look at an image, which may be an old one.
+    pub(super) fn refuse(self, why: NotStored) -> Execution {
+        let count = self.item_count();
+        let reply = move |_| match self {
+            Self::CreateTopics { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::DeleteTopics { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::CreatePartitions { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::AlterConfigs { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::ElectLeader { reply, .. } => reply(Err(why.into())),
+            Self::AllocateProducerId { reply } => reply(Err(why.into())),
+            Self::Register { reply, .. } => reply(Err(why)),
+            Self::ChangeMember { reply, .. } => reply(Err(why.into())),
+        };
+        Execution {
+            awaits_shards: false,
+            reply: Box::new(reply),
+        }
+    }
+
     /// It only asks what would be.
     pub(super) fn is_validate_only(&self) -> bool {
         matches!(
@@ -121,7 +156,7 @@ pub struct NewPartitions {
 }
 
 /// Whose settings are changed.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
     Topic(String),
     Broker(NodeId),

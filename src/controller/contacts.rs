@@ -8,10 +8,13 @@ use crate::io::clock::Monotonic;
 use crate::metadata::{Member, Nodes};
 use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
-use crate::peer::{Heartbeat, Identity, Refusal, Sender};
+use crate::peer::{Heartbeat, Identity, Refusal};
 
 /// A node that was heard within this time counts as running, and keeps its id against another process.
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
+
+/// Two processes of one id are heard side by side for so long before the second is refused: the first may just have ended.
+const RIVALRY_MIN: Duration = Duration::from_millis(500);
 
 /// At the limit the one that has been silent longest is forgotten.
 const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
@@ -33,7 +36,8 @@ pub(super) struct Contact {
     pub heartbeat: Option<(Heartbeat, Monotonic)>,
     /// Its process has ended.
     pub is_gone: bool,
-    connection: u64,
+    /// The incarnation of another process that speaks under its id, and since when.
+    rival: Option<(u128, Monotonic)>,
     welcome_at: Monotonic,
 }
 
@@ -42,29 +46,28 @@ impl Contact {
         !self.is_gone && now.since(self.heard_at) < PRESENCE
     }
 
-    fn new(identity: &Identity, connection: u64, now: Monotonic) -> Self {
+    fn new(identity: &Identity, now: Monotonic) -> Self {
         Self {
             identity: identity.clone(),
             known_since: now,
             heard_at: now,
             heartbeat: None,
             is_gone: false,
-            connection,
+            rival: None,
             welcome_at: now,
         }
     }
 }
 
 impl Contacts {
-    /// Whether to listen to the sender: not if it is a process that a later one has taken the place of. `nodes` are those of this node's image.
+    /// Whether to listen to a process: not while another one with its id may be running. `nodes` are those of this node's image.
     pub fn hear(
         &mut self,
-        sender: &Sender,
+        new: &Identity,
         me: &Identity,
         nodes: Option<&Nodes>,
         now: Monotonic,
     ) -> Result<bool, Refusal> {
-        let new = &sender.identity;
         let in_use = |by: &Identity| {
             Err(Refusal::NodeIdInUse {
                 node: by.node,
@@ -78,24 +81,26 @@ impl Contacts {
                 in_use(me)
             };
         }
-        let is_member = nodes
-            .and_then(|it| it.member(new.node))
-            .is_some_and(|it| new.is(it));
+        let is_member = |process: &Identity| {
+            nodes
+                .and_then(|it| it.member(new.node))
+                .is_some_and(|it| process.is(it))
+        };
         match self.by_node.get_mut(&new.node) {
             Some(known) if known.identity.incarnation == new.incarnation => {
                 (known.heard_at, known.is_gone) = (now, false);
                 return Ok(true);
             }
             Some(known)
-                if known.identity.address == new.address
-                    && sender.connection < known.connection =>
+                if known.is_present(now) && (is_member(&known.identity) || !is_member(new)) =>
             {
-                return Ok(false);
-            }
-            Some(known)
-                if known.identity.address != new.address && known.is_present(now) && !is_member =>
-            {
-                return in_use(&known.identity);
+                let rival = known.rival.filter(|(it, _)| *it == new.incarnation);
+                let (_, since) = *known.rival.insert(rival.unwrap_or((new.incarnation, now)));
+                return if known.heard_at.since(since) >= RIVALRY_MIN {
+                    in_use(&known.identity)
+                } else {
+                    Ok(false)
+                };
             }
             _ => {}
         }
@@ -107,8 +112,7 @@ impl Contacts {
         {
             self.by_node.remove(&oldest);
         }
-        self.by_node
-            .insert(new.node, Contact::new(new, sender.connection, now));
+        self.by_node.insert(new.node, Contact::new(new, now));
         Ok(true)
     }
 
@@ -117,7 +121,7 @@ impl Contacts {
         let own = self
             .by_node
             .entry(me.node)
-            .or_insert_with(|| Contact::new(me, 0, now));
+            .or_insert_with(|| Contact::new(me, now));
         (own.heard_at, own.is_gone, own.heartbeat) = (now, false, Some((heartbeat, now)));
     }
 
@@ -126,14 +130,22 @@ impl Contacts {
             .by_node
             .get_mut(&node)
             .and_then(|it| it.heartbeat.replace((heartbeat, now)));
-        if let Some((Heartbeat { serves_in: Some(_) }, at)) = before {
+        if let Some((
+            Heartbeat {
+                serves_in: Some(_), ..
+            },
+            at,
+        )) = before
+        {
             self.heartbeat_gap_max = self.heartbeat_gap_max.max(now.since(at));
         }
     }
 
-    pub fn note_gone(&mut self, address: &HostPort) {
+    /// At this address the process of that incarnation listens, or none: any other is gone.
+    pub fn note_listener(&mut self, address: &HostPort, incarnation: Option<u128>) {
         for contact in self.by_node.values_mut() {
-            contact.is_gone |= contact.identity.address == *address;
+            contact.is_gone |= contact.identity.address == *address
+                && Some(contact.identity.incarnation) != incarnation;
         }
     }
 
@@ -187,5 +199,56 @@ impl Contacts {
     /// The longest time between two heartbeats of one serving broker.
     pub fn heartbeat_gap_max(&self) -> Duration {
         self.heartbeat_gap_max
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::DirectoryId;
+    use crate::model::BrokerEpoch;
+
+    fn process(node: u16, incarnation: u128) -> Identity {
+        let address = HostPort {
+            host: "host".into(),
+            port: node,
+        };
+        Identity {
+            cluster: None,
+            node: NodeId(node.into()),
+            directory: DirectoryId(incarnation),
+            incarnation,
+            last_epoch: BrokerEpoch(0),
+            epoch: None,
+            address,
+            may_vote: true,
+        }
+    }
+
+    #[test]
+    fn a_second_process_at_a_nodes_address_is_heard_only_when_it_listens_there() {
+        let (mut contacts, first, second) = (Contacts::default(), process(2, 2), process(2, 3));
+        let hear = |contacts: &mut Contacts, who, at_ms| {
+            contacts.hear(
+                who,
+                &process(1, 1),
+                None,
+                Monotonic::ZERO + Duration::from_millis(at_ms),
+            )
+        };
+        assert_eq!(hear(&mut contacts, &first, 0), Ok(true));
+        assert_eq!(hear(&mut contacts, &second, 100), Ok(false));
+        assert_eq!(hear(&mut contacts, &first, 800), Ok(true));
+        assert!(matches!(
+            hear(&mut contacts, &second, 900),
+            Err(Refusal::NodeIdInUse { .. })
+        ));
+        contacts.note_listener(&second.address, Some(second.incarnation));
+        assert_eq!(hear(&mut contacts, &second, 901), Ok(true));
+        assert_eq!(
+            hear(&mut contacts, &first, 902),
+            Ok(false),
+            "what was still under way"
+        );
     }
 }

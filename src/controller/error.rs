@@ -1,3 +1,4 @@
+use super::command::COMMAND_ITEMS_MAX;
 use super::followed::NotFollowed;
 use super::log::{BadChange, CHANGE_BYTES_MAX, DataDirectoryError, MetadataLogError};
 use crate::config::{ConfigError, HostPort};
@@ -24,10 +25,19 @@ pub enum ControllerError {
     #[error("broker {0} was unregistered, or another process has registered with its node.id")]
     Displaced(NodeId),
     #[error(
+        "the controller has another entry {index} than the one that this node knows as committed: voters were set back to older copies"
+    )]
+    Diverged { index: u64 },
+    #[error(
         "the data directory is an older copy: its metadata log lacks entries that this node has confirmed. It has a new directory id now; \
          started again, the node joins as one that lost its disk, with the records of this copy"
     )]
     OlderCopy,
+    #[error(
+        "the data directory is an older copy, in which this node is the only voter, and the cluster has gone on since: \
+         start the node with its present directory, or with an empty one"
+    )]
+    OlderCopyOfOnlyVoter,
 }
 
 /// A change was not made, or it is not known to be.
@@ -37,6 +47,10 @@ pub enum NotStored {
     Disk(Arc<MetadataLogError>),
     #[error("the change takes {0} bytes; at most {CHANGE_BYTES_MAX} are stored at once")]
     TooLarge(usize),
+    #[error(
+        "the request names {0} things to change; at most {COMMAND_ITEMS_MAX} are taken at once"
+    )]
+    TooMany(usize),
     #[error(
         "no controller with a majority of the voters has confirmed the change in time; it may still be made"
     )]
@@ -61,7 +75,7 @@ pub enum MemberError {
     Behind(NodeId),
     #[error("without node {0} no majority of the voters would be running")]
     Needed(NodeId),
-    #[error("node {0} runs, or has partitions")]
+    #[error("node {0} still runs")]
     InUse(NodeId),
     #[error("{0}")]
     NotStored(#[from] NotStored),

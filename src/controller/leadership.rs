@@ -1,19 +1,22 @@
 //! What the leader appends in its term: first what it has to see to itself (sessions, members), then what nodes propose, in turns.
 
-use std::collections::VecDeque;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::contacts::{Contact, Contacts, PRESENCE};
 use super::log::Change;
+use super::proposals::Proposals;
 use super::quorum::Quorum;
-use crate::io::checksum_frame::checksum;
 use crate::io::clock::Monotonic;
 use crate::metadata::{Member, NodeRecord, Nodes, Registration, Seat};
 use crate::model::NodeId;
-use crate::peer::{LeaderReport, MemberProgress, Proposal};
+use crate::peer::{Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
-/// How long the others wait for the node whose turn it is to plan anew. Without turns the leader's own clients would always be first.
-const TURN: Duration = Duration::from_millis(200);
+/// A broker that is heard, but stores none of the entries that it lacks for so long, is fenced: it would not learn of its new partitions.
+const STUCK_MAX: Duration = Duration::from_secs(10);
+
+/// A member that is silent for longer is not counted on where voters change.
+const FOLLOWER_SILENCE_MAX: Duration = Duration::from_millis(500);
 
 /// A member that lacks more entries is made no voter.
 const LAG_ENTRIES_MAX: u64 = 16;
@@ -24,11 +27,9 @@ pub(super) struct Leadership {
     session_timeout: Duration,
     /// Since when it has listened without a break: no silence counts from before.
     listening_since: Monotonic,
-    /// The last one of each member, in the order in which they first asked.
-    proposals: VecDeque<(NodeId, Proposal)>,
-    turn_ends_at: Option<Monotonic>,
-    /// The checksum of the last proposal that was taken. Its node sends it again until it is applied, and needs no turn for it.
-    taken: Option<u32>,
+    /// Of the brokers that lack entries: the last one that each has, and since when.
+    behind: BTreeMap<NodeId, (u64, Monotonic)>,
+    proposals: Proposals,
 }
 
 impl Leadership {
@@ -38,9 +39,8 @@ impl Leadership {
             term,
             session_timeout,
             listening_since: now,
-            proposals: VecDeque::new(),
-            turn_ends_at: None,
-            taken: None,
+            behind: BTreeMap::new(),
+            proposals: Proposals::default(),
         }
     }
 
@@ -51,16 +51,11 @@ impl Leadership {
     /// This process has stood still until now.
     pub fn note_pause(&mut self, now: Monotonic) {
         self.listening_since = now;
+        self.behind.clear();
     }
 
     pub fn offer(&mut self, member: NodeId, proposal: Proposal) {
-        if self.taken == Some(checksum(&[&proposal.change])) {
-            return;
-        }
-        match self.proposals.iter_mut().find(|(node, _)| *node == member) {
-            Some((_, earlier)) => *earlier = proposal,
-            None => self.proposals.push_back((member, proposal)),
-        }
+        self.proposals.offer(member, proposal);
     }
 
     /// Appends the next entry, if it is time for one.
@@ -68,9 +63,10 @@ impl Leadership {
         if !quorum.may_append() {
             return;
         }
+        self.note_who_is_behind(quorum, now);
         let duties = self.duties(quorum, contacts, now);
         if !duties.is_empty() {
-            self.turn_ends_at = None;
+            self.proposals.restart_turn();
             let change = Change {
                 id: 0,
                 records: duties.into_iter().map(Into::into).collect(),
@@ -79,18 +75,10 @@ impl Leadership {
                 .append(change.encode())
                 .expect("duties fit the image");
         }
-        while let Some((node, proposal)) = self.proposals.pop_front() {
-            let is_current = proposal.based_on == quorum.image().version();
-            if !is_current && now < *self.turn_ends_at.get_or_insert(now + TURN) {
-                return self.proposals.push_front((node, proposal));
-            }
-            self.turn_ends_at = None;
-            if is_current {
-                self.taken = Some(checksum(&[&proposal.change]));
-                match quorum.append(proposal.change) {
-                    Ok(()) => return,
-                    Err(error) => tracing::error!(%node, %error, "a proposed change is refused"),
-                }
+        while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {
+            match quorum.append(change) {
+                Ok(()) => return,
+                Err(error) => tracing::error!(%node, %error, "a proposed change is refused"),
             }
         }
     }
@@ -108,6 +96,24 @@ impl Leadership {
         }
     }
 
+    fn note_who_is_behind(&mut self, quorum: &Quorum, now: Monotonic) {
+        let image = quorum.image();
+        let all = image
+            .nodes()
+            .brokers()
+            .map(|it| (it.node, quorum.matched(it.directory)));
+        let behind =
+            all.filter(|(_, matched)| *matched < image.version().0)
+                .map(|(node, matched)| {
+                    let unmoved = self
+                        .behind
+                        .get(&node)
+                        .filter(|(before, _)| *before == matched);
+                    (node, unmoved.copied().unwrap_or((matched, now)))
+                });
+        self.behind = behind.collect();
+    }
+
     fn duties(&self, quorum: &Quorum, contacts: &Contacts, now: Monotonic) -> Vec<NodeRecord> {
         let nodes = quorum.image().nodes();
         let mut records = Vec::new();
@@ -115,7 +121,13 @@ impl Leadership {
             records.push(NodeRecord::ControllerElected(self.me));
         }
         for broker in nodes.brokers() {
-            let is_fenced = !self.is_in_session(broker, contacts.get(broker.node), now);
+            let is_stuck = self
+                .behind
+                .get(&broker.node)
+                .is_some_and(|(matched, since)| {
+                    now.since(*since) >= STUCK_MAX || *matched == 0 && broker.is_fenced
+                });
+            let is_fenced = is_stuck || !self.is_in_session(broker, contacts.get(broker.node), now);
             if is_fenced != broker.is_fenced {
                 records.push(NodeRecord::FencingChanged {
                     node: broker.node,
@@ -167,16 +179,31 @@ impl Leadership {
                 .heard_at
                 .since(contact.known_since.max(self.listening_since))
                 >= PRESENCE;
-        let seat = match nodes.member(new.node) {
-            Some(member) if new.is(member) || member.address != new.address && !has_waited => {
-                return None;
-            }
-            Some(member) if member.directory == new.directory => member.seat,
-            Some(member) if member.seat != Seat::Observer => Seat::Learner,
-            Some(_) | None => Seat::Observer,
-        };
-        Some(new.as_member(seat)).filter(|it| nodes.check_room(it).is_ok())
+        match nodes.member(new.node) {
+            Some(member) if new.is(member) || member.address != new.address && !has_waited => None,
+            _ => seated(new, nodes).ok(),
+        }
     }
+}
+
+/// What a process would be in the cluster. A member may come back at another address or with another directory; a process that shares
+/// neither with it is somebody's mistake, also while the member is down.
+pub(super) fn seated(new: &Identity, nodes: &Nodes) -> Result<Member, Refusal> {
+    let member = new.as_member(match nodes.member(new.node) {
+        Some(known) if known.directory == new.directory => known.seat,
+        Some(known) if known.address != new.address => {
+            return Err(Refusal::NodeIdInUse {
+                node: known.node,
+                address: known.address.clone(),
+            });
+        }
+        Some(known) if known.seat != Seat::Observer => Seat::Learner,
+        Some(_) | None => Seat::Observer,
+    });
+    nodes
+        .check_room(&member)
+        .map_err(|it| Refusal::NoPlace(it.to_string()))?;
+    Ok(member)
 }
 
 fn progress_of(
@@ -191,6 +218,8 @@ fn progress_of(
         node: member.node,
         matched,
         silent_ms: contact.map(|it| now.since(it.heard_at).as_millis() as u64),
-        is_following: is_near && contact.is_some_and(|it| it.is_present(now)),
+        is_following: is_near
+            && contact
+                .is_some_and(|it| !it.is_gone && now.since(it.heard_at) < FOLLOWER_SILENCE_MAX),
     }
 }

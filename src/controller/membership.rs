@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::action::Action;
+use super::admission::ANSWER_TIME;
 use super::command::ControllerCommand;
 use super::contacts::Contacts;
 use super::error::{ControllerError, NotStored};
@@ -36,7 +37,7 @@ pub(super) struct Membership {
     leadership: Option<Leadership>,
     news: LeaderNews,
     ticked_at: Monotonic,
-    /// `Some` from a failed save to the next one that succeeds.
+    /// `Some` from the start of an only voter, or a failed save, to the next one that succeeds.
     rests_until: Option<Monotonic>,
     /// The node ends when its new directory id is saved.
     is_older_copy: bool,
@@ -49,8 +50,11 @@ impl Membership {
         config: &BrokerConfig,
         now: Monotonic,
     ) -> Result<Self, ControllerError> {
+        let quorum = Quorum::new(saved, image.clone(), config.cluster.election_timeout_ms);
+        // Nobody can outvote an only voter, so it listens first whether the cluster has grown past its directory.
+        let listens = quorum.is_only_voter() && !config.cluster.is_single;
         Ok(Self {
-            quorum: Quorum::new(saved, image.clone(), config.cluster.election_timeout_ms),
+            quorum,
             basis: Basis {
                 config: Arc::new(image.config_of(config)?),
                 image,
@@ -60,7 +64,7 @@ impl Membership {
             leadership: None,
             news: LeaderNews::new(now),
             ticked_at: now,
-            rests_until: None,
+            rests_until: listens.then_some(now + ANSWER_TIME),
             is_older_copy: false,
         })
     }
@@ -153,14 +157,25 @@ impl Membership {
         Ok(())
     }
 
-    pub fn on_gone(&mut self, address: &HostPort, contacts: &Contacts, now: Monotonic) {
-        if !self.quorum.leads()
-            && self
-                .leader(contacts, now)
-                .is_some_and(|(_, at)| at == address)
+    pub fn forget_leader_if_gone(&mut self, contacts: &Contacts) {
+        let leader = self.quorum.leader().filter(|_| !self.quorum.leads());
+        if contacts
+            .iter()
+            .any(|it| it.is_gone && Some(it.identity.directory.raft_id()) == leader)
         {
             self.quorum.forget_leader();
         }
+    }
+
+    /// The directory is an older copy, and must not vote as the voter that it was.
+    pub fn give_up_directory_id(&mut self) -> Result<(), ControllerError> {
+        if self.quorum.is_only_voter() {
+            return Err(ControllerError::OlderCopyOfOnlyVoter);
+        }
+        if !self.is_older_copy {
+            (self.is_older_copy, self.quorum.state_mut().directory) = (true, DirectoryId::random());
+        }
+        Ok(())
     }
 
     pub fn on_saved(&mut self, snapshot_index: u64) -> Result<(), ControllerError> {
@@ -267,10 +282,8 @@ impl Membership {
             QuorumEvent::Committed { question, version } => {
                 self.requests.on_committed(question, version)
             }
-            QuorumEvent::RolledBack => {
-                (self.is_older_copy, self.quorum.state_mut().directory) =
-                    (true, DirectoryId::random())
-            }
+            QuorumEvent::RolledBack => self.give_up_directory_id()?,
+            QuorumEvent::Diverged { index } => return Err(ControllerError::Diverged { index }),
             QuorumEvent::Applied(image, change) => {
                 if me.epoch.is_some()
                     && image.nodes().broker(me.node).map(|it| it.epoch) != me.epoch

@@ -17,6 +17,7 @@ mod leadership;
 mod log;
 mod membership;
 mod plan;
+mod proposals;
 mod quorum;
 mod requests;
 mod state;

@@ -13,7 +13,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::command::{ControllerCommand, Execution};
+use super::command::{COMMAND_ITEMS_MAX, ControllerCommand, Execution};
 use super::error::NotStored;
 use super::log::{CHANGE_BYTES_MAX, Change};
 use super::plan::{Basis, Planner};
@@ -37,6 +37,8 @@ pub(super) struct Requests {
     queue: VecDeque<(ControllerCommand, Monotonic)>,
     /// Of the first one.
     step: Step,
+    /// The leader holds a proposal that another change has got ahead of, and keeps its turn for it.
+    was_overtaken: bool,
     send_at: Monotonic,
     progressed_at: Monotonic,
     done: Vec<Execution>,
@@ -63,7 +65,11 @@ impl Requests {
     }
 
     pub fn push(&mut self, command: ControllerCommand, basis: &Basis, now: Monotonic) {
-        if self.planner.needs_no_controller(&command) {
+        let item_count = command.item_count();
+        if item_count > COMMAND_ITEMS_MAX {
+            self.done
+                .push(command.refuse(NotStored::TooMany(item_count)));
+        } else if self.planner.needs_no_controller(&command) {
             self.done.push(
                 self.planner
                     .conclude(command, basis, &Ok(basis.image.clone())),
@@ -75,6 +81,19 @@ impl Requests {
 
     /// Goes as far as it can, and gives what is to be sent to the leader.
     pub fn advance(
+        &mut self,
+        quorum: &mut Quorum,
+        basis: &Basis,
+        now: Monotonic,
+    ) -> Option<Proposal> {
+        let taken_back = mem::take(&mut self.was_overtaken).then(|| Proposal {
+            based_on: basis.image.version(),
+            change: Vec::new(),
+        });
+        self.next_proposal(quorum, basis, now).or(taken_back)
+    }
+
+    fn next_proposal(
         &mut self,
         quorum: &mut Quorum,
         basis: &Basis,
@@ -127,7 +146,7 @@ impl Requests {
             Some(applied) if applied == *id => {
                 self.conclude(&basis.clone(), Ok(image.clone()), now)
             }
-            Some(_) => self.step = Step::CatchingUp(image.version()),
+            Some(_) => (self.step, self.was_overtaken) = (Step::CatchingUp(image.version()), true),
             None => self.conclude(&basis.clone(), Err(NotStored::Unconfirmed), now),
         }
     }
@@ -183,8 +202,10 @@ impl Requests {
             self.progressed_at = now;
         }
         self.step = Step::New;
-        self.done
-            .push(self.planner.conclude(command, basis, &outcome));
+        self.done.push(match outcome {
+            Err(NotStored::Unconfirmed) => command.refuse(NotStored::Unconfirmed),
+            outcome => self.planner.conclude(command, basis, &outcome),
+        });
     }
 }
 

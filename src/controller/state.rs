@@ -10,6 +10,7 @@ use super::admission::{Admission, Standing};
 use super::command::ControllerCommand;
 use super::contacts::Contacts;
 use super::error::ControllerError;
+use super::leadership::seated;
 use super::log::{Life, NodeState, Save, SaveFailure};
 use super::membership::Membership;
 use super::quorum::{Quorum, TICK, check_snapshot};
@@ -17,10 +18,10 @@ use super::view::{ClusterView, ClusterWatch};
 use crate::config::{BrokerConfig, HostPort};
 use crate::io::clock::Monotonic;
 use crate::io::random;
-use crate::metadata::{MetadataImage, Seat};
+use crate::metadata::MetadataImage;
 use crate::model::BrokerEpoch;
 use crate::peer::{
-    Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Sender, Snapshot,
+    Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
 };
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
@@ -66,6 +67,7 @@ impl Controller {
             node: config.node_id,
             directory: saved.state.directory,
             incarnation: random::uuid().as_u128(),
+            last_epoch: saved.state.epoch,
             epoch: None,
             address: config.cluster.advertised_peer_listener.clone(),
             may_vote: config.cluster.roles.may_vote(),
@@ -171,23 +173,31 @@ impl Controller {
     pub fn on_peer(&mut self, event: PeerEvent<'_>, now: Monotonic) -> Result<(), ControllerError> {
         match event {
             PeerEvent::Refused(by, refusal) => self.on_refused(by, refusal, now)?,
-            PeerEvent::Message(sender, PeerMessage::Refused(refusal)) => {
+            PeerEvent::Message(_, PeerMessage::Refused(meant, _))
+                if meant != self.me.incarnation => {}
+            PeerEvent::Message(sender, PeerMessage::Refused(_, refusal)) => {
                 self.on_refused(&sender.identity.address, refusal, now)?
+            }
+            PeerEvent::Message(sender, PeerMessage::Heartbeat(heartbeat))
+                if self.is_left_behind(&sender.identity, heartbeat) =>
+            {
+                return Err(ControllerError::OlderCopyOfOnlyVoter);
             }
             PeerEvent::Message(sender, message) => {
                 let is_heartbeat = matches!(message, PeerMessage::Heartbeat(_));
-                if let Err(refusal) = self.on_message(sender, message, now) {
+                if let Err(refusal) = self.on_message(&sender.identity, message, now) {
                     self.watch.refusals().note(sender.source, &refusal);
                     if is_heartbeat {
-                        self.send(&sender.identity, PeerMessage::Refused(refusal));
+                        self.send(
+                            &sender.identity,
+                            PeerMessage::Refused(sender.identity.incarnation, refusal),
+                        );
                     }
                 }
             }
-            PeerEvent::Gone(address) => {
-                if let Stage::Member(membership) = &mut self.stage {
-                    membership.on_gone(address, &self.contacts, now);
-                }
-                self.contacts.note_gone(address);
+            PeerEvent::Gone(address) => self.on_listener(address, None),
+            PeerEvent::Reached(address, incarnation) => {
+                self.on_listener(address, Some(incarnation))
             }
         }
         Ok(())
@@ -245,19 +255,28 @@ impl Controller {
 
     fn on_message(
         &mut self,
-        sender: &Sender,
+        from: &Identity,
         message: PeerMessage,
         now: Monotonic,
     ) -> Result<(), Refusal> {
-        let from = &sender.identity;
         let image = self.quorum().map(|it| it.image().clone());
         if !self.contacts.hear(
-            sender,
+            from,
             &self.me,
             image.as_deref().map(MetadataImage::nodes),
             now,
         )? {
             return Ok(());
+        }
+        if image
+            .as_ref()
+            .and_then(|it| it.nodes().broker(from.node))
+            .is_some_and(|it| from.is_older_copy(it))
+        {
+            return Err(Refusal::OlderCopy(from.node));
+        }
+        if self.me.cluster.is_none() && from.cluster.is_some() {
+            self.admission.on_called_by_cluster(from);
         }
         if let PeerMessage::HeartbeatAnswer(answer) = &message {
             self.admission.on_answer(from, answer, &self.me, now);
@@ -298,9 +317,7 @@ impl Controller {
             Stage::Member(membership) => {
                 let (quorum, nodes) = (membership.quorum(), membership.nodes());
                 if quorum.leads() {
-                    nodes
-                        .check_room(&from.as_member(Seat::Observer))
-                        .map_err(|it| Refusal::NoPlace(it.to_string()))?;
+                    seated(from, nodes)?;
                 }
                 // Before the first election any node does it.
                 let welcomes =
@@ -324,12 +341,31 @@ impl Controller {
         Ok(())
     }
 
+    /// Another node has applied more than the only voter has ever written.
+    fn is_left_behind(&self, by: &Identity, heartbeat: Heartbeat) -> bool {
+        by.cluster.is_some()
+            && by.node != self.me.node
+            && self
+                .quorum()
+                .is_some_and(|it| it.is_only_voter() && heartbeat.version.0 > it.last_index())
+    }
+
+    fn on_listener(&mut self, address: &HostPort, incarnation: Option<u128>) {
+        self.contacts.note_listener(address, incarnation);
+        if let Stage::Member(membership) = &mut self.stage {
+            membership.forget_leader_if_gone(&self.contacts);
+        }
+    }
+
     fn on_refused(
         &mut self,
         by: &HostPort,
         refusal: Refusal,
         now: Monotonic,
     ) -> Result<(), ControllerError> {
+        if let (Refusal::OlderCopy(_), Stage::Member(membership)) = (&refusal, &mut self.stage) {
+            return membership.give_up_directory_id();
+        }
         let standing = Standing {
             is_starting: self.is_starting,
             is_alone: self.quorum().is_none_or(Quorum::is_only_voter),
@@ -361,6 +397,10 @@ impl Controller {
     /// To all voters, so that whoever leads next knows at once who is gone.
     fn send_heartbeats(&mut self, now: Monotonic) {
         self.heartbeat_at = now + HEARTBEAT_INTERVAL;
+        self.heartbeat.version = self
+            .quorum()
+            .map(|it| it.image().version())
+            .unwrap_or_default();
         let mut addresses: BTreeSet<_> = self
             .admission
             .addresses()

@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::state::GroupState;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicName};
+use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
 /// The answer to the `GroupRequest` of the same name.
 #[derive(Clone, Debug, PartialEq)]
@@ -64,6 +64,8 @@ pub struct Synced {
 #[derive(Clone, Debug, PartialEq)]
 pub struct FetchedOffset {
     pub topic: TopicName,
+    /// Of the topic that it was committed for, or `ZERO`.
+    pub topic_id: TopicId,
     pub partition: PartitionIndex,
     /// `None`: nothing is committed, which the wire says as offset -1, epoch -1 and empty metadata.
     pub committed: Option<Committed>,

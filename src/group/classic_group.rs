@@ -485,6 +485,7 @@ fn fetched(
     stored: Option<&StoredOffset>,
 ) -> FetchedOffset {
     FetchedOffset {
+        topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
         topic: topic.clone(),
         partition,
         committed: stored.map(|stored| Committed {

@@ -127,7 +127,11 @@ impl Nodes {
                 is_fenced,
             } => {
                 let broker = self.brokers.get_mut(node).filter(|it| it.epoch == *epoch);
-                broker.ok_or(UnfittingNode::NoSuchBroker(*node))?.is_fenced = *is_fenced;
+                let broker = broker.ok_or(UnfittingNode::NoSuchBroker(*node))?;
+                broker.is_fenced = *is_fenced;
+                if !is_fenced {
+                    broker.served_epoch = *epoch;
+                }
                 changed = Some(*node);
             }
         }

@@ -10,6 +10,10 @@ pub struct Registration {
     pub directory: DirectoryId,
     /// The version of the image that it came with.
     pub epoch: BrokerEpoch,
+    /// Of the process that registered.
+    pub incarnation: u128,
+    /// The last one in which this directory was unfenced; 0 if none. The directory has saved it before that, or is an older copy.
+    pub served_epoch: BrokerEpoch,
     pub rack: Option<String>,
     /// The name of each listener, and what its clients connect to.
     pub listeners: Vec<(String, HostPort)>,
@@ -61,6 +65,8 @@ impl Registration {
             node,
             directory: DirectoryId(node.0 as u128),
             epoch: BrokerEpoch(1),
+            incarnation: 0,
+            served_epoch: BrokerEpoch(1),
             rack,
             listeners: vec![("PLAINTEXT".into(), address)],
             shard_count: 1,

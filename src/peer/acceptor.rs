@@ -109,7 +109,12 @@ impl Acceptor {
                     self.connections.borrow_mut().remove(&number);
                     if let Ok(socket) = reader.release(writer) {
                         // Where the lane is full the connection is closed, and the peer comes again.
-                        drop(lane.try_send(ShardStream::new(socket, place, self.refusals.clone())));
+                        drop(lane.try_send(ShardStream::new(
+                            socket,
+                            place,
+                            self.local.identity().incarnation,
+                            self.refusals.clone(),
+                        )));
                     }
                     return;
                 }
@@ -122,7 +127,6 @@ impl Acceptor {
                 let sender = Sender {
                     identity: hello.from.clone(),
                     source,
-                    connection: number,
                 };
                 let mut unfinished = Vec::new();
                 let Err(end) = self
@@ -155,7 +159,8 @@ impl Acceptor {
         sender: &Sender,
         unfinished: &mut Vec<u8>,
     ) -> Result<Infallible, StreamEnd> {
-        write_verdict(writer, Ok(())).await?;
+        let incarnation = self.local.identity().incarnation;
+        write_verdict(writer, Ok(incarnation)).await?;
         // An empty node has nothing long to say.
         let expected: &[_] = match hello.from.cluster {
             Some(_) => &[FrameKind::Message, FrameKind::Piece],

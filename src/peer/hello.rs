@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::refusal::Refusal;
 use crate::config::HostPort;
-use crate::metadata::{ClusterId, DirectoryId, Member, Seat};
+use crate::metadata::{ClusterId, DirectoryId, Member, Registration, Seat};
 use crate::model::{BrokerEpoch, NodeId};
 
 /// The longest name of a host (RFC 1035).
@@ -16,8 +16,8 @@ pub struct Hello {
     pub target: Target,
 }
 
-/// What a hello is answered.
-pub type Verdict = Result<(), Refusal>;
+/// What a hello is answered: the incarnation of who listens there.
+pub type Verdict = Result<u128, Refusal>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Target {
@@ -34,6 +34,8 @@ pub struct Identity {
     pub directory: DirectoryId,
     /// Drawn at each start.
     pub incarnation: u128,
+    /// The last one that its directory knew of at the start; 0 if none.
+    pub last_epoch: BrokerEpoch,
     /// `None` until it has registered.
     pub epoch: Option<BrokerEpoch>,
     /// Of its peer listener.
@@ -50,6 +52,13 @@ impl Identity {
             may_vote: self.may_vote,
             seat,
         }
+    }
+
+    /// Whether its directory has served in a later life than it remembers: it may have forgotten votes and entries too.
+    pub fn is_older_copy(&self, broker: &Registration) -> bool {
+        broker.directory == self.directory
+            && broker.incarnation != self.incarnation
+            && broker.served_epoch > self.last_epoch
     }
 
     /// Whether the image describes this process.
@@ -85,7 +94,7 @@ impl Hello {
                 expected,
             }),
             (None, Target::Shard(shard)) => Err(Refusal::Shard(shard)),
-            _ => Ok(()),
+            _ => Ok(me.incarnation),
         }
     }
 }

@@ -28,6 +28,9 @@ const QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// Attempts in a row after which the log says so, once.
+const FAILURES_UNTIL_TOLD: u64 = 20;
+
 /// Between two attempts to connect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
 
@@ -69,7 +72,7 @@ impl Link {
 
     /// Runs until it is dropped.
     pub async fn run(self: Rc<Self>) {
-        let mut was_there = false;
+        let (mut was_there, mut failure_count) = (false, 0);
         // A process that is dying may still take a connection, so a loss is looked into more than once.
         let mut looks_left = 0;
         loop {
@@ -84,7 +87,7 @@ impl Link {
                         let Err(end) =
                             future::or(self.send_all(writer), take_receipts(reader)).await;
                         tracing::debug!(peer = %self.address, %end, "a connection to a peer has ended");
-                        (was_there, looks_left) = (true, 3);
+                        (was_there, looks_left, failure_count) = (true, 3, 0);
                     }
                     Err(StreamEnd::Refused(why)) => {
                         self.local.tell(PeerEvent::Refused(&self.address, why))
@@ -95,7 +98,12 @@ impl Link {
                     was_there = false;
                     self.local.tell(PeerEvent::Gone(&self.address));
                 }
-                Err(_) => {}
+                Err(_) => {
+                    failure_count += 1;
+                    if failure_count == FAILURES_UNTIL_TOLD {
+                        tracing::warn!("cannot connect to the peer listener {}", self.address);
+                    }
+                }
             }
             self.queue.take();
             self.queued_bytes.set(0);
@@ -140,7 +148,8 @@ impl Link {
         write_frame(writer, FrameKind::Hello, &archive::encode(&hello)).await?;
         let (_, body) = read_frame(reader, &[FrameKind::Verdict]).await?;
         let verdict: Verdict = archive::decode(&body).map_err(Refusal::body)?;
-        Ok(verdict?)
+        self.local.tell(PeerEvent::Reached(&self.address, verdict?));
+        Ok(())
     }
 
     async fn send_all(&self, mut writer: Writer) -> Result<Infallible, StreamEnd> {

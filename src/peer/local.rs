@@ -13,8 +13,6 @@ use crate::config::HostPort;
 pub struct Sender {
     pub identity: Identity,
     pub source: IpAddr,
-    /// Connections are numbered as they are accepted: of two processes at one address the later one has the higher number.
-    pub connection: u64,
 }
 
 #[derive(Debug)]
@@ -22,6 +20,8 @@ pub enum PeerEvent<'a> {
     Message(&'a Sender, PeerMessage),
     /// A connection to it has closed, and nobody listens there any more.
     Gone(&'a HostPort),
+    /// The process of this incarnation listens there.
+    Reached(&'a HostPort, u128),
     /// It has refused this node's hello.
     Refused(&'a HostPort, Refusal),
 }

@@ -11,7 +11,8 @@ pub enum PeerMessage {
     HeartbeatAnswer(HeartbeatAnswer),
     /// To an empty node: an image in which it is a member.
     Welcome(Snapshot),
-    Refused(Refusal),
+    /// To the process of this incarnation, which may not be the one that listens at its address.
+    Refused(u128, Refusal),
     Raft(RaftMessage),
     Propose(Proposal),
 }
@@ -23,6 +24,8 @@ pub enum PeerMessage {
 pub struct Heartbeat {
     /// The registration under which its shards are ready to lead.
     pub serves_in: Option<BrokerEpoch>,
+    /// Of its image.
+    pub version: ImageVersion,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -63,6 +66,7 @@ pub struct MemberProgress {
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Proposal {
     pub based_on: ImageVersion,
+    /// Empty: the node takes its last proposal back.
     pub change: Vec<u8>,
 }
 

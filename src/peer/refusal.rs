@@ -46,6 +46,8 @@ pub enum Refusal {
     NoPlace(String),
     #[error("the peer listener has no room for another connection")]
     Connections,
+    #[error("the data directory of node {0} is an older copy")]
+    OlderCopy(NodeId),
 }
 
 impl Refusal {
@@ -62,6 +64,7 @@ impl Refusal {
             Self::Loopback { .. } => "loopback",
             Self::Shard(_) => "shard",
             Self::NoPlace(_) => "no_place",
+            Self::OlderCopy(_) => "older_copy",
             Self::Connections => "connections",
         }
     }

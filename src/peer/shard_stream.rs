@@ -9,14 +9,21 @@ use crate::io::net::Accepted;
 pub struct ShardStream {
     socket: Accepted,
     _place: DescriptorPlace,
+    incarnation: u128,
     refusals: RefusalCounts,
 }
 
 impl ShardStream {
-    pub(super) fn new(socket: Accepted, place: DescriptorPlace, refusals: RefusalCounts) -> Self {
+    pub(super) fn new(
+        socket: Accepted,
+        place: DescriptorPlace,
+        incarnation: u128,
+        refusals: RefusalCounts,
+    ) -> Self {
         Self {
             socket,
             _place: place,
+            incarnation,
             refusals,
         }
     }
@@ -26,7 +33,9 @@ impl ShardStream {
     pub async fn serve(self) {
         let source = self.socket.peer_addr().ip();
         let (mut reader, mut writer) = self.socket.into_connection().split();
-        if write_verdict(&mut writer, Ok(())).await.is_ok()
+        if write_verdict(&mut writer, Ok(self.incarnation))
+            .await
+            .is_ok()
             && let Err(StreamEnd::Refused(refusal)) = read_frame(&mut reader, &[]).await
         {
             self.refusals.note(source, &refusal);

@@ -8,7 +8,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use corelog::config::HostPort;
 use corelog::io::archive;
 use corelog::metadata::{ClusterId, DirectoryId};
-use corelog::model::NodeId;
+use corelog::model::{BrokerEpoch, NodeId};
 use corelog::peer::frame::{FrameKind, HEADER_BYTES, Header, PIECE_BYTES, header_of};
 use corelog::peer::{Heartbeat, Hello, Identity, PeerMessage, Refusal, Target, Verdict};
 use kafka_protocol::messages::{InitProducerIdRequest, MetadataRequest};
@@ -54,6 +54,7 @@ impl Scene {
             node: NodeId(2),
             directory: DirectoryId(2),
             incarnation: 2,
+            last_epoch: BrokerEpoch(0),
             epoch: None,
             address,
             may_vote: false,
@@ -156,7 +157,10 @@ fn a_connection_for_a_shard_is_passed_on_with_what_follows_its_hello() {
         ]
         .concat(),
     );
-    assert_eq!((verdict, stream.read(&mut [0]).unwrap()), (Ok(()), 0));
+    assert_eq!(
+        (verdict.map(drop), stream.read(&mut [0]).unwrap()),
+        (Ok(()), 0)
+    );
     assert_eq!(scene.refused_count("kind"), 1);
     assert_eq!(
         scene.greet(&scene.hello(Target::Shard(9999))).0,
@@ -191,7 +195,7 @@ fn connections_that_stall_make_room_for_a_member_and_one_that_floods_holds_littl
         .map(|_| TcpStream::connect(&scene.port).unwrap())
         .collect();
     let (verdict, mut stream) = scene.greet(&scene.hello(Target::Raft));
-    assert_eq!(verdict, Ok(()));
+    assert_eq!(verdict.map(drop), Ok(()));
     assert!(scene.broker.open_descriptors() < descriptors + 30);
     let heartbeat = frame(
         FrameKind::Message,

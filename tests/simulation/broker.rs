@@ -234,12 +234,8 @@ impl Broker {
 
 fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
     let peer_listener = SocketAddr::new(address.ip(), PEER_PORT);
-    let (clients, peers) = (format!("PLAINTEXT://{address}"), peer_listener.to_string());
-    let settings = [
-        ("log.dirs", DATA),
-        ("listeners", &clients),
-        ("peer.listener", &peers),
-    ];
+    let clients = format!("PLAINTEXT://{address}");
+    let settings = [("log.dirs", DATA), ("listeners", &clients)];
     let own = setup
         .settings
         .iter()

@@ -56,7 +56,6 @@ fn tell_a_leader(messages: Vec<PeerMessage>) -> Option<()> {
     let sender = Sender {
         identity,
         source: [127, 0, 0, 1].into(),
-        connection: 0,
     };
     // Two at a time, so that one meets what the other has left unsaved.
     for some in messages.chunks(2) {

@@ -6,7 +6,7 @@ use corelog::metadata::{
     DirectoryId, ImageVersion, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION, Seat,
     encode_records,
 };
-use corelog::model::NodeId;
+use corelog::model::{BrokerEpoch, NodeId};
 use corelog::peer::frame::{FrameKind, header_of};
 use corelog::peer::{
     Entry, Heartbeat, Hello, Identity, PeerMessage, Proposal, RaftKind, RaftMessage, Snapshot,
@@ -48,6 +48,7 @@ fn identity(node: u16) -> Identity {
         node: NodeId(node.into()),
         directory: DirectoryId(node.into()),
         incarnation: 0,
+        last_epoch: BrokerEpoch(0),
         epoch: None,
         address,
         may_vote: true,

@@ -156,6 +156,10 @@ pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), 
         ApiKey::DescribeProducers => through::<DescribeProducersRequest>(version, body),
         ApiKey::ListConfigResources => through::<ListConfigResourcesRequest>(version, body),
         ApiKey::DescribeTopicPartitions => through::<DescribeTopicPartitionsRequest>(version, body),
+        ApiKey::DescribeQuorum => through::<DescribeQuorumRequest>(version, body),
+        ApiKey::UnregisterBroker => through::<UnregisterBrokerRequest>(version, body),
+        ApiKey::AddRaftVoter => through::<AddRaftVoterRequest>(version, body),
+        ApiKey::RemoveRaftVoter => through::<RemoveRaftVoterRequest>(version, body),
         key => Err(format!("{key:?} is not in this list")),
     }
 }

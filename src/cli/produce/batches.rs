@@ -29,6 +29,8 @@ pub(super) struct Batches {
     is_full: bool,
     /// Where the next records without a key go.
     turn: usize,
+    /// Where they may go.
+    for_keyless: Vec<i32>,
 }
 
 impl Batches {
@@ -52,6 +54,14 @@ impl Batches {
             oldest: None,
             is_full: false,
             turn: 0,
+            for_keyless: (0..partitions as i32).collect(),
+        }
+    }
+
+    /// Records without a key go to these partitions only, if there are any.
+    pub(super) fn prefer(&mut self, led: Vec<i32>) {
+        if !led.is_empty() {
+            self.for_keyless = led;
         }
     }
 
@@ -59,7 +69,7 @@ impl Batches {
         let partition = match (self.chosen, key) {
             (Some(chosen), _) => chosen,
             (None, Some(key)) => partition_of(key, self.partitions) as i32,
-            (None, None) => (self.turn % self.partitions) as i32,
+            (None, None) => self.for_keyless[self.turn % self.for_keyless.len()],
         };
         let headers: Vec<(&str, Option<&[u8]>)> = self
             .headers

@@ -121,8 +121,14 @@ pub fn write_meta_properties(
     if present.as_deref() == Some(text.as_bytes()) {
         return Ok(());
     }
-    atomic_file::replace_through(&path, UNFINISHED_SUFFIX, text.as_bytes())
-        .map_err(io_error(&path, "write it"))
+    match atomic_file::replace_through(&path, UNFINISHED_SUFFIX, text.as_bytes()) {
+        // All that a start checks is in the old one.
+        Err(error) if present.is_some() && error.is_disk_full() => {
+            tracing::warn!(%error, "the directory id is written at a later start");
+            Ok(())
+        }
+        written => written.map_err(io_error(&path, "write it")),
+    }
 }
 
 /// The metadata itself knows its cluster; `meta.properties` keeps a directory from being started as another node, or put

@@ -314,6 +314,6 @@ mod tests {
             change: vec![4],
         });
         let bytes = archive::encode(&save);
-        assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (0, 0));
+        assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (832, 1_351_806_166));
     }
 }

@@ -1,3 +1,5 @@
+use std::collections::BTreeMap;
+
 use crate::config::{AlterOperation, AlterScope, Alteration, BrokerConfig, Overrides, alter};
 use crate::controller::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::controller::error::AlterConfigError;
@@ -9,13 +11,12 @@ pub(super) fn plan(
     config: &BrokerConfig,
     changes: &[ConfigChange],
 ) -> Vec<Result<Option<MetadataRecord>, AlterConfigError>> {
+    let mut named: BTreeMap<_, usize> = BTreeMap::new();
+    for change in changes {
+        *named.entry(&change.resource).or_default() += 1;
+    }
     let plan_one = |change: &ConfigChange| {
-        if changes
-            .iter()
-            .filter(|other| other.resource == change.resource)
-            .count()
-            > 1
-        {
+        if named[&change.resource] > 1 {
             return Err(AlterConfigError::Twice);
         }
         plan_change(image, config, change)

@@ -43,11 +43,7 @@ pub(super) fn plan(
         }
         MemberChange::RemoveVoter(_) => seated(Seat::Observer),
         MemberChange::Unregister => {
-            let mut partitions = basis.image.topics().flat_map(|it| &it.partitions);
-            if follows(member)
-                || nodes.serves(node)
-                || partitions.any(|it| it.replicas.contains(&node))
-            {
+            if follows(member) || nodes.serves(node) {
                 return Err(MemberError::InUse(node));
             }
             Ok(NodeRecord::NodeRemoved(node).into())

@@ -198,7 +198,10 @@ fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
         ..broker.clone()
     };
     if let Some(before) = image.nodes().broker(broker.node) {
-        if before.directory != broker.directory {
+        if before.directory == broker.directory {
+            broker.served_epoch = before.served_epoch;
+        }
+        if before.directory != broker.directory || before.served_epoch > told_of {
             broker.ending = Ending::NewDirectory;
         } else if before.epoch != told_of {
             // Nothing came of that registration, so that what it told still holds.
@@ -218,8 +221,6 @@ fn feasible<T, E>(plans: impl IntoIterator<Item = Result<T, E>>) -> impl Iterato
 fn settle<T, E: From<NotStored>>(plan: Result<T, E>, outcome: &Outcome) -> Result<T, E> {
     match outcome {
         Ok(_) => plan,
-        // The image may be an old one, and so may its reasons against the plan.
-        Err(NotStored::Unconfirmed) => Err(NotStored::Unconfirmed.into()),
         Err(error) => plan.and(Err(error.clone().into())),
     }
 }

@@ -50,6 +50,10 @@ pub enum QuorumEvent {
     },
     /// The leader knows that this node has stored entries which it has not.
     RolledBack,
+    /// The leader has another entry than one that is committed here.
+    Diverged {
+        index: u64,
+    },
 }
 
 pub struct Quorum {
@@ -62,6 +66,9 @@ pub struct Quorum {
     election_ticks: usize,
     /// The leader is known to be gone: no time-out is waited for.
     campaign_at_tick: Option<u64>,
+    /// Its campaigns since it last knew a leader. Each waits longer for the votes, which slow disks may be saving.
+    campaign_count: u64,
+    awaits_votes_until_tick: u64,
     snapshots_sent_at_tick: BTreeMap<u64, u64>,
     events: Vec<QuorumEvent>,
 }
@@ -101,6 +108,8 @@ impl Quorum {
             tick_count: 0,
             election_ticks: config.election_tick,
             campaign_at_tick: None,
+            campaign_count: 0,
+            awaits_votes_until_tick: 0,
             snapshots_sent_at_tick: BTreeMap::new(),
             events: Vec::new(),
         }
@@ -141,7 +150,11 @@ impl Quorum {
 
     /// It leads, and its whole log is applied: the next entry is the one right after the image.
     pub fn may_append(&self) -> bool {
-        self.leads() && self.node.raft.raft_log.last_index() == self.image().version().0
+        self.leads() && self.last_index() == self.image().version().0
+    }
+
+    pub fn last_index(&self) -> u64 {
+        self.node.raft.raft_log.last_index()
     }
 
     pub fn is_only_voter(&self) -> bool {
@@ -188,6 +201,10 @@ impl Quorum {
             return Ok(());
         }
         let message = wire::to_raft(from.raft_id(), message)?;
+        if let Some(index) = self.contradicted_by(&message) {
+            self.events.push(QuorumEvent::Diverged { index });
+            return Ok(());
+        }
         let last_index = raft.raft_log.last_index();
         match message.msg_type {
             MessageType::MsgHeartbeat
@@ -237,6 +254,13 @@ impl Quorum {
             return;
         }
         let raft = &mut self.node.raft;
+        if raft.leader_id != INVALID_ID {
+            self.campaign_count = 0;
+        } else if raft.state == StateRole::Candidate
+            && self.tick_count < self.awaits_votes_until_tick
+        {
+            return;
+        }
         if raft.election_elapsed == 0 {
             self.election_ticks = raft.election_timeout()
                 + random::up_to(raft.election_timeout() as u64 - 1) as usize;
@@ -277,6 +301,12 @@ impl Quorum {
         let after = self.saving.take().expect("a save is under way");
         if after.state.term != self.saved.term {
             self.campaign_at_tick = None;
+            if self.node.raft.state == StateRole::Candidate {
+                let more_ticks = 2 * (self.tick_count - after.since_tick)
+                    + self.campaign_count * self.election_ticks as u64;
+                self.awaits_votes_until_tick = self.tick_count + more_ticks.min(2 * SAVE_TICKS_MAX);
+                self.campaign_count += 1;
+            }
         }
         self.saved = after.state;
         self.node.on_persist_ready(after.number);
@@ -301,6 +331,22 @@ impl Quorum {
 
     pub fn take_events(&mut self) -> Vec<QuorumEvent> {
         mem::take(&mut self.events)
+    }
+
+    /// The first committed entry that the leader has with another term.
+    fn contradicted_by(&self, append: &Message) -> Option<u64> {
+        let log = &self.node.raft.raft_log;
+        if append.msg_type != MessageType::MsgAppend || append.term < self.node.raft.term {
+            return None;
+        }
+        let told = [(append.index, append.log_term)]
+            .into_iter()
+            .chain(append.entries.iter().map(|it| (it.index, it.term)));
+        let mut committed =
+            told.filter(|(index, _)| (log.first_index()..=log.committed).contains(index));
+        committed
+            .find(|(index, term)| !log.match_term(*index, *term))
+            .map(|(index, _)| index)
     }
 
     fn begin_save(&mut self) -> Save {

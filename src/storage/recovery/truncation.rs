@@ -138,7 +138,8 @@ pub fn truncate_to(
         && checkpoint.recovery_point.offset > end_offset
     {
         if !Planted::TruncationKeepsProducers.is_here() {
-            producers.truncate_from_end(end_offset, &first_lost(dir, &files, end.mark)?);
+            producers
+                .truncate_from_end(end_offset, &first_lost(dir, &files, end.mark, &producers)?);
         }
         let latest = epochs.as_ref().and_then(LeaderEpochs::latest);
         let epoch = latest.map_or(LeaderEpoch::UNKNOWN, |it| it.epoch);
@@ -257,19 +258,23 @@ fn find_end(
     })
 }
 
-/// The first batch of each idempotent producer from `end` on.
+/// The first batch of each of `producers` from `end` on.
 fn first_lost(
     dir: &Path,
     files: &PartitionFiles,
     end: LogMark,
+    producers: &ProducerState,
 ) -> Result<FxHashMap<ProducerId, ProducerBatch>, FileError> {
+    let known = producers.last_offsets();
     let mut first_lost = FxHashMap::default();
     let mut position = end.position;
     for (&segment, _) in files.segments.range(end.segment..) {
         let path = log_path(dir, segment);
         let file = File::open(&path).map_err(FileError::of("open", &path))?;
         while let Some(header) = header_at(&file, &path, position)? {
-            if let Some(batch) = ProducerBatch::of(&header) {
+            if let Some(batch) =
+                ProducerBatch::of(&header).filter(|it| known.contains_key(&it.producer_id))
+            {
                 first_lost.entry(batch.producer_id).or_insert(batch);
             }
             position = position.plus(header.size_bytes() as u64);

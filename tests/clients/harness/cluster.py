@@ -12,7 +12,7 @@ import sys
 import tempfile
 import traceback
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer
 from confluent_kafka.admin import AdminClient
 
 from bench import admin
@@ -63,6 +63,14 @@ def expect_consumed(cluster, topic, group, values):
     assert sorted(read) == sorted(values), f"{len(read)} values were read of {len(values)}"
 
 
+def refusal_of(cluster, topics):
+    try:
+        admin.create_topics(cluster.clients[1], topics, 1)
+    except admin.AdminError as error:
+        return str(error)
+    return "they were made"
+
+
 def voters(cluster):
     return [it["id"] for it in cluster.describe()["nodes"] if it["voter"]]
 
@@ -91,6 +99,7 @@ def topics_made_at_each_broker_are_listed_at_each(cluster):
     for node in cluster.clients:
         for topic in ("at-1", "at-2", "at-3"):
             until(f"{topic} is spread", lambda: collections.Counter(leaders(cluster, node, topic)) == {1: 2, 2: 2, 3: 2})
+    has(refusal_of(cluster, [f"t{it}" for it in range(10_001)]), "at most 10000")
 
 
 def kafkas_tools_see_the_cluster(cluster):
@@ -132,7 +141,7 @@ def a_killed_broker_and_a_killed_controller_come_back_with_their_records(cluster
         other, epoch = victim % 3 + 1, f'broker_epoch{{node="{victim}"}}'
         values, epoch_before = produce(cluster, "at-2", range(6), "before"), cluster.metric(other, epoch)
         cluster.script("kill", victim)
-        admin.create_topics(cluster.clients[other], [f"without-{victim}"], 2)
+        corelog(cluster, other, "topic", "create", f"without-{victim}")
         until("it is fenced", lambda: leaders(cluster, other, "at-2").count(-1) == 2)
         values += produce(cluster, "at-2", [at for at, it in enumerate(leaders(cluster, other, "at-2")) if it > 0], "meanwhile")
         cluster.script("restart", victim)
@@ -150,22 +159,23 @@ def a_silent_broker_is_fenced_and_serves_again(cluster):
 
 
 def a_broker_without_a_controller_serves_its_partitions_and_says_how_old_its_image_is(cluster):
+    cluster.script("restart", 1)
     own = leaders(cluster, 1, "at-3").index(1)
     for node in (2, 3):
         cluster.script("kill", node)
     until("the image is old", lambda: cluster.metric(1, "image_age_seconds") > 2)
     has(corelog(cluster, 1, "cluster", "describe"), "no controller")
-    run("kcat", "-P", "-b", cluster.clients[1], "-t", "at-3", "-p", own, __file__)
-    try:
-        admin.create_topics(cluster.clients[1], ["never"], 1)
-        raise AssertionError("a topic was made without a majority")
-    except admin.AdminError as error:
-        has(str(error), "majority")
+    run("kcat", "-P", "-b", cluster.clients[1], "-X", "enable.idempotence=true", "-t", "at-3", "-p", own, __file__)
+    has(refusal_of(cluster, ["never"]), "majority")
     for node in (2, 3):
         cluster.script("restart", node)
 
 
 def a_broker_far_behind_gets_a_snapshot_and_drops_what_was_deleted(cluster):
+    groups = [f"gone-{it}" for it in range(6)]
+    for group in groups:
+        corelog(cluster, 1, "consume", "at-3", "--group", group, "--until-end")
+        has(corelog(cluster, 1, "group", "describe", group), "at-3")
     cluster.script("stop", 3)
     admin.delete_topics(cluster.clients[1], ["at-3"])
     # An image of several pieces.
@@ -175,6 +185,9 @@ def a_broker_far_behind_gets_a_snapshot_and_drops_what_was_deleted(cluster):
     cluster.script("restart", 3)
     has(corelog(cluster, 3, "topic", "list"), names[0], names[-1])
     assert not list(cluster.path(3, "data").glob("at-3-?"))
+    client = AdminClient({"bootstrap.servers": cluster.bootstrap, **QUIET})
+    for group in groups:
+        assert client.list_consumer_group_offsets([ConsumerGroupTopicPartitions(group)])[group].result().topic_partitions == []
     admin.delete_topics(cluster.clients[3], names)
 
 
@@ -206,11 +219,27 @@ def voters_are_added_and_removed(cluster):
 
 def strangers_are_refused_at_both_ends(cluster):
     has(run(*stranger(cluster, "twin", 2), code=1), "corelog: .*node.id 2 is in use")
+    cluster.script("kill", 2)
+    has(run(*stranger(cluster, "twin", 2), code=1), "corelog: .*node.id 2 is in use")
+    cluster.script("restart", 2)
     with running(stranger(cluster, "foreign", 9, "controller.quorum.voters=")):
         pass
     has(run(*stranger(cluster, "foreign", 9), code=1), "corelog: .*directory of node 9 is of cluster")
     logs = "".join(cluster.path(node, "broker.log").read_text() for node in cluster.clients)
     has(logs, "refused: node.id 2 is in use", "refused: the data directory of node 9")
+
+
+def the_first_node_of_a_grown_cluster_forms_no_second_one(cluster):
+    port = cluster.base_port + 60
+    with LocalCluster(cluster.binary, cluster.folder / "grown", 3, [f"controller.quorum.voters=1@127.0.0.1:{port + 1}"], port) as grown:
+        grown.script("stop", 1)
+        copy = shutil.copytree(grown.path(1, "data"), grown.path(1, "copy"))
+        grown.script("restart", 1)
+        for node in (2, 3):
+            corelog(grown, 1, "cluster", "voter", "add", node)
+        grown.script("stop", 1)
+        has(run(grown.binary, "broker", "--config", grown.path(1, "server.properties"), "--data", copy, code=1), "older copy")
+        the_voter_with_the_lowest_id_loses_its_disk_and_is_replaced(grown)
 
 
 def damaged_files_of_raft_are_named(cluster):
@@ -238,6 +267,7 @@ CHECKS = [
     the_voter_with_the_lowest_id_loses_its_disk_and_is_replaced,
     voters_are_added_and_removed,
     strangers_are_refused_at_both_ends,
+    the_first_node_of_a_grown_cluster_forms_no_second_one,
     damaged_files_of_raft_are_named,
 ]
 

@@ -28,11 +28,11 @@ def until(what, holds):
 
 
 class LocalCluster:
-    def __init__(self, binary, folder, count, settings=()):
+    def __init__(self, binary, folder, count, settings=(), base_port=None):
         self.binary, self.folder = binary, pathlib.Path(folder)
         self.pids, self.clients, self.admins = {}, {}, {}
         # Below the ports that the kernel hands out.
-        self.base_port = random.randrange(24_000, 32_000, 100)
+        self.base_port = base_port or random.randrange(24_000, 32_000, 100)
         self.script("start", count, "--binary", binary, "--base-port", self.base_port, *(f"--set={it}" for it in settings))
 
     def __enter__(self):

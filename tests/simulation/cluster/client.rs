@@ -1,7 +1,7 @@
 //! Clients that change topics at any broker and write to them, and what they were told.
 //!
 //! Each has topics of its own, so that it knows what every answer must be, whichever broker gives it. A topic about which an answer was lost is
-//! given up.
+//! left alone from then on.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,11 +42,11 @@ const UNSTAMPED_FROM: usize = 17;
 #[derive(Default)]
 pub struct ClusterClients {
     brokers: Vec<SocketAddr>,
-    /// `None`: deleted. A topic that is being changed is not here.
-    topics: RefCell<BTreeMap<String, Option<Confirmed>>>,
+    /// What each may be, which is two things where an answer was lost. `None`: deleted.
+    topics: RefCell<BTreeMap<String, Vec<Option<Confirmed>>>>,
     producer_ids: RefCell<BTreeSet<i64>>,
-    /// Brokers that have lost a disk, and with it the only copies of records.
-    bereft: RefCell<BTreeSet<SocketAddr>>,
+    /// The broker of each disk that was lost, and with it the only copies of records.
+    lost_disks: RefCell<Vec<SocketAddr>>,
     is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -56,8 +56,17 @@ struct Confirmed {
     id: Uuid,
     partition_count: i32,
     setting: Option<String>,
-    /// Who took it, its partition, its offset.
-    batches: Vec<(SocketAddr, i32, i64, Bytes)>,
+    batches: Vec<Produced>,
+}
+
+#[derive(Clone, Debug)]
+struct Produced {
+    broker: SocketAddr,
+    partition: i32,
+    offset: i64,
+    batch: Bytes,
+    /// When it was sent.
+    lost_disk_count: usize,
 }
 
 impl ClusterClients {
@@ -69,7 +78,7 @@ impl ClusterClients {
     }
 
     pub fn note_lost_disk(&self, broker: SocketAddr) {
-        self.bereft.borrow_mut().insert(broker);
+        self.lost_disks.borrow_mut().push(broker);
     }
 
     pub fn end(&self) {
@@ -86,15 +95,39 @@ impl ClusterClients {
                 continue;
             }
             let name = format!("c{number}-{serial}");
-            let before = self.topics.borrow_mut().remove(&name).flatten();
-            match self.change(&mut client, &name, before).await {
-                Ok(after) => {
+            let before = self
+                .topics
+                .borrow_mut()
+                .remove(&name)
+                .and_then(|mut it| it.remove(0));
+            let mut after = before.clone();
+            match self.change(&mut client, &name, &mut after).await {
+                Ok(()) => {
                     self.counts.borrow_mut().admin += 1;
-                    self.topics.borrow_mut().insert(name, after);
+                    self.topics.borrow_mut().insert(name, vec![after]);
                     serial += u64::from(up_to(15) == 0);
                 }
-                Err(_) => serial += 1,
+                Err(_) => {
+                    if before.is_some() {
+                        self.topics.borrow_mut().insert(name, vec![before, after]);
+                    }
+                    serial += 1;
+                }
             }
+        }
+    }
+
+    /// Completes when this broker has confirmed a change.
+    pub async fn insist(self: Rc<Self>, broker: SocketAddr) {
+        while self.brokers.contains(&broker)
+            && create(
+                &mut Client::new(broker, "probe"),
+                &format!("p{}", up_to(1 << 50)),
+            )
+            .await
+            .is_err()
+        {
+            sleep(Duration::from_millis(100)).await;
         }
     }
 
@@ -137,19 +170,27 @@ impl ClusterClients {
                 .all(|it| *it == said[0] && it.brokers.len() == self.brokers.len()),
             "brokers disagree: {said:?}"
         );
-        for (name, confirmed) in self.topics.take() {
+        for (name, possible) in self.topics.take() {
             let found = image
                 .topic(&name)
                 .map(|it| (it.id.0, it.partition_count(), it.overrides.get(SETTING)));
-            assert_eq!(
-                found,
-                confirmed
-                    .as_ref()
-                    .map(|it| (it.id, it.partition_count, it.setting.as_deref())),
-                "a confirmed change is lost: {name}"
-            );
-            for (broker, partition, offset, batch) in confirmed.unwrap_or_default().batches {
-                if self.bereft.borrow().contains(&broker) {
+            let confirmed = possible.iter().find(|it| {
+                it.as_ref()
+                    .map(|it| (it.id, it.partition_count, it.setting.as_deref()))
+                    == found
+            });
+            let confirmed = confirmed.unwrap_or_else(|| {
+                panic!("a confirmed change is lost: {name} is {found:?}, not of {possible:?}")
+            });
+            for Produced {
+                broker,
+                partition,
+                offset,
+                batch,
+                lost_disk_count,
+            } in confirmed.clone().unwrap_or_default().batches
+            {
+                if self.lost_disks.borrow()[lost_disk_count..].contains(&broker) {
                     continue;
                 }
                 let partition = FetchPartition::default()
@@ -210,21 +251,22 @@ impl ClusterClients {
         Ok(())
     }
 
+    /// Leaves in `state` what the topic is if the change was made.
     async fn change(
         &self,
         client: &mut Client,
         name: &str,
-        before: Option<Confirmed>,
-    ) -> Result<Option<Confirmed>, Lost> {
-        let Some(mut topic) = before else {
-            return create(client, name).await.map(Some);
+        state: &mut Option<Confirmed>,
+    ) -> Result<(), Lost> {
+        let Some(topic) = state else {
+            return create(client, name).await.map(|it| *state = Some(it));
         };
         match up_to(6) {
             0 => {
                 let request =
                     DeleteTopicsRequest::default().with_topic_names(vec![topic_name(name)]);
-                return judge(client.ask(5, &request).await?.responses[0].error_code)
-                    .map(|()| None);
+                *state = None;
+                judge(client.ask(5, &request).await?.responses[0].error_code)?;
             }
             1 => {
                 topic.partition_count += 1;
@@ -264,13 +306,14 @@ impl ClusterClients {
                         .error_code,
                 )?;
             }
-            _ => self.produce(&mut topic).await,
+            _ => self.produce(topic).await,
         }
-        Ok(Some(topic))
+        Ok(())
     }
 
     /// Offers a batch to all brokers, of which only its partition's leader may take it.
     async fn produce(&self, topic: &mut Confirmed) {
+        let lost_disk_count = self.lost_disks.borrow().len();
         let (partition, batch) = (up_to(topic.partition_count as u64 - 1) as i32, some_batch());
         let data = PartitionProduceData::default()
             .with_index(partition)
@@ -293,12 +336,16 @@ impl ClusterClients {
                     topic
                         .batches
                         .iter()
-                        .all(|it| it.1 != partition || it.0 == *broker),
+                        .all(|it| it.partition != partition || it.broker == *broker),
                     "two brokers lead a partition"
                 );
-                topic
-                    .batches
-                    .push((*broker, partition, answer.base_offset, batch.clone()));
+                topic.batches.push(Produced {
+                    broker: *broker,
+                    partition,
+                    offset: answer.base_offset,
+                    batch: batch.clone(),
+                    lost_disk_count,
+                });
                 self.counts.borrow_mut().confirmed += 1;
             }
         }

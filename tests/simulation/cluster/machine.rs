@@ -9,8 +9,8 @@ use crate::broker::{Broker, Setup, Started};
 pub struct Machine {
     pub host: NodeId,
     pub broker: Broker,
-    /// Words of an error with which its process may end.
-    pub excuse: Option<&'static str>,
+    /// Words of the errors with which its process may end.
+    pub excuses: &'static [&'static str],
     settings: Vec<(String, String)>,
     last_epoch: Option<BrokerEpoch>,
     /// Of the last life, if it ended now. Not known of one that does not come to serve.
@@ -24,7 +24,7 @@ impl Machine {
         Self {
             host,
             broker: Broker::new(host),
-            excuse: None,
+            excuses: &[],
             settings,
             last_epoch: None,
             ending: Some(Ending::NewDirectory),
@@ -58,7 +58,7 @@ impl Machine {
 
     pub fn stop(&mut self, world: &World) {
         if self.broker.serves() {
-            let is_clean = self.broker.stop(world) && self.excuse.is_none();
+            let is_clean = self.broker.stop(world) && self.excuses.is_empty();
             self.ending = is_clean.then_some(Ending::Clean);
         }
         self.kill(world);
@@ -84,7 +84,7 @@ impl Machine {
     fn judge(&mut self, world: &World, started: Option<Started>) {
         match started {
             Some(Started::Serves) => self.judge_registration(world),
-            Some(Started::Refused(why)) if !self.excuse.is_some_and(|it| why.contains(it)) => {
+            Some(Started::Refused(why)) if !self.excuses.iter().any(|it| why.contains(it)) => {
                 world.fail(format!("a node ends by itself: {}: {why}", self.host.0))
             }
             Some(Started::Refused(_) | Started::Died) | None => {}

@@ -62,7 +62,10 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
             _ if id < first_broker => "controller",
             _ => "broker,controller",
         };
-        Machine::new(*host, settings(id, roles, &hosts[..voter_count], &mut rng))
+        Machine::new(
+            *host,
+            settings(*host, roles, &hosts[..voter_count], &mut rng),
+        )
     };
     let machines: Vec<_> = hosts.iter().enumerate().map(machine).collect();
     let clients = ClusterClients::new(
@@ -87,7 +90,9 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         counts: Counts::default(),
         struck: Struck::default(),
     };
-    scenario.play();
+    if scenario.play().is_none() {
+        scenario.world.fail("the seed has ended early".to_owned());
+    }
     let Scenario {
         world,
         mut counts,
@@ -112,16 +117,22 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
     }
 }
 
-fn settings(id: usize, roles: &str, voters: &[NodeId], rng: &mut StdRng) -> Vec<(String, String)> {
+fn settings(
+    host: NodeId,
+    roles: &str,
+    voters: &[NodeId],
+    rng: &mut StdRng,
+) -> Vec<(String, String)> {
     let voters: Vec<_> = voters
         .iter()
         .map(|it| format!("{}@{}:{PEER_PORT}", it.0, it.address()))
         .collect();
     let settings = [
-        ("node.id", id.to_string()),
+        ("node.id", host.0.to_string()),
+        ("peer.listener", format!("{}:{PEER_PORT}", host.address())),
         ("process.roles", roles.to_owned()),
         ("controller.quorum.voters", voters.join(",")),
-        ("broker.rack", format!("rack-{}", id % 3)),
+        ("broker.rack", format!("rack-{}", host.0 % 3)),
         ("log.flush.interval.messages", "1".to_owned()),
         ("log.retention.ms", "-1".to_owned()),
         ("log.segment.delete.delay.ms", "500".to_owned()),
@@ -174,7 +185,7 @@ impl Scenario {
         let any = self.rng.random_range(0..self.machines.len());
         let at = leader.map_or(any, |it| it.0 as usize);
         let host = self.machines[at].host;
-        match self.rng.random_range(0..23) {
+        match self.rng.random_range(0..24) {
             0..2 => self.kill(at),
             2 => {
                 self.kill(at);
@@ -224,6 +235,7 @@ impl Scenario {
                 let member = self.settle()?.image.nodes().members().nth(at)?.clone();
                 self.seat_change = Some(self.spawn(|it| it.change_seat(member)));
             }
+            22 => self.expect_progress_on_slow_disks(at)?,
             21 => self.restore_older_copy(at)?,
             _ => self.expect_fencing(at)?,
         }
@@ -289,7 +301,7 @@ impl Scenario {
                     [self.rng.random_range(0..2)],
                 0.1,
             ));
-            self.machines[at].excuse = Some("/data");
+            self.machines[at].excuses = &["Input/output error", "an earlier write failed"];
         }
         self.world.set_disk_faults(self.machines[at].host, faults);
     }
@@ -313,7 +325,7 @@ impl Scenario {
         Some(())
     }
 
-    /// A follower's directory is set back in time under a controller that stays, which is when it can be found out.
+    /// A broker's directory is set back to what it was a life ago.
     fn restore_older_copy(&mut self, at: usize) -> Option<()> {
         self.settle()?;
         self.kill(at);
@@ -321,19 +333,16 @@ impl Scenario {
             self.world.copy_disk(self.machines[at].host),
             self.machines[at].broker.view()?,
         );
-        self.settle()?;
-        self.run_for(1_000)?;
         let view = self.settle()?;
         let nodes = view.image.nodes();
-        if nodes.voters().count() >= 3 && view.leader != Some(then.node) && nodes.serves(then.node)
-        {
+        if nodes.voters().count() >= 3 && nodes.serves(then.node) {
             self.counts.swapped_disks += 1;
             self.world
                 .tell(format_args!("node {at} gets an older copy of its disk"));
             self.clients
                 .note_lost_disk(self.machines[at].broker.address());
             self.machines[at].swap_disk(&self.world, &copy);
-            self.machines[at].excuse = Some("older copy");
+            self.machines[at].excuses = &["older copy"];
             self.watcher.forget(then.directory);
             self.settle()?;
         }
@@ -357,13 +366,59 @@ impl Scenario {
         };
         if self.rng.random() {
             self.kill(at);
-            return self.expect("a killed broker is fenced", 1_900, is_fenced);
+            self.expect("a killed broker is fenced", 1_900, is_fenced)?;
+            return self.expect_change(at + 1, 10_000);
         }
         self.set_links(|from, to| from != host && to != host);
         self.expect("a silent broker is fenced", 8_000, is_fenced)?;
+        self.expect_change(at + 1, 10_000)?;
         self.expect("its image is old", 4_000, |it| {
             it.views()
                 .any(|view| view.node == node && view.image_age.as_secs() >= 2)
+        })
+    }
+
+    /// One slow node has its turn among quick ones; and where all are slow, they still elect a controller.
+    fn expect_progress_on_slow_disks(&mut self, at: usize) -> Option<()> {
+        let view = self.settle()?;
+        let slow = |stall_ms| DiskFaults {
+            stalls: 1.0,
+            stall: Duration::from_millis(stall_ms),
+            ..DiskFaults::default()
+        };
+        if self.rng.random() || view.image.nodes().voters().count() < 3 {
+            self.world.set_disk_faults(self.machines[at].host, slow(60));
+            self.kill(at);
+            self.start(at);
+            self.expect("a slow broker registers", 60_000, |it| {
+                it.machines[at].broker.view().is_some_and(|own| {
+                    own.image
+                        .nodes()
+                        .broker(own.node)
+                        .is_none_or(|it| it.epoch.0 > view.image.version().0)
+                })
+            })?;
+        } else {
+            self.machines
+                .iter()
+                .for_each(|it| self.world.set_disk_faults(it.host, slow(300)));
+            self.kill(view.leader?.0 as usize);
+            self.expect("slow voters elect", 60_000, |it| {
+                it.views()
+                    .any(|new| new.term > view.term && new.leader.is_some())
+            })?;
+        }
+        self.machines
+            .iter()
+            .for_each(|it| self.world.set_disk_faults(it.host, DiskFaults::default()));
+        Some(())
+    }
+
+    fn expect_change(&mut self, at: usize, within_ms: u64) -> Option<()> {
+        let broker = self.machines[at % self.machines.len()].broker.address();
+        let probe = self.spawn(move |it| it.insist(broker));
+        self.expect("the majority takes a change", within_ms, |_| {
+            probe.is_finished()
         })
     }
 
@@ -384,7 +439,7 @@ impl Scenario {
             // Longer than it takes a leader to find that it has lost its majority.
             whole_since.is_some_and(|since| now - since > Duration::from_millis(1_500))
         })?;
-        self.machines.iter_mut().for_each(|it| it.excuse = None);
+        self.machines.iter_mut().for_each(|it| it.excuses = &[]);
         self.views().next()
     }
 

@@ -1,0 +1,128 @@
+//! What members have proposed to the leader, and whose turn it is.
+//!
+//! Each entry makes all other proposals stale. Without turns the node that is quickest to plan anew would always be next.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use crate::io::checksum_frame::checksum;
+use crate::io::clock::Monotonic;
+use crate::metadata::ImageVersion;
+use crate::model::NodeId;
+use crate::peer::Proposal;
+
+/// How long the others wait for the node whose turn it is to plan anew. One that misses its turn has a slow disk, and gets longer ones.
+const TURNS_MS: [u64; 3] = [250, 1_000, 3_000];
+
+#[derive(Default)]
+pub(super) struct Proposals {
+    /// The last one of each member, in the order in which they first asked.
+    queue: VecDeque<(NodeId, Proposal)>,
+    turn_ends_at: Option<Monotonic>,
+    past: BTreeMap<NodeId, PastTurns>,
+}
+
+#[derive(Default)]
+struct PastTurns {
+    /// The checksum of the proposal that had the last one. Its node sends it again until it has seen its fate.
+    last: Option<u32>,
+    missed_count: usize,
+}
+
+impl Proposals {
+    pub fn offer(&mut self, member: NodeId, proposal: Proposal) {
+        if self
+            .past
+            .get(&member)
+            .is_some_and(|it| it.last == Some(checksum(&[&proposal.change])))
+        {
+            return;
+        }
+        match self.queue.iter_mut().find(|(node, _)| *node == member) {
+            Some((_, earlier)) => *earlier = proposal,
+            None => self.queue.push_back((member, proposal)),
+        }
+    }
+
+    /// The leader has put an entry of its own first.
+    pub fn restart_turn(&mut self) {
+        self.turn_ends_at = None;
+    }
+
+    /// The change that is to follow `version`, if it is there.
+    pub fn take(&mut self, version: ImageVersion, now: Monotonic) -> Option<(NodeId, Vec<u8>)> {
+        loop {
+            let (node, proposal) = self.queue.front()?;
+            let past = self.past.entry(*node).or_default();
+            if !proposal.change.is_empty() {
+                if proposal.based_on != version {
+                    let turn =
+                        Duration::from_millis(TURNS_MS[past.missed_count.min(TURNS_MS.len() - 1)]);
+                    if now < *self.turn_ends_at.get_or_insert(now + turn) {
+                        return None;
+                    }
+                    past.missed_count += 1;
+                }
+                past.last = Some(checksum(&[&proposal.change]));
+            }
+            self.turn_ends_at = None;
+            let (node, Proposal { based_on, change }) = self.queue.pop_front()?;
+            if based_on == version && !change.is_empty() {
+                return Some((node, change));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const SLOW: i32 = 1;
+    const QUICK: i32 = 2;
+
+    fn offer(proposals: &mut Proposals, node: i32, version: u64, change: &str) {
+        proposals.offer(
+            NodeId(node),
+            Proposal {
+                based_on: ImageVersion(version),
+                change: change.into(),
+            },
+        );
+    }
+
+    fn take(proposals: &mut Proposals, version: u64, at_ms: u64) -> Option<i32> {
+        proposals
+            .take(
+                ImageVersion(version),
+                Monotonic::ZERO + Duration::from_millis(at_ms),
+            )
+            .map(|(node, _)| node.0)
+    }
+
+    #[test]
+    fn a_node_that_missed_its_turn_gets_a_longer_one_but_not_for_the_same_proposal() {
+        let it = &mut Proposals::default();
+        offer(it, SLOW, 1, "a");
+        offer(it, QUICK, 2, "b");
+        assert_eq!([take(it, 2, 0), take(it, 2, 250)], [None, Some(QUICK)]);
+        offer(it, SLOW, 1, "a");
+        offer(it, QUICK, 3, "c");
+        assert_eq!(take(it, 3, 250), Some(QUICK));
+        offer(it, SLOW, 2, "d");
+        offer(it, QUICK, 4, "e");
+        assert_eq!([take(it, 4, 300), take(it, 4, 900)], [None, None]);
+        offer(it, SLOW, 4, "f");
+        assert_eq!(take(it, 4, 901), Some(SLOW));
+    }
+
+    #[test]
+    fn a_proposal_that_is_taken_back_holds_nobody_up() {
+        let it = &mut Proposals::default();
+        offer(it, SLOW, 1, "a");
+        offer(it, QUICK, 2, "b");
+        assert_eq!(take(it, 2, 0), None);
+        offer(it, SLOW, 2, "");
+        assert_eq!(take(it, 2, 1), Some(QUICK));
+    }
+}

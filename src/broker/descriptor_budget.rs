@@ -81,7 +81,7 @@ impl DescriptorBudget {
         // Where /proc is not there to tell, the reserve has room for what a shell hands on.
         let already_open = OpenDescriptors::new().and_then(|open| open.count());
         // Accepted, made, and passed on to shards. The few of a single node are in the reserve.
-        let of_peers = if config.cluster.voters.is_empty() {
+        let of_peers = if config.cluster.is_single {
             0
         } else {
             3 * config.cluster.peer_connections_max() as u64

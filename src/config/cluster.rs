@@ -8,7 +8,7 @@ use super::listener::HostPort;
 use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
 
-/// Connections of other nodes that a node takes where no voters are set: enough for the first ones that join it.
+/// Connections of other nodes that a node takes without any setting of a cluster: enough for the first ones that join it.
 const PEER_CONNECTIONS_OF_SINGLE_NODE: usize = 8;
 
 /// `process.roles`
@@ -55,7 +55,7 @@ pub struct ClusterConfig {
 impl ClusterConfig {
     /// Connections that the peer listener holds, and as many that the node makes. A node may be known under two addresses.
     pub fn peer_connections_max(&self) -> usize {
-        if self.voters.is_empty() {
+        if self.is_single {
             PEER_CONNECTIONS_OF_SINGLE_NODE
         } else {
             2 * MEMBERS_MAX

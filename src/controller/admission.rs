@@ -47,6 +47,8 @@ pub(super) struct Standing {
     /// It is empty, or its own only voter.
     pub is_alone: bool,
     pub follows_leader: bool,
+    /// In its image.
+    pub voter_count: usize,
 }
 
 impl Admission {
@@ -111,6 +113,12 @@ impl Admission {
             && self.addresses.len() < MEMBERS_MAX
             && !self.addresses.contains(&caller.address)
         {
+            if self.addresses.is_empty() {
+                tracing::warn!(
+                    "node {} of a cluster calls this empty node, which forms none of its own: a majority of that cluster's voters has to admit it",
+                    caller.node
+                );
+            }
             self.is_called = true;
             self.addresses.push(caller.address.clone());
         }
@@ -182,14 +190,17 @@ impl Admission {
             Refusal::NodeIdInUse { .. } => {
                 now.since(since) > PRESENCE && (standing.is_starting || !standing.is_alone)
             }
-            _ => {
+            Refusal::OtherCluster { .. } | Refusal::Loopback { .. } | Refusal::NoPlace(_) => {
                 let voter_count = self
                     .current_refusals(now)
                     .filter(|it| self.addresses.contains(it))
                     .count();
                 standing.is_starting
-                    && (standing.is_alone && voter_count > 0 || 2 * voter_count > self.voters.len())
+                    && (standing.is_alone && voter_count > 0
+                        || 2 * voter_count > self.voters.len().max(standing.voter_count))
             }
+            // These say nothing against the node.
+            _ => false,
         };
         if ends && !standing.follows_leader {
             return Err(ControllerError::Refused {

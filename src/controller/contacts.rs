@@ -25,6 +25,8 @@ const WELCOME_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Default)]
 pub(super) struct Contacts {
     by_node: BTreeMap<NodeId, Contact>,
+    /// The incarnation that this node last reached at each address; of at most `CONTACTS_MAX`.
+    listeners: BTreeMap<HostPort, u128>,
     heartbeat_gap_max: Duration,
 }
 
@@ -86,14 +88,17 @@ impl Contacts {
                 .and_then(|it| it.member(new.node))
                 .is_some_and(|it| process.is(it))
         };
+        let listens = self.listens(new);
+        let goes_before = |known: &Identity| match known.address == new.address {
+            true => listens,
+            false => is_member(new) && !is_member(known),
+        };
         match self.by_node.get_mut(&new.node) {
             Some(known) if known.identity.incarnation == new.incarnation => {
                 (known.heard_at, known.is_gone) = (now, false);
                 return Ok(true);
             }
-            Some(known)
-                if known.is_present(now) && (is_member(&known.identity) || !is_member(new)) =>
-            {
+            Some(known) if known.is_present(now) && !goes_before(&known.identity) => {
                 let rival = known.rival.filter(|(it, _)| *it == new.incarnation);
                 let (_, since) = *known.rival.insert(rival.unwrap_or((new.incarnation, now)));
                 return if known.heard_at.since(since) >= RIVALRY_MIN {
@@ -143,10 +148,22 @@ impl Contacts {
 
     /// At this address the process of that incarnation listens, or none: any other is gone.
     pub fn note_listener(&mut self, address: &HostPort, incarnation: Option<u128>) {
+        self.listeners.remove(address);
+        if self.listeners.len() >= CONTACTS_MAX {
+            self.listeners
+                .retain(|at, _| self.by_node.values().any(|it| it.identity.address == *at));
+        }
+        self.listeners
+            .extend(incarnation.map(|it| (address.clone(), it)));
         for contact in self.by_node.values_mut() {
             contact.is_gone |= contact.identity.address == *address
                 && Some(contact.identity.incarnation) != incarnation;
         }
+    }
+
+    /// Whether it is at the address that it names.
+    pub fn listens(&self, process: &Identity) -> bool {
+        self.listeners.get(&process.address) == Some(&process.incarnation)
     }
 
     /// Whether the node may be sent an image now, which is then taken as done.
@@ -244,6 +261,7 @@ mod tests {
             Err(Refusal::NodeIdInUse { .. })
         ));
         contacts.note_listener(&second.address, Some(second.incarnation));
+        assert_eq!(hear(&mut contacts, &first, 900), Ok(true));
         assert_eq!(hear(&mut contacts, &second, 901), Ok(true));
         assert_eq!(
             hear(&mut contacts, &first, 902),

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::contacts::{Contact, Contacts, PRESENCE};
-use super::log::Change;
+use super::log::{BadChange, Change};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
 use crate::io::clock::Monotonic;
@@ -51,17 +51,21 @@ impl Leadership {
     /// This process has stood still until now.
     pub fn note_pause(&mut self, now: Monotonic) {
         self.listening_since = now;
-        self.behind.clear();
     }
 
     pub fn offer(&mut self, member: NodeId, proposal: Proposal) {
         self.proposals.offer(member, proposal);
     }
 
-    /// Appends the next entry, if it is time for one.
-    pub fn advance(&mut self, quorum: &mut Quorum, contacts: &Contacts, now: Monotonic) {
+    /// Appends the next entry, if it is time for one. An error means an image that no honest node makes.
+    pub fn advance(
+        &mut self,
+        quorum: &mut Quorum,
+        contacts: &Contacts,
+        now: Monotonic,
+    ) -> Result<(), BadChange> {
         if !quorum.may_append() {
-            return;
+            return Ok(());
         }
         self.note_who_is_behind(quorum, now);
         let duties = self.duties(quorum, contacts, now);
@@ -71,16 +75,15 @@ impl Leadership {
                 id: 0,
                 records: duties.into_iter().map(Into::into).collect(),
             };
-            return quorum
-                .append(change.encode())
-                .expect("duties fit the image");
+            return quorum.append(change.encode());
         }
         while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {
             match quorum.append(change) {
-                Ok(()) => return,
+                Ok(()) => break,
                 Err(error) => tracing::error!(%node, %error, "a proposed change is refused"),
             }
         }
+        Ok(())
     }
 
     pub fn report(&self, quorum: &Quorum, contacts: &Contacts, now: Monotonic) -> LeaderReport {
@@ -144,8 +147,10 @@ impl Leadership {
             seat: Seat::Voter,
             ..it.clone()
         });
-        let member =
-            promoted.or_else(|| contacts.iter().find_map(|it| self.admitted(it, nodes, now)));
+        let mut reachable = contacts
+            .iter()
+            .filter(|it| it.identity.node == self.me || contacts.listens(&it.identity));
+        let member = promoted.or_else(|| reachable.find_map(|it| self.admitted(it, nodes, now)));
         records.extend(member.map(NodeRecord::MemberSet));
         records
     }

@@ -246,7 +246,10 @@ impl Membership {
                 }
             }
             if let Some(leadership) = &mut self.leadership {
-                leadership.advance(&mut self.quorum, contacts, now);
+                let index = self.quorum.last_index();
+                leadership
+                    .advance(&mut self.quorum, contacts, now)
+                    .map_err(|reason| ControllerError::Unfollowable { index, reason })?;
             }
             if !self.rests(now)
                 && let Some(save) = self.quorum.advance()?

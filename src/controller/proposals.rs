@@ -56,12 +56,13 @@ impl Proposals {
             let past = self.past.entry(*node).or_default();
             if !proposal.change.is_empty() {
                 if proposal.based_on != version {
-                    let turn =
-                        Duration::from_millis(TURNS_MS[past.missed_count.min(TURNS_MS.len() - 1)]);
+                    let turn = Duration::from_millis(TURNS_MS[past.missed_count]);
                     if now < *self.turn_ends_at.get_or_insert(now + turn) {
                         return None;
                     }
-                    past.missed_count += 1;
+                    past.missed_count = (past.missed_count + 1).min(TURNS_MS.len() - 1);
+                } else {
+                    past.missed_count = past.missed_count.saturating_sub(1);
                 }
                 past.last = Some(checksum(&[&proposal.change]));
             }

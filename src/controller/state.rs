@@ -367,6 +367,9 @@ impl Controller {
             return membership.give_up_directory_id();
         }
         let standing = Standing {
+            voter_count: self
+                .membership()
+                .map_or(0, |it| it.nodes().voters().count()),
             is_starting: self.is_starting,
             is_alone: self.quorum().is_none_or(Quorum::is_only_voter),
             follows_leader: self
@@ -431,13 +434,20 @@ impl Controller {
     }
 
     fn tell_of_waiting(&mut self, now: Monotonic) {
-        if self.quorum().and_then(Quorum::leader).is_some() {
+        // Registered, it recovers its logs, which has a display of its own.
+        if self.me.epoch.is_some() && self.heartbeat.serves_in.is_none() {
             self.waiting_told_at = now;
         }
         if !self.is_starting || now.since(self.waiting_told_at) < WAITING_TOLD_EACH {
             return;
         }
         self.waiting_told_at = now;
+        if self.quorum().and_then(Quorum::leader).is_some() {
+            if self.me.epoch.is_none() {
+                tracing::warn!("waiting for the controller to register this node");
+            }
+            return;
+        }
         if self.me.cluster.is_some() {
             return tracing::warn!(
                 "waiting for a controller, which a majority of the voters has to elect"

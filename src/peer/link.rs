@@ -31,6 +31,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts in a row after which the log says so, once.
 const FAILURES_UNTIL_TOLD: u64 = 20;
 
+const FAILURES_PER_LOOKUP: u64 = 5;
+
 /// Between two attempts to connect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
 
@@ -39,6 +41,8 @@ pub(super) struct Link {
     local: Rc<LocalEnd>,
     /// One name is looked up at a time, so that a slow resolver leaves a blocking thread to the metadata log.
     lookups: Rc<Turns>,
+    /// What its name stood for, until that has failed `FAILURES_PER_LOOKUP` times: so a slow name holds up no way that is known.
+    resolved: RefCell<Vec<SocketAddr>>,
     queue: RefCell<VecDeque<AlignedVec>>,
     queued_bytes: Cell<usize>,
     has_more: Signal,
@@ -55,6 +59,7 @@ impl Link {
             address,
             local,
             lookups,
+            resolved: RefCell::default(),
             queue: RefCell::default(),
             queued_bytes: Cell::new(0),
             has_more: Signal::new(),
@@ -90,9 +95,10 @@ impl Link {
                         (was_there, looks_left, failure_count) = (true, 3, 0);
                     }
                     Err(StreamEnd::Refused(why)) => {
-                        self.local.tell(PeerEvent::Refused(&self.address, why))
+                        self.resolved.take();
+                        self.local.tell(PeerEvent::Refused(&self.address, why));
                     }
-                    Err(StreamEnd::Closed) => {}
+                    Err(StreamEnd::Closed) => drop(self.resolved.take()),
                 },
                 Err(Unconnected::NobodyListens) if was_there => {
                     was_there = false;
@@ -100,6 +106,9 @@ impl Link {
                 }
                 Err(_) => {
                     failure_count += 1;
+                    if failure_count % FAILURES_PER_LOOKUP == 0 {
+                        self.resolved.take();
+                    }
                     if failure_count == FAILURES_UNTIL_TOLD {
                         tracing::warn!("cannot connect to the peer listener {}", self.address);
                     }
@@ -134,10 +143,12 @@ impl Link {
         if let Ok(ip) = host.parse() {
             return vec![SocketAddr::new(ip, port)];
         }
-        let _turn = self.lookups.take().await;
-        blocking::run(move || net::resolve(&host, port))
-            .await
-            .unwrap_or_default()
+        if self.resolved.borrow().is_empty() {
+            let _turn = self.lookups.take().await;
+            let found = blocking::run(move || net::resolve(&host, port)).await;
+            self.resolved.replace(found.unwrap_or_default());
+        }
+        self.resolved.borrow().clone()
     }
 
     async fn greet(&self, reader: &mut Reader, writer: &mut Writer) -> Result<(), StreamEnd> {

@@ -57,6 +57,12 @@ fn tell_a_leader(messages: Vec<PeerMessage>) -> Option<()> {
         identity,
         source: [127, 0, 0, 1].into(),
     };
+    controller
+        .on_peer(
+            PeerEvent::Reached(&sender.identity.address, sender.identity.incarnation),
+            now,
+        )
+        .unwrap();
     // Two at a time, so that one meets what the other has left unsaved.
     for some in messages.chunks(2) {
         for message in some {

@@ -314,6 +314,6 @@ mod tests {
             change: vec![4],
         });
         let bytes = archive::encode(&save);
-        assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (832, 1_351_806_166));
+        assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (928, 145_576_922));
     }
 }

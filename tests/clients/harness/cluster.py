@@ -21,7 +21,7 @@ from harness.report import Report, Stopwatch
 from harness.suite import CACHE
 
 SETTINGS = ["broker.rack=rack-{id}", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=6"]
-SETTINGS += ["metadata.log.max.record.bytes.between.snapshots=20000"]
+SETTINGS += ["metadata.log.max.record.bytes.between.snapshots=20000", "broker.session.timeout.ms=5000"]
 QUIET = {"log_level": 0}
 
 
@@ -164,7 +164,7 @@ def a_broker_without_a_controller_serves_its_partitions_and_says_how_old_its_ima
     for node in (2, 3):
         cluster.script("kill", node)
     until("the image is old", lambda: cluster.metric(1, "image_age_seconds") > 2)
-    has(corelog(cluster, 1, "cluster", "describe"), "no controller")
+    until("it says so", lambda: "no controller" in corelog(cluster, 1, "cluster", "describe"))
     run("kcat", "-P", "-b", cluster.clients[1], "-X", "enable.idempotence=true", "-t", "at-3", "-p", own, __file__)
     has(refusal_of(cluster, ["never"]), "majority")
     for node in (2, 3):
@@ -207,7 +207,8 @@ def voters_are_added_and_removed(cluster):
         corelog(cluster, 1, "cluster", "voter", "add", 4)
         assert voters(cluster) == [1, 2, 3, 4]
         controller = cluster.await_whole()
-        corelog(cluster, 1, "cluster", "voter", "remove", controller)
+        remove = [cluster.binary, "cluster", "voter", "remove", str(controller), "-b", cluster.bootstrap]
+        until("it is removed", lambda: subprocess.run(remove, capture_output=True).returncode == 0)
         until("another one leads", lambda: cluster.describe()["controller"] not in (None, controller))
         corelog(cluster, 2, "cluster", "voter", "add", controller)
         directory = cluster.describe()["nodes"][3]["directory_id"]

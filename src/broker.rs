@@ -92,7 +92,8 @@ struct CorePlan {
 }
 
 impl Broker {
-    /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered; `progress` is told how far that is.
+    /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered;
+    /// `progress` is told how far that is.
     pub fn start(mut config: BrokerConfig, progress: &dyn Progress) -> Result<Self, StartError> {
         let data = config.log_dir.clone();
         dir::create_dir_all(&data)?;

@@ -44,8 +44,9 @@ pub struct RecoveredAll {
     pub displaced: Vec<PathBuf>,
 }
 
-/// Recovers the directories of all partitions that `image` gives this broker, on `thread_count` threads. Blocks; the log directory is then to be synced. A
-/// full disk keeps a partition waiting. Any other error ends it: a broker that cannot read a partition does not start.
+/// Recovers the directories of all partitions that `image` gives this broker, on `thread_count` threads. Blocks; the log directory is
+/// then to be synced. A full disk keeps a partition waiting.
+/// Any other error ends it: a broker that cannot read a partition does not start.
 pub fn recover_all(
     log_dir: &Path,
     config: &BrokerConfig,

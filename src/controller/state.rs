@@ -461,7 +461,8 @@ impl Controller {
             .collect();
         tracing::warn!(
             ?missing,
-            "waiting for a controller to admit this empty node, or for all voters to answer that they are empty too and have the same controller.quorum.voters"
+            "waiting for a controller to admit this empty node, or for all voters to answer that they are empty too \
+             and have the same controller.quorum.voters"
         );
     }
 

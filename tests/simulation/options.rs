@@ -5,7 +5,7 @@ use clap::Parser;
 use corelog::io::planted::Planted;
 
 /// What is to be run.
-#[derive(Debug, Parser)]
+#[derive(Clone, Debug, Parser)]
 #[command(
     about = "Runs whole brokers through crashes, torn writes and failures, each run from one seed"
 )]

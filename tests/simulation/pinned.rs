@@ -26,6 +26,13 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (3012, "the same as 1224"),
 ];
 
+/// The same of `--cluster`.
+pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
+    (2, "a disk that was swapped registered as merely killed"),
+    (5, "the same as 2"),
+    (222, "the checker let no node end for a failed snapshot"),
+];
+
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
 const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];

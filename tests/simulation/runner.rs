@@ -251,9 +251,9 @@ fn for_all<T: Copy + Send + Sync>(items: &[T], work: impl Fn(T) -> bool + Sync) 
     verdicts.iter().all(|it| *it)
 }
 
-fn run_pinned(options: &Options) -> bool {
-    let once_failed = for_all(pinned::ONCE_FAILED, |(seed, what)| {
-        let report = scenario::run(seed, false, None, Clients::ALL);
+fn pass_again(seeds: &[(u64, &str)], options: &Options) -> bool {
+    for_all(seeds, |(seed, what)| {
+        let report = play(options.cluster, seed, false, None, Clients::ALL);
         match report.failure {
             None => println!("seed {seed} ({what}): passed"),
             Some(failure) => {
@@ -263,7 +263,16 @@ fn run_pinned(options: &Options) -> bool {
             }
         }
         true
-    });
+    })
+}
+
+fn run_pinned(options: &Options) -> bool {
+    let of = |cluster| Options {
+        cluster,
+        ..options.clone()
+    };
+    let once_failed = pass_again(pinned::ONCE_FAILED, &of(false))
+        & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(true));
     let planted = for_all(&Planted::ALL, |planted| {
         let (seed, _) = pinned::find_of(planted);
         find(planted, seed..seed + 1)

@@ -4,7 +4,7 @@ use super::log::{BadChange, CHANGE_BYTES_MAX, DataDirectoryError, MetadataLogErr
 use crate::config::{ConfigError, HostPort};
 use crate::metadata::DirectoryId;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
-use crate::model::limits::{PARTITIONS_PER_BROKER_MAX, PARTITIONS_PER_TOPIC_MAX};
+use crate::model::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
 use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition};
 use crate::peer::Refusal;
 use std::sync::Arc;
@@ -88,7 +88,7 @@ pub enum LayoutError {
         "the number of partitions must be at least 1 and at most {PARTITIONS_PER_TOPIC_MAX}, or -1 for the default"
     )]
     PartitionCount,
-    #[error("the cluster would have more than {PARTITIONS_PER_BROKER_MAX} partitions")]
+    #[error("the cluster would have more than {PARTITIONS_PER_CLUSTER_MAX} partitions")]
     TooManyPartitions,
     #[error("the replication factor must be at least 1, or -1 for the default")]
     ReplicationFactor,

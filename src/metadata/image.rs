@@ -128,7 +128,8 @@ impl MetadataImage {
         self.topics.len()
     }
 
-    pub fn partition_count(&self) -> usize {
+    #[cfg(test)]
+    pub(crate) fn partition_count(&self) -> usize {
         self.topics
             .values()
             .map(|topic| topic.partitions.len())

@@ -82,8 +82,8 @@ pub const CLEANED_BATCH_WINDOWS: usize = 4;
 pub const INFLATE_WINDOWS_PER_SHARD: usize =
     3 * SLOW_CHECKS_PER_SHARD_MAX + 2 + CLEANED_BATCH_WINDOWS;
 
-/// Partitions of one broker, over all topics. More: INVALID_PARTITIONS.
-pub const PARTITIONS_PER_BROKER_MAX: usize = 100_000;
+/// Partitions of one cluster, over all topics. More: INVALID_PARTITIONS.
+pub const PARTITIONS_PER_CLUSTER_MAX: usize = 100_000;
 
 /// Connections to the admin listener at a time. At the limit it accepts no more; further ones wait in the kernel's backlog.
 pub const ADMIN_CONNECTIONS_MAX: usize = 64;

@@ -31,6 +31,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Attempts in a row after which the log says so, once.
 const FAILURES_UNTIL_TOLD: u64 = 20;
 
+/// Failed attempts after which a name is looked up again.
 const FAILURES_PER_LOOKUP: u64 = 5;
 
 /// Between two attempts to connect.

@@ -6,7 +6,7 @@
 use crate::controller::error::LayoutError;
 use crate::metadata::{MetadataImage, Partition, PartitionRecord};
 use crate::model::NodeId;
-use crate::model::limits::PARTITIONS_PER_BROKER_MAX;
+use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 
 #[derive(Clone)]
 pub(super) struct Placement {
@@ -57,7 +57,7 @@ impl Placement {
 
     /// Whether so many partitions more fit, before anything is made of them. Every broker holds the image of all.
     pub fn check_room(&self, more: usize) -> Result<(), LayoutError> {
-        if self.partition_count + more > PARTITIONS_PER_BROKER_MAX {
+        if self.partition_count + more > PARTITIONS_PER_CLUSTER_MAX {
             return Err(LayoutError::TooManyPartitions);
         }
         Ok(())

@@ -16,7 +16,7 @@ const TICK_MS_OF_SMALL_EXECUTOR: u64 = 40;
 /// The stack of an executor's thread; only what is touched takes memory.
 const EXECUTOR_STACK_BYTES: usize = 8 * 1024 * 1024;
 
-/// The same for an executor that reads no logs.
+/// Memory for disk reads of an executor that reads no logs.
 const READ_MEMORY_BYTES_OF_SMALL_EXECUTOR: usize = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]

@@ -83,10 +83,10 @@ def stranger(cluster, name, node, *settings):
 
 
 @contextlib.contextmanager
-def running(command):
+def running(command, awaited="ready:"):
     with tempfile.NamedTemporaryFile("r") as log, open(log.name, "w") as out, subprocess.Popen(command, stderr=out) as process:
         try:
-            until("the node is ready", lambda: log.seek(0) or "ready:" in log.read())
+            until(f"the node says {awaited!r}", lambda: log.seek(0) or awaited in log.read())
             yield
         finally:
             process.terminate()
@@ -243,6 +243,18 @@ def the_first_node_of_a_grown_cluster_forms_no_second_one(cluster):
         the_voter_with_the_lowest_id_loses_its_disk_and_is_replaced(grown)
 
 
+def a_node_that_waits_for_its_cluster_stops_when_asked(cluster):
+    command = stranger(cluster, "waiting", 7, f"controller.quorum.voters=8@127.0.0.1:{cluster.base_port + 51}")
+    with running(command, "waiting for a controller"):
+        pass
+
+
+def a_leader_without_the_clients_listener_is_not_named(cluster):
+    with running(stranger(cluster, "outside", 5, "listeners=OUT://127.0.0.1:0", "listener.security.protocol.map=OUT:PLAINTEXT")):
+        tool(cluster, 1, "TopicCommand", "--create", "--topic", "outside", "--partitions", 4)
+        until("three leaders are named", lambda: sorted(leaders(cluster, 1, "outside")) == [-1, 1, 2, 3])
+
+
 def damaged_files_of_raft_are_named(cluster):
     cluster.script("stop", 2)
     for name in ("metadata.snapshot", "metadata.log", "metadata.end"):
@@ -269,6 +281,8 @@ CHECKS = [
     voters_are_added_and_removed,
     strangers_are_refused_at_both_ends,
     the_first_node_of_a_grown_cluster_forms_no_second_one,
+    a_node_that_waits_for_its_cluster_stops_when_asked,
+    a_leader_without_the_clients_listener_is_not_named,
     damaged_files_of_raft_are_named,
 ]
 

@@ -117,6 +117,11 @@ impl Preparer {
         let Some(turn) = partition.directory.turn().await else {
             return;
         };
+        match sync_names(partition, &turn).await {
+            Ok(()) => {}
+            Err(error) if error.shortage().is_some() => return,
+            Err(error) => return self.replies.fail(partition, &error),
+        }
         if partition.is_gone() || !is_due(partition) {
             return;
         }
@@ -293,15 +298,8 @@ impl Preparer {
             }
         };
         let names = next.clone();
-        // A power cut that kept this name and lost that of the segment before would leave a log that begins here.
-        let has_unsynced_names = partition.new_names.are_there();
-        let renamed = turn.change(move |directory| {
-            if has_unsynced_names {
-                dir::sync_dir(directory)?;
-            }
-            names.put_in_place()
-        });
-        renamed.await?;
+        sync_names(partition, turn).await?;
+        turn.change(move |_| names.put_in_place()).await?;
         file.note_renamed(next.segment_path());
         partition.preparation.spare.set(Spare::Absent);
         Ok(prepared)
@@ -342,6 +340,16 @@ impl Preparer {
             }
         }
     }
+}
+
+/// Before a segment gets its name: a power cut that kept it and lost that of the segment before would leave a log that begins there.
+async fn sync_names(partition: &HostedPartition, turn: &DirectoryTurn) -> Result<(), FileError> {
+    if partition.new_names.are_there() {
+        let names = partition.new_names.mark();
+        turn.change(dir::sync_dir).await?;
+        partition.new_names.on_synced(names);
+    }
+    Ok(())
 }
 
 /// The space that a new segment starts with, by the one before: after a full one it is likely to fill as well, after one that was rolled for
@@ -421,6 +429,24 @@ mod tests {
                 fs::metadata(path).unwrap().size_bytes(),
                 PREPARE_STEP_BYTES_MIN
             );
+        });
+    }
+
+    #[test]
+    fn roll_by_age_names_no_segment_before_the_name_of_the_last_one_is_synced() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            shard.disk.set_faults(crate::io::simulation::DiskFaults {
+                sync_fails: 1.0,
+                ..Default::default()
+            });
+            shard.configure(&partition, &[("retention.ms", "1")]).await;
+            shard.pass(1).await;
+            shard.parts.retention.expire_everywhere().await;
+            shard.pass(1).await;
+            assert!(partition.check_usable().is_err(), "the roll was tried");
+            assert_eq!(file_count(&partition, ".log"), 1);
         });
     }
 }

@@ -19,6 +19,7 @@ pub mod partition;
 pub mod peer;
 pub mod protocol;
 pub mod record;
+pub mod replication;
 pub mod server;
 pub mod shard;
 pub mod storage;

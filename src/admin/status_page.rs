@@ -6,7 +6,7 @@ use super::process::ProcessFigures;
 use super::readiness::Phase;
 use crate::controller::ClusterView;
 use crate::metrics::{
-    ApiFigures, DirectorySpace, Gauge, Latency, LatencyHistogram, MetricsRegistry, Stage,
+    ApiFigures, Counter, DirectorySpace, Gauge, Latency, LatencyHistogram, MetricsRegistry, Stage,
 };
 
 /// One page with no outside part: it works without a network and reloads itself. Text that others chose stands only in the
@@ -83,6 +83,21 @@ fn write_page(
         duration(uptime)
     )?;
 
+    let most = |gauge| {
+        metrics
+            .shards()
+            .iter()
+            .map(|it| it.gauge(gauge))
+            .max()
+            .unwrap_or(0)
+    };
+    let counted = |counter| {
+        metrics
+            .shards()
+            .iter()
+            .map(|it| it.counter(counter))
+            .sum::<u64>()
+    };
     let shards_with_direct_io = all(Gauge::DirectIo);
     let direct_io = match metrics.shards().len() as u64 {
         shards if shards == shards_with_direct_io => "on".to_owned(),
@@ -95,6 +110,34 @@ fn write_page(
         ("out, last 10 s", format!("{}/s", bytes(rates.bytes_out))),
         ("connections", all(Gauge::Connections).to_string()),
         ("partitions", all(Gauge::Partitions).to_string()),
+        (
+            "under-replicated",
+            all(Gauge::UnderReplicatedPartitions).to_string(),
+        ),
+        (
+            "under min.insync.replicas",
+            all(Gauge::UnderMinIsrPartitions).to_string(),
+        ),
+        (
+            "ISR changes",
+            format!(
+                "{} left, {} joined",
+                counted(Counter::IsrShrinks),
+                counted(Counter::IsrExpands)
+            ),
+        ),
+        (
+            "follower lag",
+            format!(
+                "{} offsets, {} ms",
+                most(Gauge::FollowerLagOffsetsMax),
+                most(Gauge::FollowerLagMsMax)
+            ),
+        ),
+        (
+            "since a follower's last fetch",
+            format!("{} ms", most(Gauge::FollowerLastFetchMsMax)),
+        ),
         ("groups", all(Gauge::Groups).to_string()),
         ("group members", all(Gauge::GroupMembers).to_string()),
         ("on disk", bytes(all(Gauge::DiskBytes) as f64)),

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
-use crate::api::controller_client::ControllerClient;
 use crate::config::BrokerConfig;
+use crate::controller::ControllerClient;
 use crate::metadata::MetadataImage;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested

@@ -3,8 +3,8 @@
 use kafka_protocol::ResponseError;
 
 use crate::api::config_resource::config_resource;
-use crate::api::controller_client::ControllerClient;
 use crate::api::error_code;
+use crate::controller::ControllerClient;
 use crate::controller::{ConfigChange, ControllerCommand, SettingsChange};
 
 /// Why a resource's settings stay as they are.

@@ -11,7 +11,7 @@ use crate::model::TopicId;
 use crate::shard::runtime::Shard;
 
 use super::admin_context::AdminContext;
-use super::controller_client::ControllerClient;
+use crate::controller::ControllerClient;
 
 /// One for each connection; cheap to clone.
 #[derive(Clone)]

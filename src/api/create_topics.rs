@@ -124,7 +124,7 @@ fn describe(
         .with_error_message(None);
     if version >= DETAILS_FROM {
         let settings = config
-            .describe_topic(&topic.overrides)
+            .describe_topic(&topic.overrides, topic.replication_factor())
             .into_iter()
             .map(|described| {
                 CreatableTopicConfigs::default()

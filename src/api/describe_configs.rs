@@ -74,7 +74,8 @@ fn describe(
                     format!("topic '{name}' does not exist"),
                 )
             };
-            Ok(config.describe_topic(&image.topic(&name).ok_or_else(unknown)?.overrides))
+            let topic = image.topic(&name).ok_or_else(unknown)?;
+            Ok(config.describe_topic(&topic.overrides, topic.replication_factor()))
         }
         ConfigResource::Broker(node) if node == config.node_id => Ok(config.describe_broker()),
         ConfigResource::Broker(node) => Err(invalid(format!(

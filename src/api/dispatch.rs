@@ -10,10 +10,10 @@ use crate::api::reply_budget::{ReplyBudget, ReplySize};
 use crate::api::{
     alter_configs, api_versions, create_partitions, create_topics, delete_groups, delete_records,
     delete_topics, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
-    describe_producers, describe_quorum, describe_topic_partitions, fetch, find_coordinator,
-    heartbeat, incremental_alter_configs, init_producer_id, join_group, leave_group,
-    list_config_resources, list_groups, list_offsets, member_changes, metadata, offset_commit,
-    offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
+    describe_producers, describe_quorum, describe_topic_partitions, elect_leaders, fetch,
+    find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
+    leave_group, list_config_resources, list_groups, list_offsets, member_changes, metadata,
+    offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
 };
 use crate::protocol::request::Request;
 
@@ -122,6 +122,7 @@ pub fn dispatch(
         ApiKey::DescribeCluster => body.answer(context, describe_cluster::handle),
         ApiKey::DescribeTopicPartitions => body.answer(context, describe_topic_partitions::handle),
         ApiKey::ListConfigResources => body.answer(context, list_config_resources::handle),
+        ApiKey::ElectLeaders => body.answer(context, elect_leaders::handle),
         ApiKey::DescribeQuorum => body.answer(context, describe_quorum::handle),
         ApiKey::AddRaftVoter => body.answer(context, member_changes::add_voter),
         ApiKey::RemoveRaftVoter => body.answer(context, member_changes::remove_voter),

@@ -6,8 +6,8 @@ use kafka_protocol::ResponseError;
 
 use crate::config::ConfigError;
 use crate::controller::{
-    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, LayoutError,
-    MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
+    AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
+    LayoutError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
 };
 use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
@@ -133,6 +133,16 @@ pub fn of_member(error: &MemberError, change: MemberChange) -> ResponseError {
     }
 }
 
+pub fn of_election(error: &ElectionError) -> ResponseError {
+    match error {
+        ElectionError::UnknownPartition(_) => ResponseError::UnknownTopicOrPartition,
+        ElectionError::NotNeeded => ResponseError::ElectionNotNeeded,
+        ElectionError::PreferredNotInSync => ResponseError::PreferredLeaderNotAvailable,
+        ElectionError::NoCandidate => ResponseError::EligibleLeadersNotAvailable,
+        ElectionError::NotStored(error) => of_not_stored(error),
+    }
+}
+
 fn of_not_stored(error: &NotStored) -> ResponseError {
     match error {
         NotStored::TooLarge(_) | NotStored::TooMany(_) => ResponseError::PolicyViolation,
@@ -172,6 +182,9 @@ pub fn of_partition(error: &PartitionError) -> ResponseError {
         PartitionError::InvalidBatch(invalid) => of_batch(invalid),
         PartitionError::Producer(refusal) => of_producer(refusal),
         PartitionError::NotEnoughReplicas { .. } => ResponseError::NotEnoughReplicas,
+        PartitionError::NotEnoughReplicasAfterAppend => ResponseError::NotEnoughReplicasAfterAppend,
+        PartitionError::TimedOut => ResponseError::RequestTimedOut,
+        PartitionError::OffsetNotAvailable => ResponseError::OffsetNotAvailable,
         PartitionError::OnlyCompacted => ResponseError::PolicyViolation,
         PartitionError::NotOpened(_)
         | PartitionError::NoRoom(_)

@@ -6,7 +6,6 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_lite::future;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchRequest};
@@ -14,7 +13,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
-use crate::api::error_code;
+use crate::api::fetch_reply::{encode, fetched, refuse, refuse_each};
+use crate::api::leader_hints::LeaderHints;
 use crate::api::owners::{Asked, ByOwner};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::REPLY_GRANT_BYTES_MIN;
@@ -22,9 +22,7 @@ use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use crate::io::executor;
 use crate::metrics::{Gauge, ShardMetrics, Stage};
 use crate::model::{LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition};
-use crate::protocol::fetch_response::{
-    self, FetchResponse, FetchedPartition, FetchedTopic, Segment,
-};
+use crate::protocol::fetch_response::{self, FetchResponse, FetchedPartition, FetchedTopic};
 use crate::protocol::response;
 use crate::shard::command::{
     AwaitItem, Command, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
@@ -44,6 +42,9 @@ const FETCH_OVERHEAD_BYTES: usize = 512;
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
+
+/// From this version on a refusal names the leader.
+const LEADER_HINTS_FROM: i16 = 16;
 
 /// A fetch as it is worked on: the answers that are known, and what is asked of the owners.
 struct Fetch {
@@ -348,6 +349,7 @@ impl Fetch {
 
     fn respond(self, answers: Vec<Option<ReadReply>>) -> Result<Reply, response::ResponseError> {
         let Self {
+            context,
             id,
             topics,
             mut held,
@@ -355,10 +357,10 @@ impl Fetch {
         } = self;
         let records_bytes = memory_bytes(&answers);
         let mut answers = answers.into_iter();
-        let mut codes = Vec::new();
+        let (mut codes, mut hints) = (Vec::new(), LeaderHints::new(&context));
         let topics = topics.into_iter().map(|topic| {
             let partitions = topic.slots.into_iter().map(|slot| {
-                let partition = match slot.refused {
+                let mut partition = match slot.refused {
                     Some(error) => FetchedPartition::error(slot.index, error.code()),
                     None => fetched(
                         slot.index,
@@ -368,6 +370,15 @@ impl Fetch {
                             .expect("every asked partition was answered"),
                     ),
                 };
+                if id.version >= LEADER_HINTS_FROM {
+                    partition.current_leader = hints.of(
+                        TopicPartition {
+                            topic: topic.id,
+                            partition: slot.index,
+                        },
+                        partition.error_code,
+                    );
+                }
                 codes.push(partition.error_code);
                 partition
             });
@@ -382,7 +393,7 @@ impl Fetch {
             error_code: 0,
             session_id: 0,
             topics: topics.collect(),
-            node_endpoints: Vec::new(),
+            node_endpoints: hints.into_endpoints(),
         };
         let mut reply = encode(id, response)?.with_error_codes(codes);
         held.settle(records_bytes.max(reply.len()));
@@ -411,79 +422,6 @@ fn read_item(partition: TopicPartition, asked: &FetchPartition) -> ReadItem {
         max_bytes: usize::try_from(asked.partition_max_bytes).unwrap_or(0),
         current_epoch: LeaderEpoch(asked.current_leader_epoch),
     }
-}
-
-fn fetched(index: PartitionIndex, answer: ReadReply) -> FetchedPartition<Bytes> {
-    match answer {
-        Ok(done) => FetchedPartition {
-            index,
-            error_code: 0,
-            high_watermark: done.high_watermark,
-            last_stable_offset: done.high_watermark,
-            log_start_offset: done.log_start,
-            aborted_transactions: None,
-            diverging_epoch: None,
-            current_leader: None,
-            records: done.records.into_vec(),
-        },
-        Err(error) => FetchedPartition::error(index, error_code::of_partition(&error).code()),
-    }
-}
-
-/// An error of the whole request.
-fn refuse(id: RequestId, error: ResponseError) -> Result<Reply, response::ResponseError> {
-    let response = FetchResponse::<Bytes> {
-        throttle_time_ms: 0,
-        error_code: error.code(),
-        session_id: 0,
-        topics: Vec::new(),
-        node_endpoints: Vec::new(),
-    };
-    Ok(encode(id, response)?.with_error_codes([error.code()]))
-}
-
-/// The same error for the request and for each partition that it names: versions 4 to 6 have none for the request.
-fn refuse_each(
-    id: RequestId,
-    request: FetchRequest,
-    error: ResponseError,
-) -> Result<Reply, response::ResponseError> {
-    let refused = |index| FetchedPartition::<Bytes>::error(PartitionIndex(index), error.code());
-    let topics = request.topics.into_iter().map(|topic| FetchedTopic {
-        partitions: topic
-            .partitions
-            .iter()
-            .map(|it| refused(it.partition))
-            .collect(),
-        name: topic.topic.0,
-        id: TopicId(topic.topic_id),
-    });
-    let response = FetchResponse {
-        throttle_time_ms: 0,
-        error_code: error.code(),
-        session_id: 0,
-        topics: topics.collect(),
-        node_endpoints: Vec::new(),
-    };
-    Ok(encode(id, response)?.with_error_codes([error.code()]))
-}
-
-fn encode(id: RequestId, response: FetchResponse<Bytes>) -> Result<Reply, response::ResponseError> {
-    let segments =
-        fetch_response::encode(response, id.version, id.correlation_id).map_err(|error| {
-            response::ResponseError {
-                key: id.key,
-                version: id.version,
-                reason: error.to_string(),
-            }
-        })?;
-    let pieces = segments.into_iter().map(|segment| match segment {
-        Segment::Head(bytes) | Segment::Records(bytes) => bytes,
-    });
-    Ok(Reply {
-        pieces: pieces.collect(),
-        ..Reply::default()
-    })
 }
 
 /// What must be there before an answer with these bounds goes out. What cannot fit into it is not waited for.
@@ -533,6 +471,8 @@ impl Drop for WaitingFetch {
 
 #[cfg(test)]
 mod tests {
+    use bytes::Bytes;
+
     use super::*;
 
     fn item(max_bytes: usize) -> ReadItem {

@@ -23,6 +23,9 @@ const LATEST_TIERED: i64 = -5;
 /// From this version on the answer names the leader epoch of the offset.
 const LEADER_EPOCH_FROM: i16 = 4;
 
+/// Older clients do not know this error (KIP-207).
+const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
+
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest) -> PendingReply {
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
@@ -70,6 +73,14 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest
                         }),
                     Ok(None) => response,
                     Err(error) => {
+                        let error = match error {
+                            ResponseError::OffsetNotAvailable
+                                if id.version < OFFSET_NOT_AVAILABLE_FROM =>
+                            {
+                                ResponseError::LeaderNotAvailable
+                            }
+                            error => error,
+                        };
                         codes.push(error.code());
                         response.with_error_code(error.code())
                     }

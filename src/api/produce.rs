@@ -1,20 +1,25 @@
 //! Produce (key 0), versions 3 to 13. KIP-98, KIP-516 (topic ids from 13 on), KIP-467 (record errors from 8 on).
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;
 use kafka_protocol::messages::produce_request::ProduceRequest;
 use kafka_protocol::messages::produce_response::{
-    BatchIndexAndErrorMessage, PartitionProduceResponse, ProduceResponse, TopicProduceResponse,
+    BatchIndexAndErrorMessage, NodeEndpoint, PartitionProduceResponse, ProduceResponse,
+    TopicProduceResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::leader_hints::LeaderHints;
 use crate::api::owners::ByOwner;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::model::internal_topic::is_internal;
 use crate::model::{PartitionIndex, TopicId, TopicPartition};
+use crate::partition::leader::Acks;
 use crate::record::compression::Codec;
 use crate::record::header::RecordBatchHeader;
 use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, Command};
@@ -27,6 +32,9 @@ const ZSTD_FROM: i16 = 7;
 
 /// From this version on a refusal carries a message and the records it is about.
 const RECORD_ERRORS_FROM: i16 = 8;
+
+/// From this version on a refusal names the leader.
+const LEADER_HINTS_FROM: i16 = 10;
 
 /// `acks`: answered once every in-sync replica has the batch.
 const ACKS_ALL: i16 = -1;
@@ -54,7 +62,12 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
     let mut by_owner = ByOwner::default();
     let mut asked_count = 0;
     let refusal = check_request(&request);
-    let needs_all = request.acks == ACKS_ALL;
+    let awaited = if request.acks == ACKS_ALL {
+        Acks::All
+    } else {
+        Acks::Leader
+    };
+    let timeout = Duration::from_millis(request.timeout_ms.try_into().unwrap_or(0));
     for topic in request.topic_data {
         let mut slots = TopicSlots {
             name: topic.name,
@@ -69,6 +82,9 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
                 .topic(&slots.name)
                 .ok_or(ResponseError::UnknownTopicOrPartition),
         };
+        if let Ok(topic) = &found {
+            slots.id = topic.id.0;
+        }
         for data in topic.partition_data {
             let index = PartitionIndex(data.index);
             let refused = match (&refusal, &found) {
@@ -92,11 +108,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
                         context.shard.router(),
                         partition,
                         asked_count,
-                        AppendItem {
-                            partition,
-                            records,
-                            needs_all,
-                        },
+                        AppendItem { partition, records },
                     );
                     asked_count += 1;
                     None
@@ -112,15 +124,23 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
     let sent_at = context.shard.clock().monotonic();
     let asked = by_owner.ask(|owner, items| {
         context.shard.call(owner, |reply| {
-            Command::Append(AppendRequest { items, sent_at }, reply)
+            Command::Append(
+                AppendRequest {
+                    items,
+                    acks: awaited,
+                    timeout,
+                    sent_at,
+                },
+                reply,
+            )
         })
     });
-    let acks = request.acks;
+    let (acks, context) = (request.acks, context.clone());
     Box::pin(async move {
         let mut answers: Vec<Option<AppendReply>> = (0..asked_count).map(|_| None).collect();
         asked.collect_into(&mut answers).await;
         fill(&mut topics, answers, id.version);
-        respond(id, acks, topics)
+        respond(&context, id, acks, topics)
     })
 }
 
@@ -163,17 +183,32 @@ fn fill(topics: &mut [TopicSlots], answers: Vec<Option<AppendReply>>, version: i
 }
 
 fn respond(
+    context: &ApiContext,
     id: RequestId,
     acks: i16,
     topics: Vec<TopicSlots>,
 ) -> Result<Reply, crate::protocol::response::ResponseError> {
     let mut codes = Vec::new();
     let mut response = ProduceResponse::default();
+    let mut hints = LeaderHints::new(context);
     for topic in topics {
         let partitions = topic.slots.into_iter().map(|slot| {
             let answer = slot.answer.expect("every partition is answered");
             codes.extend(answer.as_ref().err().map(|refusal| refusal.error.code()));
-            partition_response(slot.index, answer, id.version)
+            let mut response = partition_response(slot.index, answer, id.version);
+            let partition = TopicPartition {
+                topic: TopicId(topic.id),
+                partition: PartitionIndex(slot.index),
+            };
+            if id.version >= LEADER_HINTS_FROM
+                && let Some(leader) = hints.of(partition, response.error_code)
+            {
+                (
+                    response.current_leader.leader_id.0,
+                    response.current_leader.leader_epoch,
+                ) = (leader.node.0, leader.epoch.0);
+            }
+            response
         });
         let partitions = partitions.collect();
         response.responses.push(
@@ -183,6 +218,16 @@ fn respond(
                 .with_partition_responses(partitions),
         );
     }
+    let endpoints = hints.into_endpoints().into_iter();
+    response.node_endpoints = endpoints
+        .map(|it| {
+            NodeEndpoint::default()
+                .with_node_id(it.node.0.into())
+                .with_host(it.host)
+                .with_port(it.port)
+                .with_rack(it.rack)
+        })
+        .collect();
     if acks == 0 {
         return Ok(Reply {
             closes: !codes.is_empty(),

@@ -8,8 +8,8 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use crate::api::admin_context::AdminContext;
-use crate::api::controller_client::ControllerClient;
 use crate::config::BrokerConfig;
+use crate::controller::ControllerClient;
 use crate::controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
 use crate::io::mesh::ForeignSendError;
 use crate::metadata::MetadataImage;

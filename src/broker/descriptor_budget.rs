@@ -30,6 +30,9 @@ const BLOCKING_CALL_DESCRIPTORS: u64 = 3;
 /// its log is closed a turn later.
 const TURNOVER_DESCRIPTORS: u64 = 8;
 
+/// To leaders and from followers: enough for 33 brokers with equal numbers of shards. More come out of what the other parts leave unused.
+const STREAMS_PER_SHARD: usize = 64;
+
 /// A cleaner holds two files at a time while clients read and write.
 const SEGMENTS_PER_SHARD_MIN: u64 = 8;
 const CONNECTIONS_MIN: u64 = 8;
@@ -80,11 +83,11 @@ impl DescriptorBudget {
         let limit = descriptors::raise_limit();
         // Where /proc is not there to tell, the reserve has room for what a shell hands on.
         let already_open = OpenDescriptors::new().and_then(|open| open.count());
-        // Accepted, made, and passed on to shards. The few of a single node are in the reserve.
+        // Accepted and made by the controller, and those of shards. The few of a single node are in the reserve.
         let of_peers = if config.cluster.is_single {
             0
         } else {
-            3 * config.cluster.peer_connections_max() as u64
+            (2 * config.cluster.peer_connections_max() + STREAMS_PER_SHARD * shard_count) as u64
         };
         let demand = Demand {
             already_open: already_open.unwrap_or_default() + of_peers,

@@ -30,6 +30,12 @@ const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 64 * 1024 * 1024;
 /// Receive buffers that one shard keeps for reuse.
 const RECV_POOL_BYTES_PER_SHARD: usize = 64 * 1024 * 1024;
 
+/// What the leaders of one shard may have on its way to it. Each connection has a least window beyond the budget, which a single broker needs not.
+const COPY_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
+
+/// Chunks are up to twice as large as what they hold.
+const COPY_COST: usize = 2;
+
 const MIB: u64 = 1024 * 1024;
 
 /// What nobody here counts: page cache of small files, buffers of sockets, what the heap loses between its blocks, the metadata image.
@@ -63,7 +69,7 @@ struct Elastic {
 struct Wishes {
     margin_bytes: u64,
     fixed_bytes: u64,
-    elastic: [Elastic; 11],
+    elastic: [Elastic; 12],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -151,6 +157,7 @@ impl MemoryBudget {
             free_chunks,
             free_buffers,
             requests,
+            copies,
             replies,
             touched_ahead,
             groups,
@@ -170,6 +177,7 @@ impl MemoryBudget {
                 free_chunks_bytes: free_chunks / shard_count,
                 free_buffers_bytes: free_buffers / shard_count,
                 request_bytes: requests / shard_count / REQUEST_COST as usize,
+                copy_bytes: copies / shard_count / COPY_COST,
                 reply_bytes: replies / shard_count,
                 group_bytes: groups / shard_count,
                 cleaner_key_bytes: cleaner_keys / shard_count,
@@ -195,6 +203,7 @@ impl MemoryBudget {
                 "requests",
                 REQUEST_COST * of_shards(self.share.request_bytes),
             ),
+            ("copies", of_shards(COPY_COST * self.share.copy_bytes)),
             ("replies", of_shards(self.share.reply_bytes)),
             ("touched_ahead", self.touched_ahead_bytes as u64),
             ("groups", of_shards(self.share.group_bytes)),
@@ -271,6 +280,7 @@ impl Wishes {
                 REQUEST_COST * 8 * MIB,
                 REQUEST_COST as usize * REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
             ),
+            of_shards(0, COPY_COST * COPY_BYTES_PER_SHARD_MAX),
             of_shards(8 * MIB, REPLY_BYTES_PER_SHARD_MAX),
             of_process(8 * MIB, TOUCHED_AHEAD_BYTES_MAX as u64),
             of_shards(8 * MIB, 0).up_to(group_bytes.min(limit_bytes / 8)),

@@ -37,8 +37,8 @@ use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
 use super::{StartError, StopError, leftovers};
 
-/// Messages from outside the mesh that wait for a shard: the updates of the metadata, and one each to start, to stop and to end.
-const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 3;
+/// Messages from outside the mesh that wait for a shard: the updates of the metadata, and one each to start, hand over, stop and end.
+const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 4;
 
 /// Commands that wait for the controller. At the limit whoever has another one waits with it.
 const CONTROLLER_COMMANDS_MAX: usize = 1024;
@@ -68,6 +68,8 @@ pub struct NodeParts {
 pub struct JoiningNode {
     joined: Answer<Result<Arc<MetadataImage>, ControllerError>>,
     directory: DirectoryId,
+    /// One for the controller and the shards, since a lease is a time of it.
+    clock: Clock,
     parts: NodeParts,
     /// Where the system chose a port, the sockets keep it. Others are bound late, so that clients are refused and not kept waiting.
     bound: Option<SocketsByShard>,
@@ -145,7 +147,7 @@ impl JoiningNode {
         let seat = ControllerSeat {
             controller,
             log,
-            clock,
+            clock: clock.clone(),
             listener,
             peer_connections_max: parts.config.cluster.peer_connections_max(),
             refusals: parts.cluster.refusals().clone(),
@@ -168,6 +170,7 @@ impl JoiningNode {
         Ok(Self {
             joined,
             directory: state.directory,
+            clock,
             parts,
             bound,
             service,
@@ -213,7 +216,7 @@ impl JoiningNode {
             .cluster
             .roles
             .is_broker()
-            .then(|| node.start_shards(&self.parts, image, self.bound, progress))
+            .then(|| node.start_shards(&self.parts, image, self.bound, self.clock, progress))
             .transpose()?;
         Ok(OpenedNode {
             node,
@@ -258,6 +261,7 @@ impl Node {
         parts: &NodeParts,
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
+        clock: Clock,
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
         let threads = parts.shard_cores.len();
@@ -279,12 +283,12 @@ impl Node {
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
         let strays = [strays.found, strays.earlier].concat();
+        let doubtful = recovered.doubtful();
         let partitions = by_owner(recovered, shard_count, strays);
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
-        let clock = Clock::system();
         let log_dir = LogDir::new(data);
         let cache_budget = CacheBudget::new(parts.tail_cache_bytes, threads);
         let mut lanes = Vec::with_capacity(threads);
@@ -329,6 +333,7 @@ impl Node {
         }
         Ok(StartedShards {
             image,
+            doubtful,
             lanes: ShardLanes::new(lanes),
             streams,
             ended: all_ended,

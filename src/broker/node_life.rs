@@ -1,18 +1,22 @@
 //! A node's life, as the main task of the controller's executor leads it.
 //!
 //! ```text
-//! join the cluster -> register, fenced -> (its process recovers the logs) -> be unfenced -> serve -> stop the shards -> mark the stop clean
+//! join the cluster -> register, fenced -> (its process recovers the logs) -> withdraw doubtful copies -> be unfenced -> serve
+//!   -> hand over -> be fenced -> stop the shards -> mark the stop clean
 //! ```
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::controller::{ControllerCommand, ControllerError, Life};
+use futures_lite::future;
+
+use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life};
 use crate::io::answer::{Answer, AnswerSender, answer};
 use crate::io::executor;
 use crate::io::mesh::{ForeignReceiver, ForeignSender};
-use crate::metadata::{MetadataImage, Registration};
+use crate::metadata::{MetadataImage, Partition, Petition, Registration, Wish};
 use crate::metrics::MetricsRegistry;
+use crate::model::TopicPartition;
 use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
 use crate::shard::call::ReplyTo;
@@ -22,6 +26,10 @@ use super::StopError;
 use super::controller_executor::ControllerExecutor;
 use super::metadata_publisher::MetadataPublisher;
 use super::shard_lanes::ShardLanes;
+
+/// How long a broker that stops waits to be fenced, and then for the leaders to go on without it. Those with too few copies never do.
+const FENCING_AWAITED: Duration = Duration::from_secs(2);
+const RELEASE_AWAITED: Duration = Duration::from_millis(500);
 
 pub struct NodeLife {
     /// `None`: it is no broker.
@@ -43,6 +51,8 @@ pub struct Service {
 pub struct StartedShards {
     /// What they have started with.
     pub image: Arc<MetadataImage>,
+    /// Copies that must not be elected for what they had before this start.
+    pub doubtful: Vec<TopicPartition>,
     pub lanes: ShardLanes,
     pub streams: Vec<ForeignSender<ShardStream>>,
     pub ended: Vec<Answer<()>>,
@@ -67,7 +77,9 @@ impl NodeLife {
             return;
         };
         if let Some(shards) = &shards
-            && let Err(failure) = controller.unless_failed(serve(controller, shards)).await
+            && let Err(failure) = controller
+                .unless_failed(serve(controller, shards, self.boot_id))
+                .await
         {
             return serving.send(Err(failure));
         }
@@ -79,6 +91,12 @@ impl NodeLife {
             .map(drop)
             .map_err(StopError::Controller);
         if let Some(shards) = shards {
+            if result.is_ok() {
+                result = controller
+                    .unless_failed(leave(controller, &shards.lanes))
+                    .await
+                    .map_err(StopError::Controller);
+            }
             result = result.and(stop_shards(shards.lanes, shards.ended).await);
             if result.is_ok() {
                 // Without the mark the next registration only claims less than is true.
@@ -111,7 +129,20 @@ async fn join(
         match registered.await {
             Ok(Ok(epoch)) => {
                 controller.tell(|it, _| it.set_epoch(epoch));
-                mark(controller, Life::Running { boot_id }).await;
+                let image = controller.find(|it, now| it.view(now)).await.image;
+                let has_copies = image
+                    .topics()
+                    .flat_map(|it| &it.partitions)
+                    .any(Partition::is_replicated);
+                mark(
+                    controller,
+                    if has_copies {
+                        Life::Recovering
+                    } else {
+                        Life::Running { boot_id }
+                    },
+                )
+                .await;
                 unregistered = None;
             }
             Ok(Err(_)) | Err(_) => controller.until(|it, now| it.has_joined(now)).await,
@@ -121,7 +152,9 @@ async fn join(
 }
 
 /// Completes when the shards lead their partitions and have been told to take clients.
-async fn serve(controller: &ControllerExecutor, shards: &StartedShards) {
+async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
+    withdraw(controller, &shards.doubtful).await;
+    mark(controller, Life::Running { boot_id }).await;
     controller.tell(|it, now| it.offer_to_serve(now));
     let unfenced = controller
         .find(|it, now| {
@@ -156,6 +189,80 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards) {
     for lane in shards.lanes.iter() {
         lane.send(Message::Start).await;
     }
+}
+
+/// Completes when none of these copies is eligible.
+async fn withdraw(controller: &ControllerExecutor, doubtful: &[TopicPartition]) {
+    loop {
+        let ClusterView {
+            node: from, image, ..
+        } = controller.find(|it, now| it.view(now)).await;
+        let petition = |&partition| {
+            let state = image
+                .partition(partition)
+                .filter(|it| it.elr.contains(&from))?;
+            Some(Petition {
+                partition,
+                from,
+                broker_epoch: image.nodes().broker(from)?.epoch,
+                leader_epoch: state.leader_epoch,
+                wish: Wish::Withdraw,
+            })
+        };
+        let petitions: Vec<_> = doubtful.iter().filter_map(petition).collect();
+        if petitions.is_empty() {
+            return;
+        }
+        let (sender, replied) = answer();
+        controller.tell(|it, now| {
+            it.submit(
+                ControllerCommand::Petitions {
+                    petitions,
+                    reply: Box::new(|()| sender.send(())),
+                },
+                now,
+            )
+        });
+        let _either = replied.await;
+    }
+}
+
+/// Completes when nobody waits for this broker any more, as far as a controller is there to see to that. It follows until then.
+async fn leave(controller: &ControllerExecutor, shards: &ShardLanes) {
+    let until = async |holds: fn(&ClusterView) -> bool| {
+        controller
+            .until(|it, now| it.view(now).is_none_or(|view| holds(&view)))
+            .await;
+    };
+    let steps = async {
+        let mut handed_over = Vec::new();
+        for shard in shards.iter() {
+            let (reply, answer) = ReplyTo::outside();
+            shard.send(Message::Command(Command::HandOver(reply))).await;
+            handed_over.push(answer);
+        }
+        for answer in handed_over {
+            let _either = answer.await;
+        }
+        controller.tell(|it, now| it.cease_to_serve(now));
+        let _late = executor::timeout(
+            FENCING_AWAITED,
+            until(|view| !view.image.nodes().serves(view.node)),
+        )
+        .await;
+        let is_released = |view: &ClusterView| {
+            view.image
+                .topics()
+                .flat_map(|it| &it.partitions)
+                .all(|it| it.leader.is_none() || !it.is_electable(view.node))
+        };
+        let _late = executor::timeout(RELEASE_AWAITED, until(is_released)).await;
+    };
+    future::or(
+        until(|view| view.is_deserted || view.image.nodes().brokers().count() == 1),
+        steps,
+    )
+    .await;
 }
 
 /// Completes when the mark is synced, or could not be.

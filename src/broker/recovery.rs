@@ -8,6 +8,7 @@ use crate::admin::{Phase, Readiness};
 use crate::config::BrokerConfig;
 use crate::io::parallel;
 use crate::metadata::MetadataImage;
+use crate::model::TopicPartition;
 use crate::shard::command::UnopenedPartition;
 use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
 use crate::storage::directory::partition_directory::WithoutId;
@@ -42,6 +43,19 @@ pub struct RecoveredAll {
     pub unopened: Vec<UnopenedPartition>,
     /// Directories that had a partition's name and were not its.
     pub displaced: Vec<PathBuf>,
+}
+
+impl RecoveredAll {
+    /// Those that may lack something which the broker had written.
+    pub fn doubtful(&self) -> Vec<TopicPartition> {
+        let cut = self
+            .partitions
+            .iter()
+            .filter(|it| !it.is_whole())
+            .map(RecoveredPartition::partition);
+        cut.chain(self.unopened.iter().map(|it| it.partition))
+            .collect()
+    }
 }
 
 /// Recovers the directories of all partitions that `image` gives this broker, on `thread_count` threads. Blocks; the log directory is

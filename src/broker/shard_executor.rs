@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::api::context::ApiContext;
-use crate::api::controller_client::ControllerClient;
 use crate::config::BrokerConfig;
+use crate::controller::ControllerClient;
 use crate::controller::{ClusterWatch, ControllerCommand};
 use crate::io::answer::AnswerSender;
 use crate::io::clock::Clock;
@@ -59,7 +59,11 @@ pub struct ShardSeat {
 /// The main task of a shard's executor; ends when the broker has stopped.
 pub async fn run(seat: ShardSeat) {
     let mesh = seat.seat.join().await;
+    let commands = seat.commands;
+    let controller = ControllerClient::new(move |command| commands.try_send(command));
     let setup = ShardSetup {
+        controller: controller.clone(),
+        cluster: seat.cluster.clone(),
         image: seat.image,
         router: Router::new(seat.shard, seat.shard_count, mesh.outbox),
         clock: seat.clock,
@@ -85,6 +89,7 @@ pub async fn run(seat: ShardSeat) {
         })
         .detach();
     }
+    executor::spawn_local(serve_followers(shard.clone(), seat.peer_streams)).detach();
     let mut from_outside = seat.from_outside;
     while let Some(message) = from_outside
         .recv()
@@ -93,10 +98,9 @@ pub async fn run(seat: ShardSeat) {
     {
         shard.receive(message);
     }
-    executor::spawn_local(serve_peers(seat.peer_streams)).detach();
+
     let server = Server::new(shard.clone(), seat.connection_descriptors);
-    let commands = seat.commands;
-    let controller = ControllerClient::new(move |command| commands.try_send(command));
+
     for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
         let context = ApiContext {
             shard: shard.clone(),
@@ -119,9 +123,9 @@ pub async fn run(seat: ShardSeat) {
     seat.ended.send(());
 }
 
-async fn serve_peers(mut streams: ForeignReceiver<ShardStream>) {
+async fn serve_followers(shard: Rc<Shard>, mut streams: ForeignReceiver<ShardStream>) {
     while let Some(stream) = streams.recv().await {
-        executor::spawn_local(stream.serve()).detach();
+        shard.feed(stream);
     }
 }
 

@@ -6,6 +6,7 @@ use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::table::{Align, Table};
 use super::{print, to_json};
+use crate::client::elections::ElectionType;
 use crate::client::nodes::DescribedCluster;
 use crate::model::NodeId;
 
@@ -18,6 +19,19 @@ pub(super) enum ClusterCommand {
         /// Print JSON.
         #[arg(long)]
         json: bool,
+    },
+    /// Hand partitions back to their preferred leaders, or give one that has no leader any replica.
+    Elect {
+        /// Only one partition of this topic.
+        #[arg(requires = "partition")]
+        topic: Option<String>,
+        /// Its number.
+        partition: Option<i32>,
+        /// Let a replica lead that is not in sync: what it lacks is lost for good.
+        #[arg(long, requires = "topic")]
+        unclean: bool,
+        #[command(flatten)]
+        cluster: ClusterArguments,
     },
     /// Change who elects the controller, one node at a time.
     Voter {
@@ -51,6 +65,28 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
             } else {
                 text(described)
             }
+        }
+        ClusterCommand::Elect {
+            topic,
+            partition,
+            unclean,
+            cluster,
+        } => {
+            let election = if unclean {
+                ElectionType::Unclean
+            } else {
+                ElectionType::Preferred
+            };
+            let outcomes = cluster
+                .connect()?
+                .elect_leaders(election, topic.as_deref().zip(partition))?;
+            for name in outcomes.iter().flatten() {
+                print(&format!("{name} has a new leader"))?;
+            }
+            format!(
+                "elections: {}",
+                outcomes.into_iter().collect::<Result<Vec<_>, _>>()?.len()
+            )
         }
         ClusterCommand::Voter {
             command: VoterCommand::Add(VoterArguments { id, cluster }),

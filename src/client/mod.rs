@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod configs;
 pub mod connection;
 pub mod consumer_protocol;
+pub mod elections;
 pub mod error;
 pub mod fetch;
 pub mod groups;

@@ -568,6 +568,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DescribeConfigs, (1, 4), 4, DESCRIBE_CONFIGS),
     api(ApiKey::CreatePartitions, (0, 3), 2, CREATE_PARTITIONS),
     api(ApiKey::DeleteGroups, (0, 2), 2, DELETE_GROUPS),
+    api(ApiKey::ElectLeaders, (2, 2), 2, nodes::ELECT_LEADERS),
     api(
         ApiKey::IncrementalAlterConfigs,
         (0, 1),

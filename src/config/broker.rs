@@ -9,6 +9,7 @@ use super::error::ConfigError;
 use super::layers::Layers;
 use super::listener::{HostPort, Listener, ListenerSetting, parse_listeners};
 use super::overrides::Overrides;
+use super::replication::ReplicationConfig;
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
 use crate::model::NodeId;
@@ -47,7 +48,7 @@ pub struct BrokerConfig {
     pub connections_max_idle_ms: u64,
     pub cores: Cores,
     pub cores_pinned: bool,
-    pub default_replication_factor: i16,
+    pub replication: ReplicationConfig,
     pub delete_topics: bool,
     pub fetch_max_bytes: usize,
     pub groups: GroupConfig,
@@ -140,7 +141,15 @@ impl BrokerConfig {
             connections_max_idle_ms: values.number("connections.max.idle.ms")?,
             cores: values.parsed("cores", Cores::parse)?,
             cores_pinned: values.parsed("cores.pinned", parse_boolean)?,
-            default_replication_factor: values.number("default.replication.factor")?,
+            replication: ReplicationConfig {
+                default_factor: values.optional_number("default.replication.factor")?,
+                offsets_factor: values.optional_number("offsets.topic.replication.factor")?,
+                lag_time_max_ms: values.number("replica.lag.time.max.ms")?,
+                rebalance_interval_s: values
+                    .parsed("auto.leader.rebalance.enable", parse_boolean)?
+                    .then_some(values.number("leader.imbalance.check.interval.seconds")?),
+                scrub_bytes_per_second: values.number("replica.scrub.bytes.per.second")?,
+            },
             delete_topics: values.parsed("delete.topic.enable", parse_boolean)?,
             fetch_max_bytes: values.number("fetch.max.bytes")?,
             groups: GroupConfig {
@@ -358,6 +367,6 @@ mod tests {
             error("num.partition", "1"),
             "unknown setting \"num.partition\"; did you mean num.partitions?"
         );
-        assert!(error("default.replication.factor", "3").contains("one replica"));
+        assert!(error("default.replication.factor", "0").contains("default.replication.factor"));
     }
 }

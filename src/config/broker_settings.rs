@@ -3,8 +3,8 @@ use super::cluster::{ProcessRoles, parse_voters};
 use super::cores;
 use super::listener;
 use super::setting::{Setting, Synonym, Unit};
-use super::topic_settings::{INFLATION_BOUND, NO_RECOMPRESSION, NO_REPLICATION};
-use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
+use super::topic_settings::{INFLATION_BOUND, NO_RECOMPRESSION};
+use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 
 /// The settings of a broker: those that this broker honours, under Kafka's names where Kafka has one. The defaults are Kafka's
 /// unless the doc says so. In the order of their names.
@@ -24,6 +24,9 @@ pub const BROKER_SETTINGS: &[Setting] = &[
     Setting::boolean("auto.create.topics.enable", "true")
         .high()
         .doc("Whether asking for the metadata of an unknown topic creates it."),
+    Setting::boolean("auto.leader.rebalance.enable", "true")
+        .online()
+        .doc("Whether a leader hands a partition back to its first replica, where that is in sync."),
     Setting::string("broker.rack", "").unset().doc("The rack, or zone, of this broker."),
     Setting::int("broker.session.timeout.ms", "2000")
         .at_least(750)
@@ -68,9 +71,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
     ),
     Setting::boolean("cores.pinned", "true")
         .doc("Whether each shard's thread is bound to its core. Off where brokers share a machine. Kafka has no such setting."),
-    Setting::int("default.replication.factor", "1")
-        .fixed(NO_REPLICATION)
-        .doc("How many replicas a partition has where its topic does not say."),
+    Setting::int("default.replication.factor", "")
+        .unset()
+        .check(Check::Between(1, MEMBERS_MAX as i64))
+        .doc("How many replicas a partition has where its topic does not say. Unset: 3, or all brokers where there are fewer. Kafka's default is 1."),
     Setting::boolean("delete.topic.enable", "true").high().doc("Whether topics may be deleted by clients."),
     Setting::int("fetch.max.bytes", "57671680")
         .at_least(1024)
@@ -98,6 +102,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("The shortest session time-out that a member may ask for."),
+    Setting::long("leader.imbalance.check.interval.seconds", "300")
+        .at_least(1)
+        .online()
+        .doc("How often a broker looks for partitions that auto.leader.rebalance.enable hands back."),
     Setting::string("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         .check(Check::Form(listener::check_protocol_map))
         .doc("The protocol of each listener name, as NAME:PLAINTEXT; it is needed where listeners has names other than PLAINTEXT."),
@@ -295,7 +303,8 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1)
         .bytes()
         .doc("How far the metadata log grows before a snapshot replaces it."),
-    Setting::int("min.insync.replicas", "1")
+    Setting::int("min.insync.replicas", "")
+        .unset()
         .high()
         .at_least(1)
         .online()
@@ -326,10 +335,11 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .high()
         .check(Check::Between(1, PARTITIONS_PER_TOPIC_MAX as i64))
         .doc("How many partitions the topic of committed offsets is created with. It keeps them, since groups find their partition by this number."),
-    Setting::int("offsets.topic.replication.factor", "1")
+    Setting::int("offsets.topic.replication.factor", "")
+        .unset()
         .high()
-        .fixed(NO_REPLICATION)
-        .doc("How many replicas the topic of committed offsets has. Kafka's default is 3."),
+        .check(Check::Between(1, MEMBERS_MAX as i64))
+        .doc("How many replicas the topic of committed offsets has at the least. Unset: it gets more as brokers register, up to 3. Kafka's default is 3."),
     Setting::int("offsets.topic.segment.bytes", "104857600")
         .high()
         .at_least(1024 * 1024)
@@ -349,6 +359,16 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("How long a partition remembers the batches of an idempotent producer that has gone silent."),
+    Setting::long("replica.lag.time.max.ms", "30000")
+        .high()
+        .at_least(1000)
+        .ms()
+        .online()
+        .doc("A follower that has not caught up with its leader for this long leaves the in-sync replicas."),
+    Setting::long("replica.scrub.bytes.per.second", "16777216")
+        .at_least(0)
+        .bytes()
+        .doc("How fast a broker reads the replicated logs that it found at its start, once, to find damage; 0: not at all. Kafka has no such setting."),
     Setting::int("socket.request.max.bytes", "104857600")
         .high()
         .at_least(1)
@@ -360,7 +380,6 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .doc("How long the bytes of one request may take to arrive, from the first to the last. Kafka has no such setting."),
     Setting::boolean("unclean.leader.election.enable", "false")
         .high()
-        .fixed(NO_REPLICATION)
         .online()
         .doc("The default of the topics' unclean.leader.election.enable."),
 ];

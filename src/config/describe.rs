@@ -3,6 +3,7 @@ use super::broker_settings::BROKER_SETTINGS;
 use super::layers::{Candidate, Source};
 use super::overrides::Overrides;
 use super::setting::Setting;
+use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
 
 /// One setting as DescribeConfigs shows it.
@@ -17,8 +18,12 @@ pub struct DescribedSetting {
 }
 
 impl BrokerConfig {
-    /// Every setting of a topic with these overrides.
-    pub fn describe_topic(&self, overrides: &Overrides) -> Vec<DescribedSetting> {
+    /// Every setting of a topic with these overrides and so many replicas.
+    pub fn describe_topic(
+        &self,
+        overrides: &Overrides,
+        replication_factor: i16,
+    ) -> Vec<DescribedSetting> {
         let describe = |setting: &'static Setting| {
             let own = overrides
                 .get(setting.name)
@@ -27,10 +32,18 @@ impl BrokerConfig {
                 .into_iter()
                 .chain(self.layers().topic_candidates(setting))
                 .collect();
-            let value = candidates
-                .first()
-                .map(Candidate::converted)
-                .or_else(|| setting.default.map(str::to_owned));
+            let value =
+                candidates
+                    .first()
+                    .map(Candidate::converted)
+                    .or_else(|| match setting.name {
+                        "min.insync.replicas" => Some(
+                            TopicConfig::default()
+                                .min_in_sync_count(replication_factor as usize)
+                                .to_string(),
+                        ),
+                        _ => setting.default.map(str::to_owned),
+                    });
             DescribedSetting {
                 setting,
                 value,
@@ -113,7 +126,7 @@ mod tests {
 
     #[test]
     fn a_topic_shows_every_setting_with_its_default() {
-        let described = BrokerConfig::default().describe_topic(&Overrides::default());
+        let described = BrokerConfig::default().describe_topic(&Overrides::default(), 1);
         assert_eq!(described.len(), TOPIC_SETTINGS.len());
         for entry in described {
             assert_eq!(
@@ -132,13 +145,16 @@ mod tests {
             &[("log.retention.hours", "2")],
             &[("log.retention.ms", "7")],
         );
-        let inherited = find(config.describe_topic(&Overrides::default()), "retention.ms");
+        let inherited = find(
+            config.describe_topic(&Overrides::default(), 1),
+            "retention.ms",
+        );
         assert_eq!(
             (inherited.value.as_deref(), inherited.source),
             (Some("7"), Source::DynamicDefault)
         );
         let own = [("retention.ms", "5")].into_iter().collect();
-        let own = find(config.describe_topic(&own), "retention.ms");
+        let own = find(config.describe_topic(&own, 1), "retention.ms");
         assert_eq!(
             (own.value.as_deref(), own.source),
             (Some("5"), Source::Topic)
@@ -155,7 +171,10 @@ mod tests {
     #[test]
     fn a_coarser_unit_is_converted_where_it_takes_effect() {
         let config = broker(&[("log.retention.hours", "2")], &[]);
-        let described = find(config.describe_topic(&Overrides::default()), "retention.ms");
+        let described = find(
+            config.describe_topic(&Overrides::default(), 1),
+            "retention.ms",
+        );
         assert_eq!(
             (described.value.as_deref(), described.source),
             (Some("7200000"), Source::Static)

@@ -27,7 +27,6 @@ const KAFKA_SETTINGS: &[(&str, Meaning)] = &[
         "authorizer.class.name",
         NotServed("there are no ACLs yet: every client may do everything"),
     ),
-    ("auto.leader.rebalance.enable", NoEffect),
     ("background.threads", NoEffect),
     ("broker.heartbeat.interval.ms", NoEffect),
     ("client.quota.callback.class", NotServed(NO_POLICIES)),

@@ -85,13 +85,11 @@ impl Layers {
         self.candidates(setting).first().map(Candidate::converted)
     }
 
-    /// The effective value of a topic setting that the topic itself leaves unset.
+    /// What a topic inherits of a setting that it leaves unset.
     pub fn topic_effective(&self, setting: &Setting) -> Option<String> {
-        let inherited = self
-            .topic_candidates(setting)
+        self.topic_candidates(setting)
             .first()
-            .map(Candidate::converted);
-        inherited.or_else(|| setting.default.map(str::to_owned))
+            .map(Candidate::converted)
     }
 
     fn collect(&self, names: &[&[Synonym]]) -> Vec<Candidate> {

@@ -1,4 +1,4 @@
-use super::check::{parse_double, parse_int, parse_list, parse_long};
+use super::check::{parse_boolean, parse_double, parse_int, parse_list, parse_long};
 use super::error::ConfigError;
 use super::overrides::Overrides;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
@@ -41,7 +41,8 @@ pub struct TopicConfig {
     pub message_timestamp_type: TimestampType,
     pub min_cleanable_dirty_ratio: f64,
     pub min_compaction_lag_ms: u64,
-    pub min_insync_replica_count: u32,
+    /// `None`: nobody has set it; see [`Self::min_in_sync_count`].
+    pub min_insync_replica_count: Option<usize>,
     pub record_validation: RecordValidation,
     /// `None` is no limit.
     pub retention_bytes: Option<u64>,
@@ -50,6 +51,7 @@ pub struct TopicConfig {
     pub segment_bytes: u64,
     pub segment_index_bytes: u64,
     pub segment_ms: u64,
+    pub unclean_leader_election: bool,
 }
 
 impl TopicConfig {
@@ -75,6 +77,14 @@ impl TopicConfig {
         } else {
             self.segment_ms
         }
+    }
+
+    /// `min.insync.replicas` of a partition with so many replicas.
+    pub fn min_in_sync_count(&self, replica_count: usize) -> usize {
+        let unset = if replica_count >= 3 { 2 } else { 1 };
+        self.min_insync_replica_count
+            .unwrap_or(unset)
+            .min(replica_count)
     }
 
     /// Stores one value that passed its check. A name without a field has one served value only.
@@ -115,11 +125,12 @@ impl TopicConfig {
             }
             "min.cleanable.dirty.ratio" => self.min_cleanable_dirty_ratio = parse_double(raw)?,
             "min.compaction.lag.ms" => self.min_compaction_lag_ms = unsigned(raw)?,
-            "min.insync.replicas" => self.min_insync_replica_count = parse_int(raw)?.unsigned_abs(),
+            "min.insync.replicas" => self.min_insync_replica_count = Some(size(raw)?),
             "retention.bytes" => self.retention_bytes = limit(raw)?,
             "retention.ms" => self.retention_ms = limit(raw)?,
             "segment.bytes" => self.segment_bytes = unsigned(raw)?,
             "segment.index.bytes" => self.segment_index_bytes = unsigned(raw)?,
+            "unclean.leader.election.enable" => self.unclean_leader_election = parse_boolean(raw)?,
             "segment.ms" => self.segment_ms = unsigned(raw)?,
             _ => {}
         }
@@ -147,13 +158,14 @@ impl Default for TopicConfig {
             message_timestamp_type: TimestampType::CreateTime,
             min_cleanable_dirty_ratio: 0.0,
             min_compaction_lag_ms: 0,
-            min_insync_replica_count: 0,
+            min_insync_replica_count: None,
             record_validation: RecordValidation::Full,
             retention_bytes: None,
             retention_ms: None,
             segment_bytes: 0,
             segment_index_bytes: 0,
             segment_ms: 0,
+            unclean_leader_election: false,
         };
         for setting in TOPIC_SETTINGS {
             let default = setting.default.expect("every topic setting has a default");
@@ -161,7 +173,10 @@ impl Default for TopicConfig {
                 .set(setting.name, default)
                 .expect("every default is a legal value");
         }
-        config
+        Self {
+            min_insync_replica_count: None,
+            ..config
+        }
     }
 }
 
@@ -211,7 +226,10 @@ mod tests {
         assert_eq!(config.retention_bytes, None);
         assert_eq!(config.flush_ms, 1000);
         assert_eq!(config.flush_message_count, TopicConfig::NEVER);
-        assert_eq!(config.min_insync_replica_count, 1);
+        assert_eq!(
+            [1, 2, 3, 5].map(|it| config.min_in_sync_count(it)),
+            [1, 1, 2, 2]
+        );
     }
 
     /// A setting that has more than one served value but no field would be stored and ignored.
@@ -284,7 +302,6 @@ mod tests {
             ("compression.type", "zstd"),
             ("remote.storage.enable", "true"),
             ("preallocate", "true"),
-            ("unclean.leader.election.enable", "true"),
             ("local.retention.ms", "1000"),
             ("leader.replication.throttled.replicas", "*"),
         ];

@@ -4,7 +4,7 @@ use super::setting::{Setting, Synonym};
 pub(super) const NO_RECOMPRESSION: &str = "a batch is stored as its producer compressed it";
 pub(super) const INFLATION_BOUND: &str = "the bound is the same for all topics";
 const NO_TIERS: &str = "there is no remote storage";
-pub(super) const NO_REPLICATION: &str = "every partition has one replica";
+const NO_THROTTLE: &str = "a copy that refills gives way to producers by itself";
 
 /// The settings of a topic: every one that Kafka 4.4 describes. Where this broker does not do yet what a value asks for, the
 /// value is refused (`fixed`), never stored and ignored. In the order of their names.
@@ -70,7 +70,7 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         .doc("After how long written records are made durable with fdatasync, in the background. Kafka's default is never; see \
              log.flush.interval.ms."),
     topic(Setting::list("follower.replication.throttled.replicas", ""))
-        .fixed(NO_REPLICATION)
+        .fixed(NO_THROTTLE)
         .doc("The replicas whose replication is throttled on the follower's side."),
     topic(Setting::int("index.interval.bytes", "4096"))
         .at_least(0)
@@ -78,7 +78,7 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         .synonyms(&[Synonym::of("log.index.interval.bytes")])
         .doc("How many bytes of a segment lie between two entries of its offset index, about."),
     topic(Setting::list("leader.replication.throttled.replicas", ""))
-        .fixed(NO_REPLICATION)
+        .fixed(NO_THROTTLE)
         .doc("The replicas whose replication is throttled on the leader's side."),
     topic(Setting::long("local.retention.bytes", "-2"))
         .bytes()
@@ -135,7 +135,8 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
     topic(Setting::int("min.insync.replicas", "1"))
         .at_least(1)
         .synonyms(&[Synonym::of("min.insync.replicas")])
-        .doc("How many replicas must be in sync for a write with acks=all to be accepted."),
+        .doc("How many replicas must be in sync for a write with acks=all to be accepted and for consumers to see anything new; never more \
+              than there are. Where nobody sets it: 2 from three replicas on."),
     topic(Setting::boolean("preallocate", "false"))
         .fixed("the space ahead of the write position is always prepared in steps, in the background")
         .synonyms(&[Synonym::of("log.preallocate")])
@@ -197,7 +198,6 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
              segment. Without timestamps the wall clock counts. Nothing is rolled while nothing is appended.",
         ),
     topic(Setting::boolean("unclean.leader.election.enable", "false"))
-        .fixed(NO_REPLICATION)
         .synonyms(&[Synonym::of("unclean.leader.election.enable")])
         .doc("Whether a replica that is not in sync may lead when no other is left."),
 ];

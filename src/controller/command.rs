@@ -6,10 +6,8 @@ use super::error::{
 };
 use super::followed::Followed;
 use crate::config::Alteration;
-use crate::metadata::{DirectoryId, Registration, Topic};
-use crate::model::{
-    BrokerEpoch, LeaderEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition,
-};
+use crate::metadata::{DirectoryId, Petition, Registration, Topic};
+use crate::model::{BrokerEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition};
 
 /// Takes a result to whoever waits for it, on whatever core that is.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;
@@ -35,10 +33,15 @@ pub enum ControllerCommand {
         validate_only: bool,
         reply: Reply<Vec<Result<(), AlterConfigError>>>,
     },
-    /// The first replica in sync leads the partition, in a new epoch.
-    ElectLeader {
-        partition: TopicPartition,
-        reply: Reply<Result<LeaderEpoch, ElectionError>>,
+    ElectLeaders {
+        election: Election,
+        partitions: Vec<TopicPartition>,
+        reply: Reply<Vec<Result<(), ElectionError>>>,
+    },
+    /// What this broker's copies ask for, each partition once. The reply only says that it is time to look again.
+    Petitions {
+        petitions: Vec<Petition>,
+        reply: Reply<()>,
     },
     /// A producer id that was never handed out.
     AllocateProducerId {
@@ -66,7 +69,9 @@ impl ControllerCommand {
             Self::DeleteTopics { topics, .. } => topics.len(),
             Self::CreatePartitions { topics, .. } => topics.len(),
             Self::AlterConfigs { changes, .. } => changes.len(),
-            Self::ElectLeader { .. }
+            // Partitions are quick to plan, and bounded by those of the cluster.
+            Self::ElectLeaders { .. }
+            | Self::Petitions { .. }
             | Self::AllocateProducerId { .. }
             | Self::Register { .. }
             | Self::ChangeMember { .. } => 1,
@@ -81,7 +86,10 @@ impl ControllerCommand {
             Self::DeleteTopics { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::CreatePartitions { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::AlterConfigs { reply, .. } => reply(vec![Err(why.into()); count]),
-            Self::ElectLeader { reply, .. } => reply(Err(why.into())),
+            Self::ElectLeaders {
+                partitions, reply, ..
+            } => reply(vec![Err(why.into()); partitions.len()]),
+            Self::Petitions { reply, .. } => reply(()),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),
             Self::Register { reply, .. } => reply(Err(why)),
             Self::ChangeMember { reply, .. } => reply(Err(why.into())),
@@ -108,6 +116,16 @@ impl ControllerCommand {
             }
         )
     }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Election {
+    /// The leader is asked to hand over to the first replica.
+    Preferred,
+    /// A partition without a leader gets any replica that serves.
+    Unclean,
+    /// The next replica in sync leads at once, in a new epoch.
+    Next,
 }
 
 /// What an operator wants of a node. A voter is named with its directory (KIP-853).

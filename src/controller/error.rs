@@ -206,6 +206,12 @@ pub enum ProducerIdError {
 pub enum ElectionError {
     #[error("partition {0} does not exist")]
     UnknownPartition(TopicPartition),
+    #[error("the partition needs no such election")]
+    NotNeeded,
+    #[error("the preferred leader is not in sync")]
+    PreferredNotInSync,
+    #[error("no replica can lead")]
+    NoCandidate,
     #[error("{0}")]
     NotStored(#[from] NotStored),
 }

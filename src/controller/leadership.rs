@@ -5,12 +5,14 @@ use std::time::Duration;
 
 use super::contacts::{Contact, Contacts, PRESENCE};
 use super::log::{BadChange, Change};
+use super::plan::{Basis, add_offsets_copies};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
+use super::witnesses::Witnesses;
 use crate::io::clock::Monotonic;
 use crate::metadata::{Member, NodeRecord, Nodes, Registration, Seat};
 use crate::model::NodeId;
-use crate::peer::{Identity, LeaderReport, MemberProgress, Proposal, Refusal};
+use crate::peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
 /// A broker that is heard, but stores none of the entries that it lacks for so long, is fenced: it would not learn of its new partitions.
 const STUCK_MAX: Duration = Duration::from_secs(10);
@@ -30,6 +32,8 @@ pub(super) struct Leadership {
     /// Of the brokers that lack entries: the last one that each has, and since when.
     behind: BTreeMap<NodeId, (u64, Monotonic)>,
     proposals: Proposals,
+    /// `None` after a pause, which may have been that of all voters.
+    witnesses: Option<Witnesses>,
 }
 
 impl Leadership {
@@ -41,6 +45,7 @@ impl Leadership {
             listening_since: now,
             behind: BTreeMap::new(),
             proposals: Proposals::default(),
+            witnesses: Some(Witnesses::default()),
         }
     }
 
@@ -50,7 +55,16 @@ impl Leadership {
 
     /// This process has stood still until now.
     pub fn note_pause(&mut self, now: Monotonic) {
-        self.listening_since = now;
+        (self.listening_since, self.witnesses) = (now, None);
+    }
+
+    pub fn on_heard(&mut self, by: NodeId, heard: &Heard, now: Monotonic) {
+        if heard.term == self.term
+            && !heard.silences_ms.is_empty()
+            && let Some(witnesses) = &mut self.witnesses
+        {
+            witnesses.hear(by, &heard.silences_ms, now);
+        }
     }
 
     pub fn offer(&mut self, member: NodeId, proposal: Proposal) {
@@ -61,6 +75,7 @@ impl Leadership {
     pub fn advance(
         &mut self,
         quorum: &mut Quorum,
+        basis: &Basis,
         contacts: &Contacts,
         now: Monotonic,
     ) -> Result<(), BadChange> {
@@ -69,12 +84,13 @@ impl Leadership {
         }
         self.note_who_is_behind(quorum, now);
         let duties = self.duties(quorum, contacts, now);
-        if !duties.is_empty() {
+        let mut records: Vec<_> = duties.into_iter().map(Into::into).collect();
+        if records.is_empty() && basis.image.version() == quorum.image().version() {
+            records = add_offsets_copies(basis);
+        }
+        if !records.is_empty() {
             self.proposals.restart_turn();
-            let change = Change {
-                id: 0,
-                records: duties.into_iter().map(Into::into).collect(),
-            };
+            let change = Change { id: 0, records };
             return quorum.append(change.encode());
         }
         while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {
@@ -130,7 +146,8 @@ impl Leadership {
                 .is_some_and(|(matched, since)| {
                     now.since(*since) >= STUCK_MAX || *matched == 0 && broker.is_fenced
                 });
-            let is_fenced = is_stuck || !self.is_in_session(broker, contacts.get(broker.node), now);
+            let is_fenced =
+                is_stuck || !self.is_in_session(broker, contacts.get(broker.node), nodes, now);
             if is_fenced != broker.is_fenced {
                 records.push(NodeRecord::FencingChanged {
                     node: broker.node,
@@ -159,6 +176,7 @@ impl Leadership {
         &self,
         broker: &Registration,
         contact: Option<&Contact>,
+        nodes: &Nodes,
         now: Monotonic,
     ) -> bool {
         if contact.is_some_and(|it| it.is_gone) {
@@ -168,7 +186,14 @@ impl Leadership {
             Some((heartbeat, at)) if at >= self.listening_since => {
                 heartbeat.serves_in == Some(broker.epoch) && now.since(at) < self.session_timeout
             }
-            _ => !broker.is_fenced && now.since(self.listening_since) < self.session_timeout,
+            _ => {
+                let witnessed = self
+                    .witnesses
+                    .as_ref()
+                    .map_or(Duration::ZERO, |it| it.silence_of(broker.node, nodes, now));
+                !broker.is_fenced
+                    && now.since(self.listening_since).max(witnessed) < self.session_timeout
+            }
         }
     }
 

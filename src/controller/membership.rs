@@ -10,6 +10,7 @@ use super::contacts::Contacts;
 use super::error::{ControllerError, NotStored};
 use super::leader_news::LeaderNews;
 use super::leadership::Leadership;
+use super::lease::Lease;
 use super::log::{CHANGE_BYTES_MAX, Life, Save, SaveFailure};
 use super::plan::Basis;
 use super::quorum::{Quorum, QuorumEvent};
@@ -17,10 +18,11 @@ use super::requests::Requests;
 use super::view::ClusterView;
 use crate::config::{BrokerConfig, HostPort};
 use crate::io::clock::Monotonic;
-use crate::metadata::{DirectoryId, MetadataImage, Nodes};
+use crate::metadata::{DirectoryId, ImageVersion, MetadataImage, Nodes};
 use crate::model::{BrokerEpoch, NodeId};
 use crate::peer::{
-    HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage, Refusal,
+    Heard, Heartbeat, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage,
+    Refusal,
 };
 
 /// After the second save in a row has failed Raft rests so long, as if the node were down.
@@ -36,6 +38,7 @@ pub(super) struct Membership {
     requests: Requests,
     leadership: Option<Leadership>,
     news: LeaderNews,
+    lease: Lease,
     ticked_at: Monotonic,
     /// `Some` from the start of an only voter, or a failed save, to the next one that succeeds.
     rests_until: Option<Monotonic>,
@@ -63,6 +66,7 @@ impl Membership {
             requests: Requests::default(),
             leadership: None,
             news: LeaderNews::new(now),
+            lease: Lease::default(),
             ticked_at: now,
             rests_until: listens.then_some(now + ANSWER_TIME),
             is_older_copy: false,
@@ -96,6 +100,13 @@ impl Membership {
             image_age: self.news.image_age(now),
             report: self.news.report().clone(),
             heartbeat_gap_max: contacts.heartbeat_gap_max(),
+            lease: self.lease.grant(),
+            is_deserted: 2 * self
+                .nodes()
+                .voters()
+                .filter(|it| contacts.of_member(it).is_some_and(|it| it.is_gone))
+                .count()
+                >= self.nodes().voters().count(),
         }
     }
 
@@ -118,6 +129,45 @@ impl Membership {
             None => HeartbeatAnswer::Follower {
                 leader: self.leader(contacts, now).map(|(_, at)| at.clone()),
             },
+        }
+    }
+
+    /// This node's word for a heartbeat that `contacts` have noted.
+    pub fn heard(
+        &self,
+        from: &Identity,
+        heartbeat: Heartbeat,
+        contacts: &Contacts,
+        now: Monotonic,
+    ) -> Heard {
+        let is_to_leader = self.quorum.leader() == Some(from.directory.raft_id());
+        let silences = contacts.iter().filter(|_| is_to_leader).filter_map(|it| {
+            Some((
+                it.identity.node,
+                now.since(it.heartbeat?.1).as_millis() as u64,
+            ))
+        });
+        Heard {
+            incarnation: from.incarnation,
+            sent_ns: heartbeat.sent_ns,
+            term: self.quorum.saved().term,
+            session_timeout_ms: self.basis.config.cluster.session_timeout_ms,
+            last_entry: (self.leadership.is_some() && self.quorum.leads())
+                .then(|| ImageVersion(self.quorum.last_index())),
+            silences_ms: silences.collect(),
+        }
+    }
+
+    pub fn on_heard(&mut self, by: &Identity, heard: &Heard, now: Monotonic) {
+        let nodes = self.basis.image.nodes();
+        if nodes
+            .member(by.node)
+            .is_some_and(|it| it.directory == by.directory)
+        {
+            self.lease.on_heard(by.node, heard, nodes, now);
+            if let Some(leadership) = &mut self.leadership {
+                leadership.on_heard(by.node, heard, now);
+            }
         }
     }
 
@@ -248,7 +298,7 @@ impl Membership {
             if let Some(leadership) = &mut self.leadership {
                 let index = self.quorum.last_index();
                 leadership
-                    .advance(&mut self.quorum, contacts, now)
+                    .advance(&mut self.quorum, &self.basis, contacts, now)
                     .map_err(|reason| ControllerError::Unfollowable { index, reason })?;
             }
             if !self.rests(now)

@@ -13,14 +13,14 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::command::{COMMAND_ITEMS_MAX, ControllerCommand, Execution};
+use super::command::{COMMAND_ITEMS_MAX, ControllerCommand, Execution, Reply};
 use super::error::NotStored;
 use super::log::{CHANGE_BYTES_MAX, Change};
 use super::plan::{Basis, Planner};
 use super::quorum::Quorum;
 use crate::io::clock::Monotonic;
 use crate::io::random;
-use crate::metadata::{ImageVersion, MetadataImage};
+use crate::metadata::{ImageVersion, MetadataImage, Petition};
 use crate::peer::Proposal;
 
 /// A command that has waited so long, with no other one getting through meanwhile, is answered with REQUEST_TIMED_OUT.
@@ -74,8 +74,36 @@ impl Requests {
                 self.planner
                     .conclude(command, basis, &Ok(basis.image.clone())),
             );
+        } else if let ControllerCommand::Petitions { petitions, reply } = command {
+            self.push_petitions(petitions, reply, now);
         } else {
             self.queue.push_back((command, now));
+        }
+    }
+
+    /// Producers wait for these: they go before all that has not begun, and those of all shards go as one change.
+    fn push_petitions(&mut self, mut more: Vec<Petition>, also: Reply<()>, now: Monotonic) {
+        let place = usize::from(!matches!(self.step, Step::New));
+        if let Some((ControllerCommand::Petitions { petitions, reply }, _)) =
+            self.queue.get_mut(place)
+        {
+            petitions.append(&mut more);
+            let first = mem::replace(reply, Box::new(drop));
+            *reply = Box::new(|()| {
+                first(());
+                also(());
+            });
+        } else {
+            self.queue.insert(
+                place,
+                (
+                    ControllerCommand::Petitions {
+                        petitions: more,
+                        reply: also,
+                    },
+                    now,
+                ),
+            );
         }
     }
 
@@ -109,6 +137,10 @@ impl Requests {
             match &self.step {
                 Step::New if self.planner.needs_no_controller(command) => {
                     self.conclude(basis, Ok(basis.image.clone()), now)
+                }
+                // They come of this very image, or of an older one.
+                Step::New if matches!(command, ControllerCommand::Petitions { .. }) => {
+                    self.plan(basis, now)
                 }
                 Step::New => (self.step, self.send_at) = (Step::Asking { question: new_id() }, now),
                 Step::CatchingUp(version) if basis.image.version() >= *version => {

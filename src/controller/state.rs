@@ -152,6 +152,11 @@ impl Controller {
         (self.heartbeat.serves_in, self.heartbeat_at) = (self.me.epoch, now);
     }
 
+    /// The broker is about to stop, and asks to be fenced.
+    pub fn cease_to_serve(&mut self, now: Monotonic) {
+        (self.heartbeat.serves_in, self.heartbeat_at) = (None, now);
+    }
+
     pub fn note_started(&mut self) {
         self.is_starting = false;
     }
@@ -278,7 +283,12 @@ impl Controller {
         if self.me.cluster.is_none() && from.cluster.is_some() {
             self.admission.on_called_by_cluster(from);
         }
-        if let PeerMessage::HeartbeatAnswer(answer) = &message {
+        if let PeerMessage::HeartbeatAnswer(answer, heard) = &message {
+            if let (Some(heard), Stage::Member(it)) = (heard, &mut self.stage)
+                && heard.incarnation == self.me.incarnation
+            {
+                it.on_heard(from, heard, now);
+            }
             self.admission.on_answer(from, answer, &self.me, now);
         }
         match (message, &mut self.stage) {
@@ -286,14 +296,18 @@ impl Controller {
             // An empty node has nothing else to say.
             _ if from.cluster.is_none() => {}
             (
-                PeerMessage::HeartbeatAnswer(HeartbeatAnswer::Follower {
-                    leader: Some(leader),
-                }),
+                PeerMessage::HeartbeatAnswer(
+                    HeartbeatAnswer::Follower {
+                        leader: Some(leader),
+                    },
+                    _,
+                ),
                 _,
             ) => self.leader_hint = Some(leader),
-            (PeerMessage::HeartbeatAnswer(HeartbeatAnswer::Leader(report)), Stage::Member(it)) => {
-                it.on_report(report, now)
-            }
+            (
+                PeerMessage::HeartbeatAnswer(HeartbeatAnswer::Leader(report), _),
+                Stage::Member(it),
+            ) => it.on_report(report, now),
             (PeerMessage::Raft(message), Stage::Member(it)) => it.on_raft(from, message, now)?,
             (PeerMessage::Propose(proposal), Stage::Member(it)) => {
                 it.on_proposal(from, proposal)?
@@ -337,7 +351,10 @@ impl Controller {
                 membership.answer_heartbeat(&self.contacts, now)
             }
         };
-        self.send(from, PeerMessage::HeartbeatAnswer(answer));
+        let heard = self
+            .membership()
+            .map(|it| it.heard(from, heartbeat, &self.contacts, now));
+        self.send(from, PeerMessage::HeartbeatAnswer(answer, heard));
         Ok(())
     }
 
@@ -404,6 +421,14 @@ impl Controller {
             .quorum()
             .map(|it| it.image().version())
             .unwrap_or_default();
+        self.heartbeat.sent_ns = now.as_ns();
+        if let Stage::Member(it) = &mut self.stage {
+            it.on_heard(
+                &self.me,
+                &it.heard(&self.me, self.heartbeat, &self.contacts, now),
+                now,
+            );
+        }
         let mut addresses: BTreeSet<_> = self
             .admission
             .addresses()

@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use super::lease::Grant;
 use crate::metadata::{DirectoryId, MetadataImage};
 use crate::model::NodeId;
 use crate::peer::{LeaderReport, MemberProgress, RefusalCounts};
@@ -22,6 +23,9 @@ pub struct ClusterView {
     pub report: LeaderReport,
     /// The longest time between two heartbeats of a broker that has served all the while.
     pub heartbeat_gap_max: Duration,
+    pub lease: Grant,
+    /// So many voters' processes have ended that there is no controller anywhere.
+    pub is_deserted: bool,
 }
 
 impl ClusterView {

@@ -19,6 +19,7 @@ use bytes::Bytes;
 use glommio::allocate_dma_buffer_global;
 use glommio::io::DmaBuffer;
 
+use super::net::{NetError, Reader};
 use super::pool::{Lease, Memory, Pool};
 use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
@@ -126,9 +127,24 @@ impl OpenChunk {
         self.len_bytes += bytes.len();
     }
 
-    #[cfg(test)]
-    pub(crate) fn bytes(&self) -> &[u8] {
-        // SAFETY: the first `len_bytes` bytes were written by `append`.
+    /// Has the kernel put up to `most_bytes` behind what is there; says how many, and 0 at the end of the stream. Panics if it is full.
+    pub async fn receive(
+        &mut self,
+        from: &mut Reader,
+        most_bytes: usize,
+    ) -> Result<usize, NetError> {
+        let (start, end) = (
+            self.len_bytes,
+            self.len_bytes + most_bytes.min(self.remaining()),
+        );
+        self.len_bytes += from
+            .read(&mut self.lease.memory_mut().0.as_bytes_mut()[start..end])
+            .await?;
+        Ok(self.len_bytes - start)
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        // SAFETY: the first `len_bytes` bytes were written by `append` or `receive`.
         unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.len_bytes) }
     }
 

@@ -52,10 +52,30 @@ pub enum Planted {
     TwoClustersFormed,
     /// A broker that returns registers with the epoch that it had.
     BrokerEpochReused,
+    /// A follower cuts its log at its own high watermark before it subscribes.
+    TruncateToHighWatermark,
+    /// A follower keeps what its leader does not have.
+    TruncationSkipped,
+    /// A follower acknowledges what it has received and not written.
+    AckBeforeFollowerWrite,
+    /// A broker that is fenced stays in sync.
+    FencedReplicaCounted,
+    /// Where no copy may lead, any copy does.
+    ElectedOutsideIsr,
+    /// The high watermark moves while too few copies are in sync.
+    HighWatermarkUnderMinIsr,
+    /// A batch that waited under one leader is confirmed under the next.
+    AckKeptOverEpoch,
+    /// A lease counts from the answer to a heartbeat.
+    LeaseFromAnswer,
+    /// A follower takes all that it has for confirmed, and shows it once it leads.
+    FollowerBeyondHighWatermark,
+    /// A broker that has lost power may lead like one that was killed.
+    PowerLostStaysElectable,
 }
 
 impl Planted {
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 34] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -80,6 +100,16 @@ impl Planted {
         Self::DeltaAppliedTwice,
         Self::TwoClustersFormed,
         Self::BrokerEpochReused,
+        Self::TruncateToHighWatermark,
+        Self::TruncationSkipped,
+        Self::AckBeforeFollowerWrite,
+        Self::FencedReplicaCounted,
+        Self::ElectedOutsideIsr,
+        Self::HighWatermarkUnderMinIsr,
+        Self::AckKeptOverEpoch,
+        Self::LeaseFromAnswer,
+        Self::FollowerBeyondHighWatermark,
+        Self::PowerLostStaysElectable,
     ];
 
     /// Whether it is planted in the world that asks.

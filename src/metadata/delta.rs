@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
-use super::topic::{Partition, Topic};
-use crate::model::TopicPartition;
+use super::partition::Partition;
+use super::topic::Topic;
+use crate::model::{NodeId, TopicPartition};
 
 /// What is different between an image and an earlier one: what a shard must do to follow.
 #[derive(Clone, Debug, Default)]
@@ -38,19 +39,19 @@ impl MetadataDelta {
 }
 
 impl TopicChange {
-    /// The partitions that are new, with the topic that they belong to.
-    pub fn created_partitions(
-        &self,
-    ) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition, &Partition)> {
-        let first = self
-            .before
-            .as_ref()
-            .map_or(0, |topic| topic.partition_count());
-        let topic = self.after.as_ref();
-        topic.into_iter().flat_map(move |topic| {
+    /// The partitions of which `node` has a copy now and had none, with the topic that they belong to.
+    pub fn new_copies(&self, node: NodeId) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
+        let had = move |id: TopicPartition| {
+            self.before
+                .iter()
+                .filter_map(|it| it.partition(id.partition))
+                .any(|it| it.replicas.contains(&node))
+        };
+        self.after.iter().flat_map(move |topic| {
             topic
-                .partitions_from(first)
-                .map(move |(id, state)| (topic, id, state))
+                .partitions_from(0)
+                .filter(move |(id, it)| it.replicas.contains(&node) && !had(*id))
+                .map(move |(id, _)| (topic, id))
         })
     }
 

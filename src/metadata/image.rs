@@ -7,8 +7,9 @@ use rustc_hash::FxHashMap;
 use super::cluster_id::ClusterId;
 use super::delta::{MetadataDelta, TopicChange};
 use super::nodes::{Nodes, UnfittingNode};
-use super::record::{MetadataRecord, PartitionRecord};
-use super::topic::{Partition, Topic};
+use super::partition::{Loss, Partition};
+use super::record::{CopiesRecord, MetadataRecord, PartitionRecord};
+use super::topic::Topic;
 use crate::config::{BrokerConfig, ConfigError, Overrides};
 use crate::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
@@ -220,13 +221,7 @@ impl MetadataImage {
             settings: pairs(&topic.overrides),
         }));
         let partitions = self.topics().flat_map(|it| it.partitions_from(0));
-        for (id, partition) in partitions.filter(|(_, it)| !it.elr.is_empty()) {
-            records.push(MetadataRecord::EligibleReplicasSet {
-                topic_id: id.topic.0.as_u128(),
-                index: id.partition.0,
-                elr: partition.elr.iter().map(|node| node.0).collect(),
-            });
-        }
+        records.extend(partitions.filter_map(|(id, it)| MetadataRecord::of_copies(id, it)));
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
@@ -272,18 +267,23 @@ impl MetadataImage {
                 *self.partition_mut(*topic_id, *index)? = partition.as_ref().into();
                 Ok(())
             }
-            MetadataRecord::EligibleReplicasSet {
+            MetadataRecord::CopiesSet {
                 topic_id,
                 index,
-                elr,
+                copies,
             } => {
-                self.partition_mut(*topic_id, *index)?.elr =
-                    elr.iter().copied().map(NodeId).collect();
+                let it = self.partition_mut(*topic_id, *index)?;
+                CopiesRecord {
+                    elr: it.elr,
+                    last_known: it.last_known,
+                    successor: it.successor,
+                    log_start: it.log_start,
+                } = copies.as_ref().clone();
                 Ok(())
             }
             MetadataRecord::Node(record) => {
-                if let Some(broker) = Arc::make_mut(&mut self.nodes).apply(record)? {
-                    self.follow_fencing(broker);
+                if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
+                    self.follow_fencing(broker, loss);
                 }
                 Ok(())
             }
@@ -342,19 +342,24 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// A fenced broker leads nothing; one that serves leads what it is in sync with and nobody else leads. As a rule of the image this takes
-    /// one small record however many partitions there are, so that a broker starts on a full disk too.
-    fn follow_fencing(&mut self, broker: NodeId) {
-        let leader = self.nodes.serves(broker).then_some(broker);
-        let changes = |it: &Partition| match leader {
-            Some(_) => it.leader.is_none() && it.isr.contains(&broker),
-            None => it.leader == Some(broker),
-        };
-        let topics = Arc::make_mut(&mut self.topics).values_mut();
-        for topic in topics.filter(|it| it.partitions.iter().any(changes)) {
-            let partitions = Arc::make_mut(topic).partitions.iter_mut();
-            for partition in partitions.filter(|it| changes(it)) {
-                *partition = partition.led_by(leader);
+    /// A fenced broker drops out of its partitions, and those without a leader get one where they can. As a rule of the image this takes one
+    /// small record however many partitions there are, so that a failover is one entry, and a broker starts on a full disk too.
+    fn follow_fencing(&mut self, broker: NodeId, loss: Loss) {
+        for topic in Arc::make_mut(&mut self.topics).values_mut() {
+            let mut led_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+            for leader in topic.partitions.iter().filter_map(|it| it.leader) {
+                *led_counts.entry(leader).or_default() += 1;
+            }
+            for index in 0..topic.partitions.len() {
+                let before = &topic.partitions[index];
+                let burden = |node| led_counts.get(&node).copied().unwrap_or(0);
+                let Some(after) = before.after_fencing(broker, loss, &self.nodes, burden) else {
+                    continue;
+                };
+                if let Some(leader) = after.leader.filter(|_| after.leader != before.leader) {
+                    *led_counts.entry(leader).or_default() += 1;
+                }
+                Arc::make_mut(topic).partitions[index] = after;
             }
         }
     }
@@ -404,10 +409,11 @@ impl From<&PartitionRecord> for Partition {
         Self {
             replicas: record.replicas.iter().copied().map(NodeId).collect(),
             isr: record.isr.iter().copied().map(NodeId).collect(),
-            elr: Vec::new(),
+
             leader: record.leader.map(NodeId),
             leader_epoch: LeaderEpoch(record.leader_epoch),
             partition_epoch: record.partition_epoch,
+            ..Self::new(Vec::new())
         }
     }
 }

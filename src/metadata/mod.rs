@@ -10,6 +10,8 @@ mod delta;
 mod image;
 mod member;
 mod nodes;
+mod partition;
+mod petition;
 mod record;
 mod registration;
 mod topic;
@@ -20,10 +22,12 @@ pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use member::{DirectoryId, Member, Seat};
 pub use nodes::{FEATURE_LEVEL, NodeRecord, Nodes, UnfittingNode};
+pub use partition::{Candidate, LogEnd, Partition};
+pub use petition::{IsrChange, Petition, Wish};
 pub use record::{
-    MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError, decode_records,
-    encode_records,
+    CopiesRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError,
+    decode_records, encode_records,
 };
 pub use registration::{Ending, Registration};
-pub use topic::{Partition, Topic};
+pub use topic::Topic;
 pub use update::{MetadataUpdate, MetadataVersion};

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::member::{Member, Seat};
+use super::partition::Loss;
 use super::record::MetadataRecord;
 use super::registration::Registration;
 use crate::model::limits::MEMBERS_MAX;
@@ -85,6 +86,13 @@ impl Nodes {
         self.broker(node).is_some_and(|it| !it.is_fenced)
     }
 
+    /// The life in which it serves, if it does.
+    pub fn serving_epoch(&self, node: NodeId) -> Option<BrokerEpoch> {
+        self.broker(node)
+            .filter(|it| !it.is_fenced)
+            .map(|it| it.epoch)
+    }
+
     /// Whether `MemberSet` of it finds a place.
     pub fn check_room(&self, member: &Member) -> Result<(), UnfittingNode> {
         let others = || self.members().filter(|it| it.node != member.node);
@@ -97,8 +105,11 @@ impl Nodes {
         Ok(())
     }
 
-    /// Gives the broker that may have begun or ceased to serve.
-    pub(super) fn apply(&mut self, record: &NodeRecord) -> Result<Option<NodeId>, UnfittingNode> {
+    /// Gives the broker that may have begun or ceased to serve, and what its copies may have lost.
+    pub(super) fn apply(
+        &mut self,
+        record: &NodeRecord,
+    ) -> Result<Option<(NodeId, Loss)>, UnfittingNode> {
         let had_voter = self.voters().next().is_some();
         let mut changed = None;
         match record {
@@ -115,11 +126,14 @@ impl Nodes {
             }
             NodeRecord::NodeRemoved(node) => {
                 self.members.remove(node);
-                changed = self.brokers.remove(node).map(|it| it.node);
+                changed = self
+                    .brokers
+                    .remove(node)
+                    .map(|it| (it.node, Loss::Everything));
             }
             NodeRecord::BrokerRegistered(broker) => {
                 self.brokers.insert(broker.node, broker.clone());
-                changed = Some(broker.node);
+                changed = Some((broker.node, broker.ending.loss()));
             }
             NodeRecord::FencingChanged {
                 node,
@@ -132,7 +146,7 @@ impl Nodes {
                 if !is_fenced {
                     broker.served_epoch = *epoch;
                 }
-                changed = Some(*node);
+                changed = Some((*node, Loss::Nothing));
             }
         }
         if had_voter && self.voters().next().is_none() {

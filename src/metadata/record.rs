@@ -2,7 +2,9 @@ use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
 use super::nodes::NodeRecord;
+use super::partition::{Candidate, Partition};
 use crate::io::archive;
+use crate::model::{NodeId, Offset, TopicPartition};
 
 /// One fact that changes the metadata. The metadata log is made of batches of these; a snapshot is one batch that builds the
 /// whole image.
@@ -50,11 +52,11 @@ pub enum MetadataRecord {
         /// Boxed: the largest kind sets the archived size of every record.
         partition: Box<PartitionRecord>,
     },
-    /// The ELR of a partition, which `PartitionChanged` empties. From layout version 3 on.
-    EligibleReplicasSet {
+    /// What only a partition with several copies has, and `PartitionChanged` empties. From layout version 3 on.
+    CopiesSet {
         topic_id: u128,
         index: i32,
-        elr: Vec<i32>,
+        copies: Box<CopiesRecord>,
     },
     /// From layout version 3 on.
     Node(Box<NodeRecord>),
@@ -67,6 +69,46 @@ pub struct PartitionRecord {
     pub leader: Option<i32>,
     pub leader_epoch: i32,
     pub partition_epoch: i32,
+}
+
+/// These fields of a [`Partition`].
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct CopiesRecord {
+    pub elr: Vec<NodeId>,
+    pub last_known: Vec<Candidate>,
+    pub successor: Option<NodeId>,
+    pub log_start: Offset,
+}
+
+impl MetadataRecord {
+    /// The records that make `partition` the state of `id`.
+    pub fn setting(
+        id: TopicPartition,
+        partition: &Partition,
+    ) -> impl Iterator<Item = Self> + use<> {
+        let changed = Self::PartitionChanged {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            partition: Box::new(partition.into()),
+        };
+        std::iter::once(changed).chain(Self::of_copies(id, partition))
+    }
+
+    pub(super) fn of_copies(id: TopicPartition, partition: &Partition) -> Option<Self> {
+        let copies = CopiesRecord {
+            elr: partition.elr.clone(),
+            last_known: partition.last_known.clone(),
+            successor: partition.successor,
+            log_start: partition.log_start,
+        };
+        (copies != CopiesRecord::default()).then(|| Self::CopiesSet {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            copies: Box::new(copies),
+        })
+    }
 }
 
 /// The version of the archived layout of `MetadataRecord`, kept beside it in every frame. Each version has more kinds of records; the

@@ -1,7 +1,9 @@
 //! What a broker tells the cluster at each start. These types are archived as they stand: see `MetadataRecord`.
 
 use super::member::DirectoryId;
+use super::partition::Loss;
 use crate::config::HostPort;
+use crate::io::planted::Planted;
 use crate::model::{BrokerEpoch, NodeId};
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -77,6 +79,15 @@ impl Registration {
 }
 
 impl Ending {
+    pub(super) fn loss(self) -> Loss {
+        match self {
+            Self::Clean | Self::Killed => Loss::Nothing,
+            Self::PowerLost if Planted::PowerLostStaysElectable.is_here() => Loss::Nothing,
+            Self::PowerLost => Loss::Something,
+            Self::NewDirectory => Loss::Everything,
+        }
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Clean => "clean",

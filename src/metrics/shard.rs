@@ -32,7 +32,7 @@ impl ShardFigures {
         Self {
             shard,
             writer: OnceLock::new(),
-            counters: Default::default(),
+            counters: std::array::from_fn(|_| SingleWriterU64::default()),
             gauges: Default::default(),
             deleted_segments: Default::default(),
             deleted_bytes: Default::default(),

@@ -43,7 +43,19 @@ impl fmt::Display for ShardId {
 }
 
 /// The id that a topic keeps for its whole life (KIP-516); a topic made again under the same name has a new one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
 pub struct TopicId(pub uuid::Uuid);
 
 impl TopicId {
@@ -109,7 +121,19 @@ impl fmt::Debug for TopicName {
 }
 
 /// The number of a partition in its topic, 0 up.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
 pub struct PartitionIndex(pub i32);
 
 impl fmt::Display for PartitionIndex {
@@ -119,7 +143,19 @@ impl fmt::Display for PartitionIndex {
 }
 
 /// A partition as the inside of the broker names it: by topic id, so that a deleted topic's name cannot be confused.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    Hash,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
 pub struct TopicPartition {
     pub topic: TopicId,
     pub partition: PartitionIndex,

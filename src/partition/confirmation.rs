@@ -2,7 +2,7 @@
 
 use crate::model::Offset;
 
-/// The end of the confirmed prefix. It never goes back. With one replica it is the high watermark too.
+/// The end of the confirmed prefix. It never goes back. It is a copy's durable end: what a follower acknowledges.
 ///
 /// ```text
 /// flush.messages = 1    every ack waits for an fdatasync that covers its batch

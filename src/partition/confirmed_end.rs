@@ -7,10 +7,13 @@ use std::collections::VecDeque;
 
 use crate::model::{LogMark, Offset};
 
+/// At the limit a batch counts as one with the batch before it: both are confirmed when the later one is.
+const UNCONFIRMED_ENDS_MAX: usize = 4096;
+
 #[derive(Debug)]
 pub struct ConfirmedEnd {
     end: LogMark,
-    /// The ends of the batches that are not confirmed, oldest first. Bounded by what a log lets wait for its writes.
+    /// The ends of the batches that are not confirmed, oldest first.
     unconfirmed: VecDeque<LogMark>,
 }
 
@@ -29,6 +32,7 @@ impl ConfirmedEnd {
 
     /// A batch was appended that ends at `end`.
     pub fn on_appended(&mut self, end: LogMark) {
+        self.unconfirmed.truncate(UNCONFIRMED_ENDS_MAX - 1);
         self.unconfirmed.push_back(end);
     }
 

@@ -1,28 +1,44 @@
-//! The leader's part of a replica: says up to where the log is confirmed, and who may be answered when it gets on.
+//! The leader's part of a replica: its followers, and who may be answered when the log gets on. It lasts one epoch.
 
-use crate::model::{LeaderEpoch, LogMark, Offset};
-use crate::partition::confirmation::Confirmation;
-use crate::partition::confirmed_end::ConfirmedEnd;
+use crate::io::clock::Monotonic;
+use crate::metadata::Partition;
+use crate::model::{LeaderEpoch, NodeId, Offset};
 use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
+use crate::partition::followers::Followers;
 use crate::partition::pending_acks::PendingAcks;
 
 /// What the metadata and the topic's settings tell a leader.
+#[derive(Clone, Copy, Debug)]
+pub struct Leadership<'a> {
+    pub state: &'a Partition,
+    pub min_in_sync_count: usize,
+    pub now: Monotonic,
+}
+
+/// Who must have a batch before it is confirmed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Leadership {
-    pub epoch: LeaderEpoch,
-    /// Replicas in sync, this one included.
-    pub in_sync_count: u32,
-    /// `flush.messages`
-    pub flush_messages: u64,
+pub enum Acks {
+    Leader,
+    All,
+}
+
+/// A leader that is about to end its epoch takes no more batches, so that its successor has all that it has confirmed.
+#[derive(Clone, Copy, Debug)]
+pub struct HandOver {
+    /// `None`: the broker stops, and nobody can follow it.
+    pub to: Option<NodeId>,
+    pub since: Monotonic,
 }
 
 /// `A` is handed back when a batch is confirmed, `W` when there is enough to read.
 pub struct Leader<A, W> {
     epoch: LeaderEpoch,
-    in_sync_count: u32,
-    confirmation: Confirmation,
-    confirmed_end: ConfirmedEnd,
-    acks: PendingAcks<A>,
+    /// Up to here a leader before may have confirmed.
+    inherited_end: Offset,
+    followers: Followers,
+    hand_over: Option<HandOver>,
+    acks_of_leader: PendingAcks<A>,
+    acks_of_all: PendingAcks<A>,
     waiters: FetchWaiters<W>,
 }
 
@@ -46,62 +62,53 @@ impl<A, W> Default for Progress<A, W> {
 }
 
 impl<A, W: WaitsForBytes> Leader<A, W> {
-    /// Leads a log that is confirmed as far as `confirmed_end` says.
-    pub fn new(leadership: Leadership, confirmed_end: ConfirmedEnd) -> Self {
+    pub(super) fn new(epoch: LeaderEpoch, inherited_end: Offset) -> Self {
         Self {
-            epoch: leadership.epoch,
-            in_sync_count: leadership.in_sync_count,
-            confirmation: Confirmation::new(leadership.flush_messages, confirmed_end.mark().offset),
-            confirmed_end,
-            acks: PendingAcks::default(),
+            epoch,
+            inherited_end,
+            followers: Followers::default(),
+            hand_over: None,
+            acks_of_leader: PendingAcks::default(),
+            acks_of_all: PendingAcks::default(),
             waiters: FetchWaiters::default(),
         }
-    }
-
-    /// The end of the role: how far it has confirmed, and everybody who still waits.
-    pub fn resign(mut self) -> (ConfirmedEnd, Progress<A, W>) {
-        let waiting = self.give_up();
-        (self.confirmed_end, waiting)
-    }
-
-    pub fn in_sync_count(&self) -> u32 {
-        self.in_sync_count
     }
 
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
 
-    /// Takes what has changed within its epoch.
-    pub fn renew(&mut self, leadership: Leadership) {
-        assert_eq!(leadership.epoch, self.epoch, "a new epoch has a new leader");
-        self.in_sync_count = leadership.in_sync_count;
-        self.confirmation
-            .set_flush_messages(leadership.flush_messages);
+    pub fn inherited_end(&self) -> Offset {
+        self.inherited_end
     }
 
-    /// The end of what consumers may see.
-    pub fn high_watermark(&self) -> Offset {
-        self.confirmation.confirmed()
+    pub fn followers(&self) -> &Followers {
+        &self.followers
     }
 
-    /// The same to the byte, at the end of a batch.
-    pub fn confirmed_end(&self) -> LogMark {
-        self.confirmed_end.mark()
+    pub fn followers_mut(&mut self) -> &mut Followers {
+        &mut self.followers
     }
 
-    /// A batch was appended that ends at `end`.
-    pub fn on_appended(&mut self, end: LogMark) {
-        self.confirmed_end.on_appended(end);
+    pub fn hand_over(&self) -> Option<HandOver> {
+        self.hand_over
     }
 
-    /// Has `token` handed back once `confirm_at` is confirmed; now, if it is already.
-    pub fn wait_for_ack(&mut self, confirm_at: Offset, token: A) -> Option<A> {
-        if confirm_at <= self.high_watermark() {
-            return Some(token);
+    /// There is no way back but a new epoch.
+    pub fn begin_hand_over(&mut self, to: Option<NodeId>, now: Monotonic) {
+        self.hand_over.get_or_insert(HandOver { to, since: now });
+    }
+
+    pub(super) fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) {
+        match acks {
+            Acks::Leader => self.acks_of_leader.push(confirm_at, token),
+            Acks::All => self.acks_of_all.push(confirm_at, token),
         }
-        self.acks.push(confirm_at, token);
-        None
+    }
+
+    /// Keeps the token of a batch that came during the hand-over until the role ends: then its producer can be told who leads.
+    pub fn hold(&mut self, token: A) {
+        self.acks_of_leader.push(Offset(i64::MAX), token);
     }
 
     /// Has `token` told of what consumers may see from now on, up to `room_bytes`, and handed back once it has enough.
@@ -109,25 +116,40 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         self.waiters.push(token, room_bytes);
     }
 
-    /// The log is written up to `written` and synced up to `synced`.
-    pub fn advance(&mut self, written: Offset, synced: Offset) -> Progress<A, W> {
-        if self.in_sync_count > 1 {
-            // The high watermark is the least durable end of all replicas in sync, and no follower has reported one.
-            return Progress::default();
-        }
-        let confirmed = self.confirmation.advance(written, synced);
-        let grown_bytes = self.confirmed_end.advance(confirmed.up_to);
+    /// Who may go on now that the log is `durable` here, and the high watermark has passed `grown_bytes` more.
+    pub(super) fn advance(
+        &mut self,
+        durable: Offset,
+        high_watermark: Offset,
+        grown_bytes: u64,
+    ) -> Progress<A, W> {
         Progress {
-            acks: self.acks.complete(confirmed.up_to).collect(),
+            acks: self
+                .acks_of_leader
+                .complete(durable)
+                .chain(self.acks_of_all.complete(high_watermark))
+                .collect(),
             waiters: self.waiters.on_grown(grown_bytes).collect(),
-            needs_sync: confirmed.needs_sync,
+            needs_sync: false,
+        }
+    }
+
+    /// Of the batches that wait for `acks`, those whose wait is over without them.
+    pub fn take_acks(&mut self, acks: Acks, is_over: impl Fn(&A) -> bool) -> Vec<A> {
+        match acks {
+            Acks::Leader => self.acks_of_leader.take_where(is_over),
+            Acks::All => self.acks_of_all.take_where(is_over),
         }
     }
 
     /// Everybody who waits, because nothing more will be confirmed here.
     pub fn give_up(&mut self) -> Progress<A, W> {
         Progress {
-            acks: self.acks.fail_all().collect(),
+            acks: self
+                .acks_of_leader
+                .fail_all()
+                .chain(self.acks_of_all.fail_all())
+                .collect(),
             waiters: self.waiters.fire_all().collect(),
             needs_sync: false,
         }

@@ -31,6 +31,18 @@ impl<T> PendingAcks<T> {
         self.waiting.drain(..done).map(|(_, token)| token)
     }
 
+    /// Those who wait no longer.
+    pub fn take_where(&mut self, is_over: impl Fn(&T) -> bool) -> Vec<T> {
+        if !self.waiting.iter().any(|(_, it)| is_over(it)) {
+            return Vec::new();
+        }
+        let over: VecDeque<_>;
+        (over, self.waiting) = std::mem::take(&mut self.waiting)
+            .into_iter()
+            .partition(|(_, it)| is_over(it));
+        over.into_iter().map(|(_, token)| token).collect()
+    }
+
     /// Everybody who waits, when the log can confirm nothing any more.
     pub fn fail_all(&mut self) -> impl Iterator<Item = T> {
         self.waiting.drain(..).map(|(_, token)| token)

@@ -1,25 +1,32 @@
 //! This broker's copy of a partition. The log and what is known of its producers outlive the role that the copy plays.
 
-use crate::model::{LogMark, Offset, TimestampMs};
+use crate::metadata::LogEnd;
+use crate::model::{LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
+use crate::partition::confirmation::Confirmation;
 use crate::partition::confirmed_end::ConfirmedEnd;
 use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::partition::leader::{Leader, Leadership, Progress};
+use crate::partition::follower::Follower;
+use crate::partition::leader::{Acks, Leader, Leadership, Progress};
 use crate::storage::appender::WriteId;
-use crate::storage::log::{Admission, Ahead, Log};
+use crate::storage::copied_run::CopiedRun;
+use crate::storage::log::{Admission, Ahead, Extent, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 
 pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
+    durable: Confirmation,
+    confirmed_end: ConfirmedEnd,
     role: Role<A, W>,
 }
 
 /// What the copy is for at present. Those who wait belong to the role, not to the log.
 enum Role<A, W> {
-    Leader(Leader<A, W>),
-    /// Before, between and after roles: nothing is appended, confirmed or shown. The next role starts from this high watermark.
-    Resigned(ConfirmedEnd),
+    Leader(Box<Leader<A, W>>),
+    Follower(Follower),
+    /// Before, between and after roles: nothing is appended, confirmed or shown.
+    Resigned,
 }
 
 /// The copy does not lead its partition.
@@ -39,6 +46,8 @@ pub enum Outcome {
     NotNow(Admission),
     /// Nothing has changed.
     NotLeader,
+    /// Nothing has changed, and nothing will in this epoch.
+    HandingOver,
     /// `confirm_at`: clients take this refusal as success, so it may be given only once that offset is confirmed.
     Refused {
         why: ProducerRefusal,
@@ -68,41 +77,59 @@ pub enum ProducerRefusal {
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
     /// A copy without a role, confirmed up to `high_watermark`.
-    pub fn new(log: Log, producers: ProducerState, high_watermark: LogMark) -> Self {
+    pub fn new(
+        log: Log,
+        producers: ProducerState,
+        high_watermark: LogMark,
+        flush_messages: u64,
+    ) -> Self {
         let mut confirmed_end = ConfirmedEnd::new(high_watermark);
         confirmed_end.on_appended(log.end());
         Self {
-            role: Role::Resigned(confirmed_end),
+            role: Role::Resigned,
+            durable: Confirmation::new(flush_messages, log.end().offset),
+            confirmed_end,
             log,
             producers,
         }
     }
 
+    pub fn set_flush_messages(&mut self, flush_messages: u64) {
+        self.durable.set_flush_messages(flush_messages);
+    }
+
     /// Leads from the high watermark on that it has, or continues to lead. Panics if it leads in another epoch: it resigns first.
-    pub fn lead(&mut self, leadership: Leadership) -> Progress<A, W> {
-        self.role = Role::Leader(match self.take_role() {
-            Role::Resigned(confirmed_end) => Leader::new(leadership, confirmed_end),
-            Role::Leader(mut leader) => {
-                leader.renew(leadership);
-                leader
-            }
-        });
-        self.progress()
+    pub fn lead(&mut self, leadership: Leadership<'_>) {
+        let (state, own) = (leadership.state, self.durable_end());
+        if self.leader().is_err() {
+            let inherited_end = if state.is_replicated() {
+                self.log.end().offset
+            } else {
+                self.high_watermark()
+            };
+            self.role = Role::Leader(Box::new(Leader::new(state.leader_epoch, inherited_end)));
+        }
+        let leader = self.leader_mut().expect("it leads now");
+        assert_eq!(
+            state.leader_epoch,
+            leader.epoch(),
+            "a new epoch has a new leader"
+        );
+        leader.followers_mut().renew(leadership, own);
+    }
+
+    /// Panics unless it has resigned.
+    pub fn follow(&mut self, follower: Follower) {
+        assert!(matches!(self.role, Role::Resigned), "one role at a time");
+        self.role = Role::Follower(follower);
     }
 
     /// Ends its role, and hands back everybody who waited for it. Writes under way continue.
     pub fn resign(&mut self) -> Progress<A, W> {
-        let (confirmed_end, waiting) = match self.take_role() {
-            Role::Leader(leader) => leader.resign(),
-            Role::Resigned(confirmed_end) => (confirmed_end, Progress::default()),
-        };
-        self.role = Role::Resigned(confirmed_end);
-        waiting
-    }
-
-    fn take_role(&mut self) -> Role<A, W> {
-        let between = Role::Resigned(ConfirmedEnd::new(self.confirmed_end()));
-        std::mem::replace(&mut self.role, between)
+        match std::mem::replace(&mut self.role, Role::Resigned) {
+            Role::Leader(mut leader) => leader.give_up(),
+            Role::Follower(_) | Role::Resigned => Progress::default(),
+        }
     }
 
     pub fn log(&self) -> &Log {
@@ -124,14 +151,14 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     pub fn leader(&self) -> Result<&Leader<A, W>, NotLeader> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
-            Role::Resigned(_) => Err(NotLeader),
+            Role::Follower(_) | Role::Resigned => Err(NotLeader),
         }
     }
 
     pub fn leader_mut(&mut self) -> Result<&mut Leader<A, W>, NotLeader> {
         match &mut self.role {
             Role::Leader(leader) => Ok(leader),
-            Role::Resigned(_) => Err(NotLeader),
+            Role::Follower(_) | Role::Resigned => Err(NotLeader),
         }
     }
 
@@ -140,12 +167,96 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.confirmed_end().offset
     }
 
+    /// The same for a client. `None`: a leader before may have told of a higher one (KIP-207).
+    pub fn settled_high_watermark(&self) -> Option<Offset> {
+        Some(self.high_watermark()).filter(|it| {
+            self.leader()
+                .is_ok_and(|leader| *it >= leader.inherited_end())
+        })
+    }
+
     /// The high watermark to the byte.
     pub fn confirmed_end(&self) -> LogMark {
-        match &self.role {
-            Role::Leader(leader) => leader.confirmed_end(),
-            Role::Resigned(confirmed_end) => confirmed_end.mark(),
+        self.confirmed_end.mark()
+    }
+
+    /// Up to where this copy has the log as `flush.messages` asks.
+    pub fn durable_end(&self) -> Offset {
+        self.durable.confirmed()
+    }
+
+    pub fn log_end(&self) -> LogEnd {
+        self.end_before(self.log.end().offset)
+    }
+
+    /// Of what the log holds below `offset`.
+    pub fn end_before(&self, offset: Offset) -> LogEnd {
+        // Where all below is deleted, the entry at the log's start is what is left of that epoch.
+        let last = offset.plus(-1).max(self.log.start());
+        LogEnd {
+            epoch: self
+                .log
+                .epochs()
+                .epoch_of(last)
+                .unwrap_or(LeaderEpoch::UNKNOWN),
+            offset,
         }
+    }
+
+    pub fn follower(&self) -> Option<Follower> {
+        match self.role {
+            Role::Follower(follower) => Some(follower),
+            Role::Leader(_) | Role::Resigned => None,
+        }
+    }
+
+    /// The leader has accepted this log, and has this high watermark.
+    pub fn hear_leader(&mut self, high_watermark: Offset) {
+        if let Role::Follower(follower) = &mut self.role {
+            follower.hear(high_watermark);
+            self.raise_high_watermark();
+        }
+    }
+
+    /// Appends what the leader has sent; hands it back where the log has no room yet.
+    pub fn append_copied(
+        &mut self,
+        run: CopiedRun,
+        now: TimestampMs,
+        now_ns: u64,
+    ) -> Result<(), CopiedRun> {
+        assert!(self.follower().is_some(), "only a follower copies");
+        if self.log.admission(run.extent(), now) != Admission::Now {
+            return Err(run);
+        }
+        self.log.append_copied(run, now, |header, end| {
+            self.confirmed_end.on_appended(end);
+            if let Some(producer) = ProducerBatch::of(header) {
+                self.producers.record(
+                    &producer,
+                    header.base_offset,
+                    header.last_offset(),
+                    header.max_timestamp,
+                    now_ns,
+                );
+            }
+        });
+        Ok(())
+    }
+
+    /// Has `token` handed back once `acks` have the log up to `confirm_at`; now, if they have. Panics unless it leads.
+    pub fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) -> Option<A> {
+        let reached = match acks {
+            Acks::Leader => self.durable_end(),
+            Acks::All => self.high_watermark(),
+        };
+        if confirm_at <= reached {
+            return Some(token);
+        }
+        self.leader_mut()
+            .expect("only a leader judges a batch")
+            .wait_for_ack(acks, confirm_at, token);
+        None
     }
 
     /// Appends a checked batch, unless its producer's state refuses it or the log has no room yet.
@@ -153,6 +264,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let Role::Leader(leader) = &mut self.role else {
             return Outcome::NotLeader;
         };
+        if leader.hand_over().is_some() {
+            return Outcome::HandingOver;
+        }
         let header = batch.header();
         let producer = ProducerBatch::of(header);
         if let Some(producer) = &producer {
@@ -195,14 +309,14 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                 }
             }
         }
-        match self.log.admission(header, now) {
+        match self.log.admission(Extent::of(header), now) {
             Admission::Now => {}
             not_now => return Outcome::NotNow(not_now),
         }
         let appended = self
             .log
             .append(batch.valid(), batch.bytes(), leader.epoch(), now);
-        leader.on_appended(self.log.end());
+        self.confirmed_end.on_appended(self.log.end());
         if let Some(producer) = &producer {
             let timestamp = header.max_timestamp;
             self.producers.record(
@@ -240,10 +354,29 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.progress()
     }
 
-    fn progress(&mut self) -> Progress<A, W> {
-        let (written, synced) = (self.log.written().offset, self.log.synced().offset);
-        self.leader_mut()
-            .map(|leader| leader.advance(written, synced))
-            .unwrap_or_default()
+    /// To be called after whatever may have moved the high watermark.
+    pub fn progress(&mut self) -> Progress<A, W> {
+        let durable = self
+            .durable
+            .advance(self.log.written().offset, self.log.synced().offset);
+        let grown_bytes = self.raise_high_watermark();
+        let high_watermark = self.high_watermark();
+        let done = self
+            .leader_mut()
+            .map(|it| it.advance(durable.up_to, high_watermark, grown_bytes));
+        Progress {
+            needs_sync: durable.needs_sync,
+            ..done.unwrap_or_default()
+        }
+    }
+
+    /// By how many bytes.
+    fn raise_high_watermark(&mut self) -> u64 {
+        let confirmed = match &self.role {
+            Role::Leader(leader) => leader.followers().confirmed_of(self.durable_end()),
+            Role::Follower(follower) => follower.confirmed_of(self.durable_end()),
+            Role::Resigned => None,
+        };
+        confirmed.map_or(0, |it| self.confirmed_end.advance(it))
     }
 }

@@ -33,7 +33,7 @@ pub(super) struct Acceptor {
     connections: RefCell<BTreeMap<u64, Open>>,
     unfinished_bytes: Cell<usize>,
     shards: RefCell<Vec<ForeignSender<ShardStream>>>,
-    /// For the connections that were passed on to shards.
+    /// For the connections that were passed on to shards: `connections_max` for each shard. One more is refused.
     shard_streams: DescriptorShare,
 }
 
@@ -51,7 +51,7 @@ impl Acceptor {
             connections: RefCell::default(),
             unfinished_bytes: Cell::new(0),
             shards: RefCell::default(),
-            shard_streams: DescriptorShare::new(connections_max),
+            shard_streams: DescriptorShare::new(usize::MAX),
         })
     }
 
@@ -101,19 +101,19 @@ impl Acceptor {
         let end = match self.read_hello(&mut reader, source).await {
             Ok(Hello {
                 target: Target::Shard(shard),
-                ..
+                from,
             }) => {
                 let lane = self.shards.borrow().get(usize::from(shard)).cloned();
-                if let Some((lane, place)) = lane.zip(self.shard_streams.take(self.connections_max))
-                {
+                let streams_max = self.shards.borrow().len() * self.connections_max;
+                if let Some((lane, place)) = lane.zip(self.shard_streams.take(streams_max)) {
                     self.connections.borrow_mut().remove(&number);
                     if let Ok(socket) = reader.release(writer) {
                         // Where the lane is full the connection is closed, and the peer comes again.
                         drop(lane.try_send(ShardStream::new(
                             socket,
                             place,
+                            from,
                             self.local.identity().incarnation,
-                            self.refusals.clone(),
                         )));
                     }
                     return;

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use super::refusal::Refusal;
 use crate::config::HostPort;
-use crate::metadata::{ClusterId, DirectoryId, Member, Registration, Seat};
+use crate::metadata::{ClusterId, DirectoryId, Member, MetadataImage, Registration, Seat};
 use crate::model::{BrokerEpoch, NodeId};
 
 /// The longest name of a host (RFC 1035).
@@ -44,6 +44,21 @@ pub struct Identity {
 }
 
 impl Identity {
+    /// The process that is registered as this broker.
+    pub fn of_broker(node: NodeId, image: &MetadataImage) -> Option<Self> {
+        let (member, broker) = (image.nodes().member(node)?, image.nodes().broker(node)?);
+        Some(Self {
+            cluster: Some(image.cluster_id()),
+            node,
+            directory: broker.directory,
+            incarnation: broker.incarnation,
+            last_epoch: broker.epoch,
+            epoch: Some(broker.epoch),
+            address: member.address.clone(),
+            may_vote: member.may_vote,
+        })
+    }
+
     pub fn as_member(&self, seat: Seat) -> Member {
         Member {
             node: self.node,

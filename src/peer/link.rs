@@ -11,11 +11,11 @@ use futures_lite::future;
 use rkyv::util::AlignedVec;
 
 use super::frame::{FrameKind, PIECE_BYTES};
-use super::hello::{Hello, Target, Verdict};
+use super::hello::{Hello, Target};
 use super::local::{LocalEnd, PeerEvent};
 use super::message::PeerMessage;
-use super::refusal::Refusal;
-use super::stream::{StreamEnd, read_frame, write_frame};
+
+use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, read_frame, write_frame};
 use crate::config::HostPort;
 use crate::io::event::Signal;
 use crate::io::executor::{sleep, timeout};
@@ -25,8 +25,6 @@ use crate::io::{archive, blocking};
 
 /// While so much waits for a peer, further messages to it are dropped.
 const QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;
-
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Attempts in a row after which the log says so, once.
 const FAILURES_UNTIL_TOLD: u64 = 20;
@@ -157,10 +155,9 @@ impl Link {
             from: self.local.identity().clone(),
             target: Target::Raft,
         };
-        write_frame(writer, FrameKind::Hello, &archive::encode(&hello)).await?;
-        let (_, body) = read_frame(reader, &[FrameKind::Verdict]).await?;
-        let verdict: Verdict = archive::decode(&body).map_err(Refusal::body)?;
-        self.local.tell(PeerEvent::Reached(&self.address, verdict?));
+        let incarnation = greet(reader, writer, &hello).await?;
+        self.local
+            .tell(PeerEvent::Reached(&self.address, incarnation));
         Ok(())
     }
 

@@ -8,7 +8,7 @@ use crate::model::{BrokerEpoch, NodeId};
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum PeerMessage {
     Heartbeat(Heartbeat),
-    HeartbeatAnswer(HeartbeatAnswer),
+    HeartbeatAnswer(HeartbeatAnswer, Option<Heard>),
     /// To an empty node: an image in which it is a member.
     Welcome(Snapshot),
     /// To the process of this incarnation, which may not be the one that listens at its address.
@@ -26,6 +26,23 @@ pub struct Heartbeat {
     pub serves_in: Option<BrokerEpoch>,
     /// Of its image.
     pub version: ImageVersion,
+    /// By its own monotonic clock.
+    pub sent_ns: u64,
+}
+
+/// A member's word that it has heard a heartbeat. Leases rest on these.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Heard {
+    /// Of the heartbeat.
+    pub incarnation: u128,
+    pub sent_ns: u64,
+    /// Of who answers.
+    pub term: u64,
+    pub session_timeout_ms: u64,
+    /// From the leader: its last entry, committed or not.
+    pub last_entry: Option<ImageVersion>,
+    /// To the leader: how long ago each node's last heartbeat came.
+    pub silences_ms: Vec<(NodeId, u64)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]

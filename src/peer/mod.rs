@@ -7,6 +7,8 @@
 //! After a crash: nothing here survives.
 
 mod acceptor;
+pub mod copy_message;
+mod flow;
 pub mod frame;
 mod hello;
 mod link;
@@ -17,12 +19,14 @@ mod refusal;
 mod shard_stream;
 mod stream;
 
+pub use flow::{Flow, Inflow, Outflow, UntilEnd};
 pub use hello::{Hello, Identity, Target, Verdict};
 pub use local::{PeerEvent, Sender};
 pub use message::{
-    Entry, Heartbeat, HeartbeatAnswer, LeaderReport, MemberProgress, PeerMessage, Proposal,
+    Entry, Heard, Heartbeat, HeartbeatAnswer, LeaderReport, MemberProgress, PeerMessage, Proposal,
     RaftKind, RaftMessage, Snapshot,
 };
 pub use network::PeerNetwork;
 pub use refusal::{Refusal, RefusalCounts};
 pub use shard_stream::ShardStream;
+pub use stream::StreamEnd;

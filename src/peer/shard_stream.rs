@@ -1,44 +1,91 @@
-//! A peer's connection whose hello named a shard.
+//! How a connection between two shards comes about.
 
+use std::net::IpAddr;
+
+use super::flow::Flow;
+use super::hello::{Hello, Identity, Target};
 use super::refusal::RefusalCounts;
-use super::stream::{StreamEnd, read_frame, write_verdict};
+use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, write_verdict};
+use crate::config::HostPort;
+use crate::io::blocking;
 use crate::io::descriptors::DescriptorPlace;
-use crate::io::net::Accepted;
+use crate::io::executor::timeout;
+use crate::io::net::{self, Accepted, Connection};
+use crate::metrics::ShardMetrics;
+use crate::model::ShardId;
 
-/// On its way to that shard's executor, with the hello read and not answered.
+/// A follower's connection on its way to the shard that its hello has named; that is read, and not answered.
 pub struct ShardStream {
     socket: Accepted,
-    _place: DescriptorPlace,
+    place: DescriptorPlace,
+    from: Identity,
     incarnation: u128,
-    refusals: RefusalCounts,
 }
 
 impl ShardStream {
     pub(super) fn new(
         socket: Accepted,
         place: DescriptorPlace,
+        from: Identity,
         incarnation: u128,
-        refusals: RefusalCounts,
     ) -> Self {
         Self {
             socket,
-            _place: place,
+            place,
+            from,
             incarnation,
-            refusals,
         }
     }
 
-    /// Answers the hello from the executor that calls. Partitions are not replicated, so this version of the protocol has no frame that may
-    /// follow: completes when the peer closes, falls silent or sends one.
-    pub async fn serve(self) {
+    /// Answers the hello from the executor that calls, and has `serve` do the rest.
+    pub async fn serve(
+        self,
+        metrics: &ShardMetrics,
+        refusals: &RefusalCounts,
+        serve: impl AsyncFnOnce(Identity, Flow) -> StreamEnd,
+    ) {
         let source = self.socket.peer_addr().ip();
-        let (mut reader, mut writer) = self.socket.into_connection().split();
+        let (reader, mut writer) = self.socket.into_connection().split();
         if write_verdict(&mut writer, Ok(self.incarnation))
             .await
             .is_ok()
-            && let Err(StreamEnd::Refused(refusal)) = read_frame(&mut reader, &[]).await
+            && let StreamEnd::Refused(refusal) =
+                serve(self.from, Flow::new(reader, writer, metrics)).await
         {
-            self.refusals.note(source, &refusal);
+            refusals.note(source, &refusal);
         }
+        drop(self.place);
+    }
+
+    /// The other end: completes when that shard of the node at `to` has answered.
+    pub async fn connect(
+        from: Identity,
+        to: HostPort,
+        shard: ShardId,
+        metrics: &ShardMetrics,
+    ) -> Result<Flow, StreamEnd> {
+        let addresses = match to.host.parse::<IpAddr>() {
+            Ok(ip) => vec![(ip, to.port).into()],
+            Err(_) => blocking::run(move || net::resolve(&to.host, to.port))
+                .await
+                .unwrap_or_default(),
+        };
+        for address in addresses {
+            if let Ok(Ok(connection)) = timeout(CONNECT_TIMEOUT, Connection::connect(address)).await
+            {
+                let (mut reader, mut writer) = connection.split();
+                greet(
+                    &mut reader,
+                    &mut writer,
+                    &Hello {
+                        from,
+                        target: Target::Shard(shard.0),
+                    },
+                )
+                .await?;
+                return Ok(Flow::new(reader, writer, metrics));
+            }
+        }
+        Err(StreamEnd::Closed)
     }
 }

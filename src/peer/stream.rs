@@ -4,18 +4,20 @@ use std::io::IoSlice;
 use std::time::Duration;
 
 use super::frame::{FrameKind, HEADER_BYTES, Header, header_of};
-use super::hello::Verdict;
+use super::hello::{Hello, Verdict};
 use super::refusal::Refusal;
 use crate::io::archive;
 use crate::io::executor::timeout;
 use crate::io::net::{Reader, Writer};
 
 /// A connection on which no whole frame arrives or leaves for so long is closed.
-const SILENCE_MAX: Duration = Duration::from_secs(3);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);
+
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Why a connection is over.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum StreamEnd {
+pub enum StreamEnd {
     #[error("the connection was closed, or fell silent")]
     Closed,
     #[error(transparent)]
@@ -53,6 +55,18 @@ pub(super) async fn write_frame(
         Ok(Ok(())) => Ok(()),
         Ok(Err(_)) | Err(_) => Err(StreamEnd::Closed),
     }
+}
+
+/// Completes with the incarnation of who listens.
+pub(super) async fn greet(
+    reader: &mut Reader,
+    writer: &mut Writer,
+    hello: &Hello,
+) -> Result<u128, StreamEnd> {
+    write_frame(writer, FrameKind::Hello, &archive::encode(hello)).await?;
+    let (_, body) = read_frame(reader, &[FrameKind::Verdict]).await?;
+    let verdict: Verdict = archive::decode(&body).map_err(Refusal::body)?;
+    Ok(verdict?)
 }
 
 pub(super) async fn write_verdict(writer: &mut Writer, verdict: Verdict) -> Result<(), StreamEnd> {

@@ -422,6 +422,16 @@ const DESCRIBE_QUORUM: &[Field] = &[array(
     ]),
 )];
 
+const ELECT_LEADERS: &[Field] = &[
+    field("ElectionType", INT8).since(1),
+    array(
+        "TopicPartitions",
+        &Kind::Struct(&[field("Topic", Kind::String), array("Partitions", &INT32)]),
+    )
+    .nullable(),
+    field("TimeoutMs", INT32),
+];
+
 const UNREGISTER_BROKER: &[Field] = &[field("BrokerId", INT32)];
 
 const ADD_RAFT_VOTER: &[Field] = &[
@@ -500,6 +510,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DescribeLogDirs, 2, DESCRIBE_LOG_DIRS),
     request(ApiKey::CreatePartitions, 2, CREATE_PARTITIONS),
     request(ApiKey::DeleteGroups, 2, DELETE_GROUPS),
+    request(ApiKey::ElectLeaders, 2, ELECT_LEADERS),
     request(
         ApiKey::IncrementalAlterConfigs,
         1,

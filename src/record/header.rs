@@ -143,6 +143,28 @@ pub struct RecordBatchHeader {
 }
 
 impl RecordBatchHeader {
+    /// A whole batch without records, which stands for `offset_count` offsets that compaction has emptied.
+    pub fn filler(base_offset: Offset, offset_count: i32, leader_epoch: LeaderEpoch) -> Self {
+        let header = Self {
+            base_offset,
+            batch_length: BATCH_LENGTH_MIN,
+            leader_epoch,
+            crc: 0,
+            attributes: Attributes(0),
+            last_offset_delta: offset_count - 1,
+            base_timestamp: TimestampMs::NONE,
+            max_timestamp: TimestampMs::NONE,
+            producer_id: ProducerId(-1),
+            producer_epoch: ProducerEpoch(-1),
+            base_sequence: Sequence(-1),
+            record_count: 0,
+        };
+        Self {
+            crc: crc32c_append(0, &header.to_array()[CRC_COVERS_FROM..]),
+            ..header
+        }
+    }
+
     /// Reads the header at the start of `bytes`. The rest of the batch need not be there; nothing but the shape of the header is
     /// checked: a length that can hold a header, and the magic.
     pub fn parse(bytes: &[u8]) -> Result<Self, HeaderError> {

@@ -1,6 +1,7 @@
 //! What one core asks of the core that owns a partition. It carries ids and record bytes, no versions and no Kafka errors.
 
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use smallvec::SmallVec;
@@ -11,6 +12,7 @@ use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
 use crate::metadata::{MetadataUpdate, MetadataVersion};
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use crate::partition::leader::Acks;
 use crate::partition::replica::{NotLeader, ProducerRefusal};
 use crate::record::InvalidBatch;
 use crate::shard::call::{CallSlot, ReplyTo};
@@ -46,6 +48,8 @@ pub enum Command {
     Producers(Vec<TopicPartition>, ReplyTo<Vec<ProducersReply>>),
     Groups(Vec<GroupItem>, ReplyTo<Vec<GroupReply>>),
     ApplyMetadata(MetadataUpdate, ReplyTo<MetadataApplied>),
+    /// The broker is about to stop. Answered when other brokers lead what they can, or after a while.
+    HandOver(ReplyTo<()>),
     /// Flush and checkpoint everything; nothing is appended afterwards.
     Stop(ReplyTo<Result<(), String>>),
 }
@@ -81,9 +85,15 @@ pub enum PartitionError {
     Producer(ProducerRefusal),
     #[error("{in_sync_count} replicas are in sync; min.insync.replicas is {needed_count}")]
     NotEnoughReplicas {
-        in_sync_count: u32,
-        needed_count: u32,
+        in_sync_count: usize,
+        needed_count: usize,
     },
+    #[error("it is appended, but too few replicas are in sync by now")]
+    NotEnoughReplicasAfterAppend,
+    #[error("it is under way, but not confirmed within its time")]
+    TimedOut,
+    #[error("the leader is new, and its high watermark may be lower than that of the one before")]
+    OffsetNotAvailable,
     #[error("the disk is filled up to {}: nothing is appended until space is freed", .0.setting())]
     NoRoom(Room),
     #[error("the disk is full: {0}")]
@@ -112,6 +122,9 @@ impl From<NotLeader> for PartitionError {
 #[derive(Debug)]
 pub struct AppendRequest {
     pub items: Vec<AppendItem>,
+    pub acks: Acks,
+    /// How long to wait for followers.
+    pub timeout: Duration,
     /// When it was dispatched, on the clock that all cores share.
     pub sent_at: Monotonic,
 }
@@ -121,8 +134,6 @@ pub struct AppendItem {
     pub partition: TopicPartition,
     /// The `records` field of the produce request, as it came.
     pub records: Bytes,
-    /// acks=all: refused while fewer replicas are in sync than `min.insync.replicas`.
-    pub needs_all: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -170,6 +181,7 @@ pub struct ReadItem {
 
 #[derive(Debug)]
 pub struct ReadDone {
+    /// `Offset::UNKNOWN` while a leader before may have told of a higher one.
     pub high_watermark: Offset,
     pub log_start: Offset,
     /// Whole batches, in pieces that are not copied.

@@ -6,13 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::config::BrokerConfig;
+use crate::controller::{ClusterWatch, ControllerClient};
 use crate::io::chunk::ChunkPool;
 use crate::io::clock::Clock;
 use crate::metadata::MetadataImage;
 use crate::metrics::{Counter, Gauge, ShardMetrics};
-use crate::model::{ShardId, TimestampMs};
+use crate::model::{NodeId, ShardId, TimestampMs};
 use crate::record::InflateBounds;
+use crate::shard::attention::Attention;
 use crate::shard::cache_budget::CacheBudget;
+use crate::shard::lease::ShardLease;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
 use crate::shard::retention_clock::{ClockStep, RetentionClock};
@@ -23,6 +26,8 @@ use crate::storage::reading::read_ahead::ReadAhead;
 /// What a shard is made of besides its partitions.
 pub struct ShardSetup {
     pub router: Router,
+    pub controller: ControllerClient,
+    pub cluster: ClusterWatch,
     pub clock: Clock,
     pub metrics: ShardMetrics,
     pub log_dir: LogDir,
@@ -43,6 +48,13 @@ pub struct ShardContext {
     log_dir: LogDir,
     config: RefCell<Arc<BrokerConfig>>,
     image: RefCell<Arc<MetadataImage>>,
+    newest_image: RefCell<Arc<MetadataImage>>,
+    me: NodeId,
+    controller: ControllerClient,
+    cluster: ClusterWatch,
+    lease: ShardLease,
+    new_roles: Attention,
+    reviews: Attention,
     memory: MemoryShare,
     pool: ChunkPool,
     files: OpenFiles,
@@ -62,6 +74,13 @@ impl ShardContext {
         let files = OpenFiles::new(setup.open_files_max, clock.clone());
         Rc::new(Self {
             router: setup.router,
+            newest_image: RefCell::new(setup.image.clone()),
+            me: setup.config.node_id,
+            controller: setup.controller,
+            cluster: setup.cluster,
+            lease: ShardLease::default(),
+            new_roles: Attention::default(),
+            reviews: Attention::default(),
             retention_clock: RefCell::default(),
             log_dir: setup.log_dir,
             config: RefCell::new(setup.config),
@@ -121,6 +140,55 @@ impl ShardContext {
 
     pub(super) fn set_image(&self, image: Arc<MetadataImage>) {
         *self.image.borrow_mut() = image;
+    }
+
+    /// What roles go by. It is ahead of `image` while directories are made or removed, for which no failover waits.
+    pub fn newest_image(&self) -> Arc<MetadataImage> {
+        self.newest_image.borrow().clone()
+    }
+
+    pub(super) fn set_newest_image(&self, image: Arc<MetadataImage>) {
+        *self.newest_image.borrow_mut() = image;
+    }
+
+    pub(super) fn me(&self) -> NodeId {
+        self.me
+    }
+
+    pub(super) fn controller(&self) -> &ControllerClient {
+        &self.controller
+    }
+
+    pub(super) fn cluster(&self) -> &ClusterWatch {
+        &self.cluster
+    }
+
+    /// The lease, renewed if it has run out.
+    pub(super) fn holds_lease(&self) -> bool {
+        let now = self.clock.monotonic();
+        if !self.lease.holds(now) {
+            self.renew_lease();
+        }
+        self.lease.holds(now)
+    }
+
+    pub(super) fn renew_lease(&self) {
+        self.lease
+            .renew(&self.cluster, self.newest_image.borrow().version());
+    }
+
+    pub(super) fn is_deserted(&self) -> bool {
+        self.lease.is_deserted()
+    }
+
+    /// Replicated partitions whose state in the image has changed, for the streams.
+    pub(super) fn new_roles(&self) -> &Attention {
+        &self.new_roles
+    }
+
+    /// Those about which there may be something to ask of the controller.
+    pub(super) fn reviews(&self) -> &Attention {
+        &self.reviews
     }
 
     pub(super) fn files(&self) -> &OpenFiles {

@@ -10,6 +10,8 @@ pub struct MemoryShare {
     pub free_buffers_bytes: usize,
     /// Requests that were received and not yet answered. At the limit connections are not read.
     pub request_bytes: usize,
+    /// Batches of leaders that are on their way or not durable yet. At the limit leaders send no more.
+    pub copy_bytes: usize,
     /// Replies that are not sent yet.
     pub reply_bytes: usize,
     /// Consumer groups. At the limit a commit or a join that needs more is refused.

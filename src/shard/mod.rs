@@ -5,19 +5,22 @@
 //! messages. After a crash: its partitions' directories; what it held in memory was not confirmed.
 //!
 //! `runtime` executes commands with the `parts`. These stand in folders, of which each uses only those before it: `hosted`, `write`, `read`,
-//! `upkeep`, `groups`, `lifecycle`.
+//! `upkeep`, `groups`, `lifecycle`, `copies`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
+mod attention;
 pub mod cache_budget;
 pub mod call;
 mod check_slots;
 pub mod command;
 pub mod context;
+mod copies;
 pub mod disk_guard;
 mod groups;
 mod hosted;
 mod housekeeping;
+mod lease;
 pub mod lifecycle;
 pub mod log_dir;
 pub mod long_poll;

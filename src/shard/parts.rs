@@ -4,6 +4,10 @@ use std::rc::Rc;
 
 use crate::shard::command::PartitionError;
 use crate::shard::context::{ShardContext, ShardSetup};
+use crate::shard::copies::cutter::Cutter;
+use crate::shard::copies::feeds::Feeds;
+use crate::shard::copies::review::Review;
+use crate::shard::copies::sources::Sources;
 use crate::shard::groups::host::GroupHost;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::partition::HostedPartition;
@@ -52,6 +56,10 @@ pub struct Parts {
     pub hosting: Rc<Hosting>,
     pub truncator: Rc<Truncator>,
     pub applier: Rc<MetadataApplier>,
+    pub cutter: Rc<Cutter>,
+    pub feeds: Rc<Feeds>,
+    pub sources: Rc<Sources>,
+    pub review: Rc<Review>,
 }
 
 impl Parts {
@@ -80,13 +88,19 @@ impl Parts {
         let cleaner = Cleaner::new(&context, &table, &checkpointer, &preparer, &swapper);
 
         let groups = GroupHost::new(&context, &table, &intake);
-        let roles = Roles::new(&context, &replies, &syncer, &activity, &groups);
+        let roles = Roles::new(&context, &replies, &syncer, &activity, &retention, &groups);
         let hosting = Hosting::new(
             &context, &table, &cache, &syncer, &activity, &roles, &strays,
         );
         let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &checkpointer, &hosting);
         let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
+        let cutter = Cutter::new(&context, &table, &hosting, &truncator);
+        let feeds = Feeds::new(&context, &table, &syncer);
+        let sources = Sources::new(&context, &table, &intake, &cutter, &feeds);
+        let review = Review::new(
+            &context, &table, &replies, &syncer, &retention, &cutter, &feeds,
+        );
         Rc::new(Self {
             context,
             table,
@@ -109,12 +123,26 @@ impl Parts {
             hosting,
             truncator,
             applier,
+            cutter,
+            feeds,
+            sources,
+            review,
         })
     }
 
     /// Completes when every partition's appended batches are on disk, synced and checkpointed.
     pub async fn stop(&self) -> Result<(), String> {
         self.context.set_stopping();
+        for partition in self.table.all() {
+            let hands_over = partition
+                .replica
+                .borrow()
+                .leader()
+                .is_ok_and(|it| it.hand_over().is_some());
+            if hands_over || partition.is_replicated.get() {
+                self.roles.resign(&partition, &PartitionError::Stopping);
+            }
+        }
         self.groups.stop().await;
         let mut first_failure = Ok(());
         for partition in self.table.all() {

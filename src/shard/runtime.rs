@@ -11,9 +11,11 @@ use crate::io::{executor, exercise};
 use crate::metadata::MetadataImage;
 use crate::metrics::ShardMetrics;
 use crate::model::ShardId;
+use crate::peer::ShardStream;
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{Command, Message, PartitionError, UnopenedPartition};
 use crate::shard::context::ShardSetup;
+use crate::shard::copies::scrubber::Scrubber;
 use crate::shard::housekeeping::Housekeeping;
 use crate::shard::lifecycle::opening::RecoveredPartition;
 use crate::shard::lifecycle::test_role::TestRole;
@@ -56,6 +58,10 @@ impl Shard {
         executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();
+        executor::spawn_local(parts.cutter.clone().run()).detach();
+        executor::spawn_local(parts.sources.clone().run()).detach();
+        executor::spawn_local(parts.review.clone().run()).detach();
+        executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
         if parts.context.is_first() {
             executor::spawn_local(DiskWatch::new(&parts.context).run()).detach();
         }
@@ -89,6 +95,11 @@ impl Shard {
         } else {
             self.router().send(owner, Message::Command(command));
         }
+    }
+
+    /// Takes the connection of a follower.
+    pub fn feed(&self, stream: ShardStream) {
+        executor::spawn_local(self.parts.feeds.clone().serve(stream)).detach();
     }
 
     /// Takes what another core sent.
@@ -134,6 +145,14 @@ impl Shard {
                 self.answer_each(items, reply, async |parts, (id, before)| {
                     parts.retention.delete_before(id, before).await
                 })
+            }
+            Command::HandOver(reply) => {
+                let parts = parts.clone();
+                executor::spawn_local(async move {
+                    parts.review.hand_overs().leave().await;
+                    parts.context.router().answer(reply, ());
+                })
+                .detach();
             }
             Command::Stop(reply) => {
                 let parts = parts.clone();
@@ -195,6 +214,11 @@ impl Shard {
 
     pub fn config(&self) -> Arc<BrokerConfig> {
         self.parts.context.config()
+    }
+
+    /// For who leads what; its topics may not be open yet.
+    pub fn newest_image(&self) -> Arc<MetadataImage> {
+        self.parts.context.newest_image()
     }
 
     pub fn image(&self) -> Arc<MetadataImage> {

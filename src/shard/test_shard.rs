@@ -10,6 +10,7 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::config::BrokerConfig;
+use crate::controller::{ClusterWatch, ControllerClient};
 use crate::io::clock::{Clock, Monotonic};
 use crate::io::simulation::{TestDisk, run_alone};
 use crate::io::{dir, executor, fs, mesh, random};
@@ -18,6 +19,7 @@ use crate::metadata::{
 };
 use crate::metrics::{MetricsRegistry, ShardFigures};
 use crate::model::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId};
+use crate::partition::leader::Acks;
 use crate::record::encode::BatchBuilder;
 use crate::record::header::RecordBatchHeader;
 use crate::shard::cache_budget::CacheBudget;
@@ -66,6 +68,8 @@ impl TestShard {
         let plenty = 8 << 20;
         let parts = Parts::new(ShardSetup {
             router: Router::new(ShardId(0), 1, mesh::seats(1).remove(0).join().await.outbox),
+            controller: ControllerClient::new(|_| Ok(())),
+            cluster: ClusterWatch::default(),
             clock: Clock::system(),
             metrics: metrics.shard(ShardId(0)),
             log_dir: LogDir::new(DATA.into()),
@@ -79,6 +83,7 @@ impl TestShard {
                 free_chunks_bytes: plenty,
                 free_buffers_bytes: plenty,
                 request_bytes: plenty,
+                copy_bytes: plenty,
                 reply_bytes: plenty,
                 group_bytes: plenty,
                 inflate_window_bytes: plenty,
@@ -208,12 +213,13 @@ impl TestShard {
         let items = vec![AppendItem {
             partition: partition.partition,
             records,
-            needs_all: true,
         }];
         let (reply, replies) = ReplyTo::outside();
         self.parts.intake.append(
             AppendRequest {
                 items,
+                acks: Acks::All,
+                timeout: Duration::MAX,
                 sent_at: Monotonic::ZERO,
             },
             reply,

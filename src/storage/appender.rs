@@ -168,28 +168,72 @@ impl Appender {
         mut frozen: impl FnMut(FrozenChunk),
     ) {
         let batch_bytes = header.len() + body.len();
-        for mut rest in [header, body] {
-            while !rest.is_empty() {
-                let open = match &mut self.open {
-                    Some(open) => open,
-                    none => none.insert(Self::open_tail(
-                        &self.pool,
-                        self.end.position,
-                        std::mem::replace(&mut self.tail_page, TailPage::Full),
-                        batch_bytes,
-                        self.last_chunk_bytes,
-                        !self.in_flight.is_empty(),
-                    )),
-                };
-                let now = rest.len().min(open.chunk.remaining());
-                open.chunk.append(&rest[..now]);
-                rest = &rest[now..];
-                self.end.position = self.end.position.plus(now as u64);
-                if open.chunk.remaining() == 0 {
-                    frozen(self.freeze_open());
-                }
+        self.copy(header, batch_bytes, &mut frozen);
+        self.copy(body, batch_bytes, &mut frozen);
+        self.end_at(next_offset);
+    }
+
+    /// The same for batches that lie in `head` and then in `chunks`. A chunk that comes to lie on a page boundary is taken as it is.
+    pub fn adopt(
+        &mut self,
+        head: &[u8],
+        chunks: Vec<OpenChunk>,
+        next_offset: Offset,
+        mut frozen: impl FnMut(FrozenChunk),
+    ) {
+        self.copy(head, head.len(), &mut frozen);
+        for chunk in chunks {
+            let position = self.end.position;
+            if !position.0.is_multiple_of(PAGE_BYTES as u64) {
+                self.copy(chunk.bytes(), chunk.len(), &mut frozen);
+                continue;
+            }
+            if self.open.is_some() {
+                frozen(self.freeze_open());
+            }
+            self.end.position = position.plus(chunk.len() as u64);
+            if self
+                .open
+                .insert(OpenTail {
+                    chunk,
+                    position,
+                    carried_bytes: 0,
+                })
+                .chunk
+                .remaining()
+                == 0
+            {
+                frozen(self.freeze_open());
             }
         }
+        self.end_at(next_offset);
+    }
+
+    /// `batch_bytes` says how large a chunk to open.
+    fn copy(&mut self, mut rest: &[u8], batch_bytes: usize, frozen: &mut impl FnMut(FrozenChunk)) {
+        while !rest.is_empty() {
+            let open = match &mut self.open {
+                Some(open) => open,
+                none => none.insert(Self::open_tail(
+                    &self.pool,
+                    self.end.position,
+                    std::mem::replace(&mut self.tail_page, TailPage::Full),
+                    batch_bytes,
+                    self.last_chunk_bytes,
+                    !self.in_flight.is_empty(),
+                )),
+            };
+            let now = rest.len().min(open.chunk.remaining());
+            open.chunk.append(&rest[..now]);
+            rest = &rest[now..];
+            self.end.position = self.end.position.plus(now as u64);
+            if open.chunk.remaining() == 0 {
+                frozen(self.freeze_open());
+            }
+        }
+    }
+
+    fn end_at(&mut self, next_offset: Offset) {
         self.end.offset = next_offset;
         // A chunk that filled up exactly with this batch was frozen before its end offset was known.
         if self.open.is_none()

@@ -4,7 +4,7 @@
 //! - offsets are assigned here and nowhere else, one batch after the other without a gap;
 //! - `log start <= synced <= written <= end`, and none of the four goes back: a truncation ends this `Log`, and another is opened;
 //! - a batch is appended only into space that is prepared, so a full disk refuses it before it has an offset;
-//! - bytes above `written` are never given to a reader;
+//! - bytes above `written` are given to followers only;
 //! - a segment is sealed once every write to it has completed.
 
 use std::path::{Path, PathBuf};
@@ -18,6 +18,7 @@ use crate::record::validate::ValidBatch;
 use crate::storage::appender::{Appender, TailWrite, WriteId};
 use crate::storage::cleaner::cleaned_file::CleanedSegment;
 use crate::storage::cleaner::segment_group::SegmentGroup;
+use crate::storage::copied_run::CopiedRun;
 use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::index::segment_indexes::SegmentIndexes;
@@ -69,6 +70,25 @@ pub struct LogSettings {
 pub struct Appended {
     pub base_offset: Offset,
     pub last_offset: Offset,
+}
+
+/// What something takes of a log that it is appended to.
+#[derive(Clone, Copy, Debug)]
+pub struct Extent {
+    pub size_bytes: u64,
+    pub offset_count: i64,
+    /// The largest of its first batch.
+    pub timestamp: TimestampMs,
+}
+
+impl Extent {
+    pub fn of(header: &RecordBatchHeader) -> Self {
+        Self {
+            size_bytes: header.size_bytes() as u64,
+            offset_count: i64::from(header.last_offset_delta) + 1,
+            timestamp: header.max_timestamp,
+        }
+    }
 }
 
 /// Whether a batch may be appended now.
@@ -168,6 +188,14 @@ impl Log {
         self.start
     }
 
+    /// Where its oldest segment begins, at or below `start`.
+    pub fn base(&self) -> Offset {
+        self.sealed
+            .iter()
+            .next()
+            .map_or(self.active.base_offset(), |it| it.base_offset())
+    }
+
     /// The log end offset: the next one to be assigned.
     pub fn end(&self) -> LogMark {
         self.appender.end()
@@ -219,13 +247,13 @@ impl Log {
 
     // ---- append
 
-    pub fn admission(&self, header: &RecordBatchHeader, now: TimestampMs) -> Admission {
-        let batch_bytes = header.size_bytes() as u64;
-        let last_offset = self.end().offset.plus(i64::from(header.last_offset_delta));
+    pub fn admission(&self, extent: Extent, now: TimestampMs) -> Admission {
+        let batch_bytes = extent.size_bytes;
+        let last_offset = self.end().offset.plus(extent.offset_count - 1);
         if self.active.must_roll(
             self.settings.roll,
             batch_bytes,
-            header.max_timestamp,
+            extent.timestamp,
             last_offset,
             now,
         ) {
@@ -279,6 +307,29 @@ impl Log {
             base_offset,
             last_offset: header.last_offset(),
         }
+    }
+
+    /// Appends batches that have their offsets and epochs, and continue the log. `admission` must have said `Now`.
+    pub fn append_copied(
+        &mut self,
+        run: CopiedRun,
+        now: TimestampMs,
+        mut on_batch: impl FnMut(&RecordBatchHeader, LogMark),
+    ) {
+        let mut end = self.end();
+        for header in &run.headers {
+            assert_eq!(header.base_offset, end.offset, "a copy continues its log");
+            self.epochs.assign(header.leader_epoch, header.base_offset);
+            self.active.on_append(header, now);
+            (end.position, end.offset) = (self.active.size(), header.next_offset());
+            on_batch(header, end);
+        }
+        let tail = &mut self.tail;
+        self.appender
+            .adopt(&run.head, run.chunks, end.offset, |frozen| {
+                tail.push(frozen)
+            });
+        assert_eq!(self.end(), end, "a run has the length that its headers say");
     }
 
     /// Goes on in a new segment that starts at the log's end and has `prepared` bytes of space.

@@ -7,6 +7,7 @@
 pub mod appender;
 pub mod checkpoint;
 pub mod cleaner;
+pub mod copied_run;
 pub mod directory;
 #[cfg(test)]
 mod fault_sweep;

@@ -150,13 +150,8 @@ fn a_wrong_hello_is_refused_and_counted_each_time_and_logged_once() {
 #[test]
 fn a_connection_for_a_shard_is_passed_on_with_what_follows_its_hello() {
     let scene = Scene::new();
-    let (verdict, mut stream) = scene.greet(
-        &[
-            scene.hello(Target::Shard(0)),
-            frame(FrameKind::Message, &[]),
-        ]
-        .concat(),
-    );
+    let (verdict, mut stream) =
+        scene.greet(&[scene.hello(Target::Shard(0)), frame(FrameKind::Piece, &[])].concat());
     assert_eq!(
         (verdict.map(drop), stream.read(&mut [0]).unwrap()),
         (Ok(()), 0)

@@ -176,7 +176,15 @@ fn layers(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 6] = ["hosted", "write", "read", "upkeep", "groups", "lifecycle"];
+const SHARD_FOLDERS: [&str; 7] = [
+    "hosted",
+    "write",
+    "read",
+    "upkeep",
+    "groups",
+    "lifecycle",
+    "copies",
+];
 
 fn shard_folders(source: Source<'_>) -> Vec<Violation> {
     let is_own = |folder: &&str| source.path.starts_with(&format!("src/shard/{folder}/"));

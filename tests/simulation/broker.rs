@@ -11,7 +11,7 @@ use corelog::admin::Readiness;
 use corelog::broker::node::{JoiningNode, Node, NodeEvents, NodeParts};
 use corelog::broker::{Progress, StopError};
 use corelog::config::BrokerConfig;
-use corelog::controller::{ClusterView, ClusterWatch, ControllerCommand};
+use corelog::controller::{ClusterView, ClusterWatch, ControllerCommand, Election};
 use corelog::io::answer::Answer;
 use corelog::io::dir;
 use corelog::io::executor::Core;
@@ -35,6 +35,7 @@ const MEMORY: MemoryShare = MemoryShare {
     free_chunks_bytes: 1 << 20,
     free_buffers_bytes: 1 << 20,
     request_bytes: 8 << 20,
+    copy_bytes: 1 << 20,
     reply_bytes: 8 << 20,
     group_bytes: 4 << 20,
     inflate_window_bytes: 2 << 20,
@@ -63,6 +64,7 @@ enum Stage {
     Joining(Box<JoiningNode>),
     Opened(Node, NodeEvents),
     Serving(Node, Answer<Result<(), StopError>>),
+    Stopping(Node, Answer<Result<(), StopError>>),
 }
 
 struct NoProgress;
@@ -126,8 +128,9 @@ impl Broker {
             partition: PartitionIndex(place.partition),
         };
         if let Stage::Serving(node, _) = &self.stage {
-            drop(node.controller().try_send(ControllerCommand::ElectLeader {
-                partition,
+            drop(node.controller().try_send(ControllerCommand::ElectLeaders {
+                election: Election::Next,
+                partitions: vec![partition],
                 reply: Box::new(drop),
             }));
         }
@@ -185,6 +188,10 @@ impl Broker {
                 ended.wait()??;
                 Err("it has stopped unasked".into())
             }),
+            Stage::Stopping(_node, ended) if ended.is_ready() => {
+                world.kill(self.node);
+                Some(Started::Died)
+            }
             waiting => {
                 self.stage = waiting;
                 None
@@ -208,6 +215,17 @@ impl Broker {
                 self.serves().then_some(Started::Serves)
             }
         }
+    }
+
+    /// As a signal does, where it serves; `go_on` ends its process.
+    pub fn begin_stop(&mut self, world: &World) {
+        self.stage = match mem::replace(&mut self.stage, Stage::Off) {
+            Stage::Serving(node, ended) => {
+                world.run_on(self.node, || node.stop());
+                Stage::Stopping(node, ended)
+            }
+            other => other,
+        };
     }
 
     /// Stops it as a signal does, and ends its process. False if it died meanwhile, or could not write everything.

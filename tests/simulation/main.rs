@@ -9,6 +9,7 @@ mod cluster;
 mod commits;
 mod committed;
 mod consumer;
+mod copies;
 mod counts;
 mod faults;
 mod inspection;

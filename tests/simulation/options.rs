@@ -37,6 +37,9 @@ pub struct Options {
     /// Clusters of three and five nodes in place of single brokers
     #[arg(long)]
     pub cluster: bool,
+    /// Such clusters with replicated partitions under load
+    #[arg(long, conflicts_with = "cluster")]
+    pub copies: bool,
     /// Runs each seed twice and compares
     #[arg(long)]
     pub twice: bool,
@@ -58,6 +61,36 @@ pub struct Options {
     pub list: bool,
     #[arg(long, hide = true)]
     pub test_threads: Option<usize>,
+}
+
+/// Which scenario a seed is of.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Kind {
+    Single,
+    Cluster,
+    Copies,
+}
+
+impl Kind {
+    pub const ALL: [Self; 3] = [Self::Single, Self::Cluster, Self::Copies];
+
+    pub fn flag(self) -> &'static str {
+        match self {
+            Self::Single => "",
+            Self::Cluster => "--cluster ",
+            Self::Copies => "--copies ",
+        }
+    }
+}
+
+impl Options {
+    pub fn kind(&self) -> Kind {
+        match (self.cluster, self.copies) {
+            (true, _) => Kind::Cluster,
+            (_, true) => Kind::Copies,
+            _ => Kind::Single,
+        }
+    }
 }
 
 fn minutes(text: &str) -> Result<Duration, &'static str> {

@@ -3,6 +3,8 @@
 
 use corelog::io::planted::Planted;
 
+use crate::options::Kind;
+
 /// Each failed once, and says what it found. Since a seed's course changes, what guards a fault of the broker is that it can be planted,
 /// or a test of its own.
 pub const ONCE_FAILED: &[(u64, &str)] = &[
@@ -24,6 +26,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (2339, "the same as 1224"),
     (2752, "a deleted directory lost its id before its name"),
     (3012, "the same as 1224"),
+    (1_009_812_499, "a roll by age named a segment too early"),
 ];
 
 /// The same of `--cluster`.
@@ -33,24 +36,41 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
     (222, "the checker let no node end for a failed snapshot"),
 ];
 
+/// The same of `--copies`.
+pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[];
+
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
 const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];
+const LACK: &[&str] = &[
+    "an electable copy lacks a record",
+    "a confirmed record is lost or changed",
+];
 const REFUSED_START: &[&str] = &["a start is refused"];
 
 const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
 
-/// Whether its seed is one of `--cluster`.
-pub fn needs_cluster(planted: Planted) -> bool {
-    matches!(
-        planted,
+/// The scenario that its seed is of.
+pub fn kind_of(planted: Planted) -> Kind {
+    match planted {
         Planted::VoteForgotten
-            | Planted::CommitWithoutMajority
-            | Planted::SnapshotSkipsEntry
-            | Planted::DeltaAppliedTwice
-            | Planted::TwoClustersFormed
-            | Planted::BrokerEpochReused
-    )
+        | Planted::CommitWithoutMajority
+        | Planted::SnapshotSkipsEntry
+        | Planted::DeltaAppliedTwice
+        | Planted::TwoClustersFormed
+        | Planted::BrokerEpochReused => Kind::Cluster,
+        Planted::TruncateToHighWatermark
+        | Planted::TruncationSkipped
+        | Planted::AckBeforeFollowerWrite
+        | Planted::FencedReplicaCounted
+        | Planted::ElectedOutsideIsr
+        | Planted::HighWatermarkUnderMinIsr
+        | Planted::AckKeptOverEpoch
+        | Planted::LeaseFromAnswer
+        | Planted::FollowerBeyondHighWatermark
+        | Planted::PowerLostStaysElectable => Kind::Copies,
+        _ => Kind::Single,
+    }
 }
 
 /// A seed that finds the fault, and words of which its violation has one.
@@ -80,5 +100,15 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DeltaAppliedTwice => (0, DISAGREEMENT),
         Planted::TwoClustersFormed => (7, &["a second cluster"]),
         Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
+        Planted::TruncateToHighWatermark => (0, LACK),
+        Planted::TruncationSkipped => (0, LACK),
+        Planted::AckBeforeFollowerWrite => (0, LACK),
+        Planted::FencedReplicaCounted => (0, &["a fenced broker is in sync"]),
+        Planted::ElectedOutsideIsr => (0, &["from outside ISR and ELR"]),
+        Planted::HighWatermarkUnderMinIsr => (0, LACK),
+        Planted::AckKeptOverEpoch => (0, LACK),
+        Planted::LeaseFromAnswer => (0, &["although it is fenced"]),
+        Planted::FollowerBeyondHighWatermark => (0, LACK),
+        Planted::PowerLostStaysElectable => (0, &["may have lost records is electable"]),
     }
 }

@@ -14,10 +14,10 @@ use corelog::io::planted::Planted;
 
 use crate::clients::Clients;
 use crate::counts::Counts;
-use crate::options::{Options, PlantedFault};
+use crate::options::{Kind, Options, PlantedFault};
 use crate::scenario::{self, Report};
 use crate::struck::Struck;
-use crate::{cluster, pinned};
+use crate::{cluster, copies, pinned};
 
 /// Within so many seeds a planted fault is found.
 const PLANTED_WITHIN: u64 = 500;
@@ -58,15 +58,16 @@ pub fn run(options: &Options) -> ExitCode {
 }
 
 fn play(
-    is_cluster: bool,
+    kind: Kind,
     seed: u64,
     keeps_trace: bool,
     planted: Option<Planted>,
     clients: Clients,
 ) -> Report {
-    match is_cluster {
-        true => cluster::run(seed, keeps_trace, planted),
-        false => scenario::run(seed, keeps_trace, planted, clients),
+    match kind {
+        Kind::Copies => copies::run(seed, keeps_trace, planted),
+        Kind::Cluster => cluster::run(seed, keeps_trace, planted),
+        Kind::Single => scenario::run(seed, keeps_trace, planted, clients),
     }
 }
 
@@ -122,12 +123,12 @@ impl Tally {
 
     fn run_one(&mut self, seed: u64, options: &Options) {
         let planted = options.planted.map(|fault| fault.0);
-        let report = play(options.cluster, seed, options.trace, planted, Clients::ALL);
+        let report = play(options.kind(), seed, options.trace, planted, Clients::ALL);
         self.counts.add(&report.counts);
         self.struck.add(&report.struck);
         let mut failure = report.failure.clone();
         if options.twice && failure.is_none() {
-            let again = play(options.cluster, seed, false, planted, Clients::ALL);
+            let again = play(options.kind(), seed, false, planted, Clients::ALL);
             if again.digest != report.digest {
                 failure = Some(format!(
                     "two runs differ: {:016x} and {:016x}",
@@ -177,16 +178,19 @@ fn tell_failure(seed: u64, failure: &str, options: &Options) -> String {
     }
     let planted = options.planted.map(|fault| fault.0);
     let mut clients = Clients::ALL;
-    for fewer in Clients::ALL.each_left_out().filter(|_| !options.cluster) {
+    for fewer in Clients::ALL
+        .each_left_out()
+        .filter(|_| options.kind() == Kind::Single)
+    {
         let less = clients.without(fewer);
         let found = scenario::run(seed, false, planted, less).failure;
         if found.is_some_and(|it| kind_of(&it) == kind_of(failure)) {
             clients = less;
         }
     }
-    let Report { trace, failure, .. } = play(options.cluster, seed, true, planted, clients);
+    let Report { trace, failure, .. } = play(options.kind(), seed, true, planted, clients);
     let first = failure.as_deref().and_then(|it| it.lines().next());
-    if !options.cluster {
+    if options.kind() == Kind::Single {
         tell(format_args!(
             "  it fails with {clients}: {}",
             first.unwrap_or("not any more")
@@ -195,7 +199,7 @@ fn tell_failure(seed: u64, failure: &str, options: &Options) -> String {
     tell(format_args!(
         "  the last of {} lines (all of them: {}--seed {seed} --trace):",
         trace.len(),
-        if options.cluster { "--cluster " } else { "" }
+        options.kind().flag()
     ));
     for line in &trace[trace.len().saturating_sub(TRACE_LINES_SHOWN)..] {
         let end = line.char_indices().nth(TRACE_CHARS_SHOWN);
@@ -220,7 +224,7 @@ fn find(planted: Planted, seeds: Range<u64>) -> bool {
     let (name, (_, expected)) = (PlantedFault(planted).name(), pinned::find_of(planted));
     for seed in seeds.clone() {
         let failure = play(
-            pinned::needs_cluster(planted),
+            pinned::kind_of(planted),
             seed,
             false,
             Some(planted),
@@ -253,7 +257,7 @@ fn for_all<T: Copy + Send + Sync>(items: &[T], work: impl Fn(T) -> bool + Sync) 
 
 fn pass_again(seeds: &[(u64, &str)], options: &Options) -> bool {
     for_all(seeds, |(seed, what)| {
-        let report = play(options.cluster, seed, false, None, Clients::ALL);
+        let report = play(options.kind(), seed, false, None, Clients::ALL);
         match report.failure {
             None => println!("seed {seed} ({what}): passed"),
             Some(failure) => {
@@ -267,18 +271,19 @@ fn pass_again(seeds: &[(u64, &str)], options: &Options) -> bool {
 }
 
 fn run_pinned(options: &Options) -> bool {
-    let of = |cluster| Options {
-        cluster,
+    let of = |kind| Options {
+        cluster: kind == Kind::Cluster,
+        copies: kind == Kind::Copies,
         ..options.clone()
     };
-    let once_failed = pass_again(pinned::ONCE_FAILED, &of(false))
-        & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(true));
+    let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))
+        & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
+        & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies));
     let planted = for_all(&Planted::ALL, |planted| {
         let (seed, _) = pinned::find_of(planted);
         find(planted, seed..seed + 1)
     });
-    let digest =
-        || [false, true].map(|is_cluster| play(is_cluster, 7, false, None, Clients::ALL).digest);
+    let digest = || Kind::ALL.map(|kind| play(kind, 7, false, None, Clients::ALL).digest);
     let (digests, again) = (on_all_cores(digest), digest());
     let is_same = digests.iter().all(|it| *it == again);
     let verdict = if is_same { "the same" } else { "DIFFERENT" };

@@ -70,3 +70,21 @@ pub const VOTER_CHANGE: &[Field] = &[
     field("ErrorCode", INT16),
     field("ErrorMessage", Kind::String).nullable(),
 ];
+
+const ELECTION_RESULT: Kind = Kind::Struct(&[
+    field("PartitionId", INT32),
+    field("ErrorCode", INT16),
+    field("ErrorMessage", Kind::String).nullable(),
+]);
+
+pub(super) const ELECT_LEADERS: &[Field] = &[
+    field("ThrottleTimeMs", INT32),
+    field("ErrorCode", INT16),
+    array(
+        "ReplicaElectionResults",
+        &Kind::Struct(&[
+            field("Topic", Kind::String),
+            array("PartitionResult", &ELECTION_RESULT),
+        ]),
+    ),
+];

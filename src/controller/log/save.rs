@@ -33,8 +33,12 @@ pub struct NodeState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Life {
     Unused,
-    Running { boot_id: u128 },
+    Running {
+        boot_id: u128,
+    },
     Stopped,
+    /// A recovery may have cut what was confirmed, and the cluster has not been told yet.
+    Recovering,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -51,7 +55,7 @@ impl Life {
             Self::Unused => Ending::NewDirectory,
             Self::Stopped => Ending::Clean,
             Self::Running { boot_id: then } if then == boot_id => Ending::Killed,
-            Self::Running { .. } => Ending::PowerLost,
+            Self::Running { .. } | Self::Recovering => Ending::PowerLost,
         }
     }
 }

@@ -6,7 +6,7 @@ use crate::controller::command::{NewTopic, NewTopicLayout};
 use crate::controller::error::{CreateTopicError, LayoutError};
 use crate::io::random;
 use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord};
-use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use crate::model::internal_topic::{CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC};
 use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
 use crate::model::{NodeId, PartitionIndex, TopicId, TopicName};
 
@@ -39,7 +39,12 @@ pub(super) fn plan(
                 other: other.clone(),
             });
         }
-        let partitions = layout(config, &topic.layout, &placement)?;
+        let broker_count = image.nodes().brokers().count();
+        let default_factor = match name.as_str() {
+            OFFSETS_TOPIC => config.replication.offsets_factor(broker_count),
+            _ => config.replication.default_factor(broker_count),
+        };
+        let partitions = layout(config, default_factor, &topic.layout, &placement)?;
         let overrides = overrides(&topic.settings)?;
         placement.count(&partitions);
         dotted.add(&topic.name);
@@ -109,6 +114,7 @@ fn without_dots(name: &str) -> String {
 
 fn layout(
     config: &BrokerConfig,
+    default_factor: i16,
     layout: &NewTopicLayout,
     placement: &Placement,
 ) -> Result<Vec<PartitionRecord>, LayoutError> {
@@ -126,7 +132,7 @@ fn layout(
                 return Err(LayoutError::PartitionCount);
             }
             let replication_factor = match *replication_factor {
-                -1 => config.default_replication_factor,
+                -1 => default_factor,
                 stated => stated,
             };
             placement.spread(&[], partition_count as usize, replication_factor)

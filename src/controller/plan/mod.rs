@@ -9,11 +9,14 @@ mod change_member;
 mod create_partitions;
 mod create_topics;
 mod delete_topics;
+mod elect_leaders;
 #[cfg(test)]
 mod lone_planner;
+mod offsets_copies;
 mod placement;
 mod planner;
 
 #[cfg(test)]
 pub(crate) use lone_planner::LonePlanner;
+pub use offsets_copies::add_offsets_copies;
 pub(super) use planner::{Basis, Planner};

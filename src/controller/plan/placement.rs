@@ -1,7 +1,7 @@
 //! Which brokers get new partitions.
 //!
 //! A partition is led by the broker that leads the fewest of its topic; among those by one whose rack does, then by the one that leads the
-//! fewest of all. Its further replicas go to other racks where there are any. Nothing is copied to them, so the leader alone is in sync.
+//! fewest of all. Its further replicas go to other racks where there are any.
 
 use crate::controller::error::LayoutError;
 use crate::metadata::{MetadataImage, Partition, PartitionRecord};
@@ -108,13 +108,13 @@ impl Placement {
         (0..count).map(place_one).collect()
     }
 
-    /// A new partition with these replicas, if they can be. The first one that is not fenced leads.
+    /// A new partition with these replicas, if they can be. Those that are not fenced are in sync, and the first of them leads.
     pub fn assigned(
         &self,
         replicas: &[NodeId],
         replication_factor: usize,
     ) -> Result<PartitionRecord, LayoutError> {
-        let mut leader = None;
+        let mut serving = Vec::new();
         for (index, &replica) in replicas.iter().enumerate() {
             let at = self
                 .position(replica)
@@ -122,18 +122,35 @@ impl Placement {
             if replicas[..index].contains(&replica) {
                 return Err(LayoutError::BrokerTwice(replica));
             }
-            leader = leader.or((!self.brokers[at].is_fenced).then_some(replica));
+            serving.extend((!self.brokers[at].is_fenced).then_some(replica));
         }
-        match leader {
+        match serving.first() {
             _ if replicas.is_empty() => Err(LayoutError::NoBroker),
             _ if replicas.len() != replication_factor => Err(LayoutError::UnequalReplicas),
             None => Err(LayoutError::AssignedFenced),
-            Some(leader) => Ok((&Partition {
+            Some(_) => Ok((&Partition {
                 replicas: replicas.to_vec(),
-                ..Partition::new(vec![leader])
+                ..Partition::new(serving)
             })
                 .into()),
         }
+    }
+
+    /// A broker that serves, for one more replica beside these.
+    pub fn add_follower(&mut self, replicas: &[NodeId]) -> Option<NodeId> {
+        let racks: Vec<_> = self
+            .brokers
+            .iter()
+            .filter(|it| replicas.contains(&it.node))
+            .map(|it| it.rack)
+            .collect();
+        let free = self
+            .brokers
+            .iter_mut()
+            .filter(|it| !it.is_fenced && !replicas.contains(&it.node));
+        let least = free.min_by_key(|it| (racks.contains(&it.rack), it.replica_count))?;
+        least.replica_count += 1;
+        Some(least.node)
     }
 
     fn with_followers(&self, leader: usize, replication_factor: usize) -> Vec<NodeId> {

@@ -1,16 +1,19 @@
 //! A command is planned as often as other changes get ahead of it, and concluded once.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{alter_configs, change_member, create_partitions, create_topics, delete_topics};
+use super::{
+    alter_configs, change_member, create_partitions, create_topics, delete_topics, elect_leaders,
+};
 use crate::config::BrokerConfig;
 use crate::controller::command::{ControllerCommand, Execution, Reply};
-use crate::controller::error::{ElectionError, NotStored, ProducerIdError};
+use crate::controller::error::{NotStored, ProducerIdError};
 use crate::controller::followed::{Followed, NotFollowed};
 use crate::io::planted::Planted;
 use crate::metadata::{
-    Ending, MetadataImage, MetadataRecord, NodeRecord, Partition, Registration, Topic,
+    Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, Topic,
 };
 use crate::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
 
@@ -64,13 +67,28 @@ impl Planner {
                     .flatten()
                     .collect()
             }
-            ControllerCommand::ElectLeader { partition: id, .. } => feasible([elected(image, *id)])
-                .map(|it| MetadataRecord::PartitionChanged {
-                    topic_id: id.topic.0.as_u128(),
-                    index: id.partition.0,
-                    partition: Box::new((&it).into()),
-                })
-                .collect(),
+            ControllerCommand::ElectLeaders {
+                election,
+                partitions,
+                ..
+            } => {
+                let elect = |id: &TopicPartition| {
+                    elect_leaders::plan(image, *election, *id)
+                        .map(|it| MetadataRecord::setting(*id, &it))
+                };
+                feasible(partitions.iter().map(elect)).flatten().collect()
+            }
+            ControllerCommand::Petitions { petitions, .. } => {
+                // Two for one partition would both be planned on what it was before.
+                let mut granted = BTreeSet::new();
+                let grant = |it: &Petition| {
+                    let after = it.grant(image.partition(it.partition)?, image.nodes())?;
+                    granted
+                        .insert(it.partition)
+                        .then(|| MetadataRecord::setting(it.partition, &after))
+                };
+                petitions.iter().filter_map(grant).flatten().collect()
+            }
             ControllerCommand::AllocateProducerId { .. } => feasible([next_block(image)])
                 .map(|it| MetadataRecord::ProducerIdsAllocated {
                     next_producer_id: it.end,
@@ -93,8 +111,11 @@ impl Planner {
         outcome: &Outcome,
     ) -> Execution {
         let Basis { image, config, .. } = basis;
-        let awaits_shards =
-            outcome.is_ok() && !matches!(command, ControllerCommand::AllocateProducerId { .. });
+        let awaits_shards = outcome.is_ok()
+            && !matches!(
+                command,
+                ControllerCommand::AllocateProducerId { .. } | ControllerCommand::Petitions { .. }
+            );
         let reply = match command {
             ControllerCommand::CreateTopics { topics, reply, .. } => {
                 let plans = create_topics::plan(image, config, &topics)
@@ -130,10 +151,20 @@ impl Planner {
                     reply,
                 )
             }
-            ControllerCommand::ElectLeader { partition, reply } => with(
-                settle(elected(image, partition), outcome).map(|it| it.leader_epoch),
+            ControllerCommand::ElectLeaders {
+                election,
+                partitions,
                 reply,
-            ),
+            } => {
+                let plans = partitions
+                    .into_iter()
+                    .map(|id| elect_leaders::plan(image, election, id));
+                with(
+                    plans.map(|plan| settle(plan, outcome).map(drop)).collect(),
+                    reply,
+                )
+            }
+            ControllerCommand::Petitions { reply, .. } => with((), reply),
             ControllerCommand::AllocateProducerId { reply } => {
                 with(self.next_producer_id(image, outcome), reply)
             }
@@ -168,19 +199,6 @@ impl Planner {
             .map(ProducerId)
             .ok_or(ProducerIdError::Exhausted)
     }
-}
-
-fn elected(image: &MetadataImage, id: TopicPartition) -> Result<Partition, ElectionError> {
-    let before = image
-        .partition(id)
-        .ok_or(ElectionError::UnknownPartition(id))?;
-    Ok(before.led_by(
-        before
-            .isr
-            .iter()
-            .copied()
-            .find(|it| image.nodes().serves(*it)),
-    ))
 }
 
 fn next_block(image: &MetadataImage) -> Result<Range<i64>, ProducerIdError> {

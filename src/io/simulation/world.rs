@@ -314,6 +314,13 @@ impl World {
         DiskCopy(self.shared.state.borrow().node(node).disk.clone())
     }
 
+    /// The files of a node, for whoever looks on; no fault strikes that.
+    pub fn with_files<T>(&self, node: NodeId, work: impl FnOnce(super::Files<'_>) -> T) -> T {
+        work(super::Files::of(
+            &mut self.shared.state.borrow_mut().node_mut(node).disk,
+        ))
+    }
+
     /// Puts another disk into a node that has no process.
     pub fn replace_disk(&self, node: NodeId, disk: &DiskCopy) {
         assert!(!self.is_alive(node), "a disk is replaced at rest");

@@ -90,11 +90,11 @@ fn a_delta_says_what_a_shard_must_do() {
     let new: Vec<_> = delta
         .topics
         .iter()
-        .flat_map(|change| change.created_partitions())
+        .flat_map(|change| change.new_copies(NodeId(1)))
         .collect();
     let names: Vec<_> = new
         .iter()
-        .map(|(topic, id, _)| (topic.name.as_str(), id.partition.0))
+        .map(|(topic, id)| (topic.name.as_str(), id.partition.0))
         .collect();
     assert_eq!(names, [("t", 2), ("t", 3), ("u", 0)]);
     assert!(
@@ -117,14 +117,14 @@ fn a_delta_says_what_a_shard_must_do() {
             .get("retention.ms"),
         Some("5")
     );
-    assert_eq!(delta.topics[0].created_partitions().count(), 0);
+    assert_eq!(delta.topics[0].new_copies(NodeId(1)).count(), 0);
 
     let start = after.delta_since(&with_topics(&[]));
     assert_eq!(
         start
             .topics
             .iter()
-            .flat_map(|change| change.created_partitions())
+            .flat_map(|change| change.new_copies(NodeId(1)))
             .count(),
         5
     );

@@ -160,6 +160,11 @@ impl HostedGroups {
 
     pub fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
         match self.phase.get() {
+            // Another coordinator may have taken later commits.
+            Phase::Serving if self.partition.check_lease(&self.context).is_err() => self
+                .context
+                .router()
+                .fill(slot, Err(GroupError::NotCoordinator)),
             Phase::Serving => self.run(|it, now, wall| it.execute(request, slot, now, wall)),
             Phase::Loading => self
                 .context
@@ -343,6 +348,9 @@ fn refusal(error: &PartitionError) -> WriteRefused {
         | PartitionError::InvalidBatch(_)
         | PartitionError::Producer(_)
         | PartitionError::NotEnoughReplicas { .. }
+        | PartitionError::NotEnoughReplicasAfterAppend
+        | PartitionError::TimedOut
+        | PartitionError::OffsetNotAvailable
         | PartitionError::Read(_)
         | PartitionError::Checkpoint(_) => WriteRefused::Unavailable,
         PartitionError::Unknown(_)

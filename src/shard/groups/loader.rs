@@ -49,7 +49,16 @@ impl<'a, T> Loader<'a, T> {
         };
         let mut damaged_since: Option<Offset> = None;
         while offset < end && is_wanted() {
-            let run = match self.read_for_load(offset, end).await {
+            let read = self.read_for_load(offset, end).await;
+            let is_damaged = read.as_ref().map_or_else(
+                |it| matches!(it, ReadError::Corrupt { .. }),
+                ByteRun::is_empty,
+            );
+            if is_damaged && self.partition.report_damage(offset, self.context) {
+                executor::sleep(Duration::from_millis(GROUP_LOAD_RETRY_MS)).await;
+                continue;
+            }
+            let run = match read {
                 Ok(run) => run,
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // Not what the log holds but the disk: without the rest, groups would seem to have committed less.

@@ -1,12 +1,14 @@
 //! The batches of one partition that came and are not appended yet, in the order in which they came.
 
-use std::cell::{Cell, Ref, RefCell};
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
 use crate::partition::checked_batch::CheckedBatch;
 use crate::shard::hosted::token::AppendToken;
+use crate::storage::copied_run::CopiedRun;
+use crate::storage::log::Extent;
 
 /// Whose batch it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +42,8 @@ pub enum Parked {
 pub struct ParkedBatches {
     queue: RefCell<VecDeque<Parked>>,
     is_checking: Cell<bool>,
+    /// Of a follower: what waits for room. Bounded by its connection's window.
+    copied: RefCell<VecDeque<CopiedRun>>,
 }
 
 impl ParkedBatches {
@@ -86,13 +90,31 @@ impl ParkedBatches {
 
     // ---- the wait for room
 
-    /// The batch that waits for room.
-    pub fn first_checked(&self) -> Option<Ref<'_, CheckedBatch>> {
-        Ref::filter_map(self.queue.borrow(), |queue| match queue.front() {
-            Some(Parked::Checked { batch, .. }) => Some(batch),
-            _ => None,
-        })
-        .ok()
+    /// The room that is waited for.
+    pub fn first_extent(&self) -> Option<Extent> {
+        match self.queue.borrow().front() {
+            Some(Parked::Checked { batch, .. }) => Some(Extent::of(batch.header())),
+            _ => self.copied.borrow().front().map(CopiedRun::extent),
+        }
+    }
+
+    pub fn push_copied(&self, run: CopiedRun) {
+        self.copied.borrow_mut().push_back(run);
+    }
+
+    /// Hands the runs to `append` until it gives one back.
+    pub fn append_copied(&self, append: impl Fn(CopiedRun) -> Result<(), CopiedRun>) {
+        let mut copied = self.copied.borrow_mut();
+        while let Some(run) = copied.pop_front() {
+            if let Err(run) = append(run) {
+                return copied.push_front(run);
+            }
+        }
+    }
+
+    /// True if there were any.
+    pub fn drop_copied(&self) -> bool {
+        !self.copied.take().is_empty()
     }
 
     /// Takes the batch that waits for room, if none that came before it is being checked.

@@ -7,13 +7,18 @@ use crate::config::TopicConfig;
 use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::event::Event;
-use crate::model::{FilePosition, LeaderEpoch, TopicName, TopicPartition};
+use crate::metrics::Counter;
+use crate::model::{FilePosition, LeaderEpoch, Offset, TopicName, TopicPartition};
+use crate::partition::follower::Follower;
 use crate::partition::leader::Progress;
 use crate::partition::replica::{NotLeader, Replica};
 use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::{Checkpointed, Checkpoints};
 use crate::shard::hosted::directory::Directory;
+use crate::shard::hosted::health::{Damage, Health};
 use crate::shard::hosted::parked::ParkedBatches;
+use crate::shard::hosted::streams::Streams;
 use crate::shard::hosted::token::AppendToken;
 use crate::shard::hosted::unsynced_names::UnsyncedNames;
 use crate::shard::log_dir::LogDir;
@@ -30,6 +35,11 @@ pub struct HostedPartition {
     pub topic: TopicName,
     pub config: Cell<TopicConfig>,
     pub replica: RefCell<HostedReplica>,
+    pub is_replicated: Cell<bool>,
+    pub streams: Streams,
+    pub health: Health,
+    /// Where its leader has asked that a replicated log start.
+    pub wanted_start: Cell<Offset>,
     pub directory: Directory,
     pub parked: ParkedBatches,
     pub preparation: Preparation,
@@ -97,6 +107,10 @@ impl HostedPartition {
             topic,
             config: Cell::new(config),
             directory: Directory::new(replica.log().directory()),
+            is_replicated: Cell::new(false),
+            streams: Streams::new(partition),
+            health: Health::default(),
+            wanted_start: Cell::default(),
             parked: ParkedBatches::default(),
             preparation: Preparation::default(),
             places: Places::default(),
@@ -135,6 +149,38 @@ impl HostedPartition {
 
     pub fn leader_epoch(&self) -> Result<LeaderEpoch, NotLeader> {
         Ok(self.replica.borrow().leader()?.epoch())
+    }
+
+    pub fn follower(&self) -> Option<Follower> {
+        self.replica.borrow().follower()
+    }
+
+    /// Whether no other broker can have been made its leader for this one's silence. Nobody can replace an only copy.
+    pub fn check_lease(&self, context: &ShardContext) -> Result<(), PartitionError> {
+        (!self.is_replicated.get() || context.holds_lease())
+            .then_some(())
+            .ok_or(PartitionError::NotLeader)
+    }
+
+    /// Its log is not what was written, at the offset `from`. Says whether another copy will serve in its place and refill it.
+    pub fn report_damage(&self, from: Offset, context: &ShardContext) -> bool {
+        let image = context.newest_image();
+        let Some(state) = image
+            .partition(self.partition)
+            .filter(|it| it.is_replicated() && !self.is_gone())
+        else {
+            return false;
+        };
+        if self.health.on_damage(Damage {
+            from,
+            found_in: state.leader_epoch,
+        }) {
+            context.metrics().count(Counter::DamagedCopies, 1);
+            tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "a copy is damaged: it is refilled once another one leads");
+            context.reviews().call(self.partition);
+            self.streams.call();
+        }
+        state.can_do_without(context.me(), image.nodes())
     }
 
     /// Completes when `is_so`, which is looked at after each of its `changes`; an error where that may never come.

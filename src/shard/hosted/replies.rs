@@ -22,11 +22,19 @@ impl Replies {
     }
 
     /// Answers those whose wait is over.
-    pub fn confirm(&self, progress: HostedProgress) {
+    pub fn confirm(&self, partition: &HostedPartition, progress: HostedProgress) {
         for token in progress.acks {
-            token.answer(&self.context);
+            self.acknowledge(partition, token);
         }
         progress.waiters.iter().for_each(|it| self.wake(it));
+    }
+
+    /// A leader without its lease acknowledges nothing.
+    pub fn acknowledge(&self, partition: &HostedPartition, token: AppendToken) {
+        match partition.check_lease(&self.context) {
+            Ok(()) => token.answer(&self.context),
+            Err(why) => self.refuse(token, why),
+        }
     }
 
     /// Lets a long poll look at its partitions again.
@@ -42,6 +50,14 @@ impl Replies {
 
     /// Refuses the batches that wait for their check or for room.
     pub fn refuse_parked(&self, partition: &HostedPartition, why: &PartitionError) {
+        if partition.parked.drop_copied() {
+            let is_full = matches!(why, PartitionError::NoRoom(_) | PartitionError::DiskFull(_));
+            partition
+                .health
+                .on_setback(is_full, self.context.clock().monotonic());
+            partition.streams.call();
+            self.context.reviews().call(partition.partition);
+        }
         for token in partition.parked.take_tokens() {
             self.refuse(token, why.clone());
         }

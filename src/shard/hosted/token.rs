@@ -3,6 +3,7 @@
 use crate::io::clock::Monotonic;
 use crate::metrics::{Gauge, Stage};
 use crate::model::api_key::PRODUCE;
+use crate::partition::leader::Acks;
 use crate::shard::command::{AppendReply, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::reply_group::ReplySlot;
@@ -13,16 +14,38 @@ pub struct AppendToken {
     answer: Option<AppendReply>,
     /// When its batch was copied into the log.
     appended_at: Option<Monotonic>,
+    acks: Acks,
+    /// It waits no longer for followers.
+    deadline: Monotonic,
 }
 
 impl AppendToken {
-    pub fn new(slot: ReplySlot<AppendReply>, context: &ShardContext) -> Self {
+    pub fn new(
+        slot: ReplySlot<AppendReply>,
+        acks: Acks,
+        deadline: Monotonic,
+        context: &ShardContext,
+    ) -> Self {
         context.metrics().raise_gauge(Gauge::AcksWaiting, 1);
         Self {
             slot,
             answer: None,
             appended_at: None,
+            acks,
+            deadline,
         }
+    }
+
+    pub fn acks(&self) -> Acks {
+        self.acks
+    }
+
+    pub fn is_appended(&self) -> bool {
+        self.appended_at.is_some()
+    }
+
+    pub fn is_late(&self, now: Monotonic) -> bool {
+        now >= self.deadline
     }
 
     /// The log has seen the batch; `answer` is given when that is confirmed.

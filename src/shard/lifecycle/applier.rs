@@ -10,9 +10,10 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::metadata::{
-    MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, Topic, TopicChange,
+    MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, PartitionChange, Topic,
+    TopicChange,
 };
-use crate::metrics::Gauge;
+use crate::metrics::{Counter, Gauge};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::MetadataApplied;
 use crate::shard::context::ShardContext;
@@ -60,9 +61,35 @@ impl MetadataApplier {
         })
     }
 
-    /// `report` is answered when the update is applied, after all that came before it.
+    /// Roles change at once. `report` is answered when the update is applied, after all that came before it.
     pub fn push(&self, update: MetadataUpdate, report: ReplyTo<MetadataApplied>) {
+        self.context.set_newest_image(update.image.clone());
+        for change in update
+            .delta
+            .topics
+            .iter()
+            .flat_map(TopicChange::changed_partitions)
+        {
+            if let Some(partition) = self.table.get(change.id) {
+                self.roles.assume(&partition, change.after);
+                self.count_isr_changes(change);
+            }
+        }
         self.queue.push((update, report));
+    }
+
+    fn count_isr_changes(&self, PartitionChange { before, after, .. }: PartitionChange<'_>) {
+        if after.leader == Some(self.context.me()) {
+            for (counter, has, lacks) in [
+                (Counter::IsrShrinks, before, after),
+                (Counter::IsrExpands, after, before),
+            ] {
+                self.context.metrics().count(
+                    counter,
+                    has.isr.iter().filter(|it| !lacks.isr.contains(it)).count() as u64,
+                );
+            }
+        }
     }
 
     /// Runs as long as the shard does: applies the updates, and in between tries to open the pending partitions.
@@ -111,16 +138,6 @@ impl MetadataApplier {
                 "new partitions could not be opened: they answer KAFKA_STORAGE_ERROR and are tried again"
             );
         }
-        for change in delta
-            .topics
-            .iter()
-            .flat_map(TopicChange::changed_partitions)
-        {
-            if let Some(partition) = self.table.get(change.id) {
-                self.roles.assume(&partition, change.after);
-                executor::yield_if_needed().await;
-            }
-        }
         self.context.set_image(image.clone());
         self.groups.follow(&delta).await;
         let reconfigured: Vec<_> = if delta.broker_settings_changed {
@@ -154,13 +171,13 @@ impl MetadataApplier {
 
     /// The new partitions that belong here.
     fn created_by(&self, delta: &MetadataDelta) -> Vec<PartitionToOpen> {
-        let created = delta.topics.iter().flat_map(|it| it.created_partitions());
-        let node = self.context.config().node_id;
-        let created = created
-            .filter(|(_, _, it)| it.replicas.contains(&node))
-            .filter(|(_, id, _)| self.context.router().owner_of(*id) == self.context.router().me());
+        let created = delta
+            .topics
+            .iter()
+            .flat_map(|it| it.new_copies(self.context.me()))
+            .filter(|(_, id)| self.context.router().owner_of(*id) == self.context.router().me());
         created
-            .map(|(topic, partition, _)| PartitionToOpen {
+            .map(|(topic, partition)| PartitionToOpen {
                 topic: topic.clone(),
                 partition,
                 without_id: WithoutId::Displace,
@@ -176,9 +193,9 @@ impl MetadataApplier {
                 return;
             }
         };
-        for (id, state) in topic.partitions_from(0) {
+        for (id, _) in topic.partitions_from(0) {
             if let Some(partition) = self.table.get(id) {
-                self.roles.reconfigure(&partition, state, config);
+                self.roles.reconfigure(&partition, config);
             }
             executor::yield_if_needed().await;
         }

@@ -68,10 +68,12 @@ impl Hosting {
     /// Serves what recovery found, in the role that the metadata gives it.
     pub fn host(&self, found: RecoveredPartition) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
-        let (partition, state) = found.into_hosted(id, &self.context);
-        let partition = Rc::new(partition);
-
-        self.roles.assume(&partition, &state);
+        let damaged_from = found.recovered().damaged_from();
+        let partition = Rc::new(found.into_hosted(id, &self.context));
+        if let Some(from) = damaged_from {
+            partition.report_damage(from, &self.context);
+        }
+        self.roles.follow_image(&partition);
         self.table.insert(partition);
     }
 
@@ -102,6 +104,9 @@ impl Hosting {
         }
         let unopened = failed.into_iter().map(|(it, why)| {
             let partition = it.partition;
+            if it.topic.replication_factor() > 1 {
+                self.context.reviews().call(partition);
+            }
             self.table.set_pending(
                 partition,
                 it.without_id,

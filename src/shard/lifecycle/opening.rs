@@ -7,7 +7,7 @@ use crate::config::{ConfigError, TopicConfig};
 use crate::io::file_error::FileError;
 use crate::io::planted::Planted;
 use crate::io::{dir, fs};
-use crate::metadata::{Partition, Topic};
+use crate::metadata::Topic;
 use crate::model::limits::PAGE_BYTES;
 use crate::model::{TopicName, TopicPartition};
 use crate::partition::replica::Replica;
@@ -41,7 +41,8 @@ pub struct PartitionToOpen {
 pub struct RecoveredPartition {
     partition: TopicPartition,
     topic: TopicName,
-    state: Partition,
+    /// Its directory was there.
+    was_found: bool,
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
@@ -102,12 +103,9 @@ impl PartitionToOpen {
         let Self {
             topic, partition, ..
         } = self;
-        let state = topic
-            .partition(partition.partition)
-            .expect("a topic has its partitions");
 
         let directory = PartitionDirectory::new(log_dir, &topic.name, *partition);
-        directory.claim(self.without_id, displaced)?;
+        let was_found = directory.claim(self.without_id, displaced)?;
         let directory = directory.path().to_owned();
         let rules = RecoveryRules {
             index_interval_bytes: config.index_interval_bytes,
@@ -121,7 +119,7 @@ impl PartitionToOpen {
         Ok(RecoveredPartition {
             partition: *partition,
             topic: topic.name.clone(),
-            state: state.clone(),
+            was_found,
             config,
             directory,
             recovered,
@@ -151,17 +149,18 @@ impl RecoveredPartition {
         self.partition
     }
 
+    /// Whether it has all that it had written when the process ended, as far as anybody can tell.
+    pub fn is_whole(&self) -> bool {
+        self.was_found && !self.recovered.may_have_lost()
+    }
+
     /// What recovery did, for the log.
     pub fn recovered(&self) -> &Recovered {
         &self.recovered
     }
 
-    /// The partition, without a role yet, and what the metadata said of it.
-    pub(super) fn into_hosted(
-        self,
-        id: LogId,
-        context: &ShardContext,
-    ) -> (HostedPartition, Partition) {
+    /// The partition, without a role yet.
+    pub(super) fn into_hosted(self, id: LogId, context: &ShardContext) -> HostedPartition {
         let Self {
             recovered, config, ..
         } = self;
@@ -187,16 +186,20 @@ impl RecoveredPartition {
             at: context.clock().monotonic(),
             size_bytes: log.size_bytes(),
         };
-        let replica = Replica::new(log, recovered.producers, recovered.high_watermark);
-        let hosted = HostedPartition::new(
+        let replica = Replica::new(
+            log,
+            recovered.producers,
+            recovered.high_watermark,
+            config.flush_message_count,
+        );
+        HostedPartition::new(
             self.partition,
             self.topic,
             config,
             replica,
             checkpointed,
             context.log_dir().clone(),
-        );
-        (hosted, self.state)
+        )
     }
 }
 

@@ -1,10 +1,14 @@
 //! Gives each copy the role and the settings that the metadata names. Its log stays open meanwhile, and nothing here waits.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use crate::config::TopicConfig;
+use crate::io::executor;
+use crate::io::planted::Planted;
 use crate::metadata::Partition;
 use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::partition::follower::Follower;
 use crate::partition::leader::Leadership;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
@@ -12,14 +16,19 @@ use crate::shard::groups::host::GroupHost;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::lifecycle::opening::log_settings;
+use crate::shard::upkeep::retention::Retention;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::syncer::Syncer;
+
+/// How long a leader that has become a follower keeps its clients waiting for the new one to be ready.
+const NEW_LEADER_AWAITED: Duration = Duration::from_millis(50);
 
 pub struct Roles {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
     syncer: Rc<Syncer>,
     activity: Rc<Activity>,
+    retention: Rc<Retention>,
     groups: Rc<GroupHost>,
 }
 
@@ -29,6 +38,7 @@ impl Roles {
         replies: &Rc<Replies>,
         syncer: &Rc<Syncer>,
         activity: &Rc<Activity>,
+        retention: &Rc<Retention>,
         groups: &Rc<GroupHost>,
     ) -> Rc<Self> {
         Rc::new(Self {
@@ -36,20 +46,73 @@ impl Roles {
             replies: replies.clone(),
             syncer: syncer.clone(),
             activity: activity.clone(),
+            retention: retention.clone(),
             groups: groups.clone(),
         })
     }
 
-    /// The copy leads if `state` says so. A new epoch is a new role, also for a copy that led before.
+    /// Gives the copy the role that the newest image has for it; none if its topic is deleted there.
+    pub fn follow_image(&self, partition: &Rc<HostedPartition>) {
+        match self.context.newest_image().partition(partition.partition) {
+            Some(state) => self.assume(partition, state),
+            None => self.resign(partition, &PartitionError::NotLeader),
+        }
+    }
+
+    /// A new epoch is a new role, also for a copy that led before.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
-        if state.leader == Some(self.context.config().node_id) {
-            self.lead(partition, state);
-        } else {
-            self.resign(partition, &PartitionError::NotLeader);
+        partition.is_replicated.set(state.is_replicated());
+        match state
+            .leader
+            .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
+        {
+            Some(leader) if leader == self.context.me() => self.lead(partition, state),
+            Some(leader) if state.is_replicated() => {
+                self.follow(partition, Follower::new(leader, state.leader_epoch))
+            }
+            _ => self.resign(partition, &PartitionError::NotLeader),
+        }
+        let progress = partition.replica.borrow_mut().progress();
+        self.syncer.on_progress(partition, progress);
+        if state.is_replicated() {
+            self.retention.follow_start(partition, state.log_start);
+            self.context.new_roles().call(partition.partition);
+            self.context.reviews().call(partition.partition);
         }
         if partition.is_behind() {
             self.activity.mark_active(partition);
         }
+    }
+
+    fn follow(&self, partition: &Rc<HostedPartition>, role: Follower) {
+        if partition
+            .follower()
+            .is_some_and(|it| it.epoch() == role.epoch())
+        {
+            return;
+        }
+        let mut waiting = partition.replica.borrow_mut().resign();
+        let kept: Vec<_> = waiting
+            .acks
+            .extract_if(.., |it| {
+                Planted::AckKeptOverEpoch.is_here() && it.is_appended()
+            })
+            .collect();
+        kept.into_iter().for_each(|it| it.answer(&self.context));
+        self.resign(partition, &PartitionError::NotLeader);
+        partition.replica.borrow_mut().follow(role);
+        if waiting.acks.is_empty() && waiting.waiters.is_empty() {
+            return;
+        }
+        // Clients go to the new leader at once, and back off if that does not know yet that it leads.
+        let (replies, partition) = (self.replies.clone(), partition.clone());
+        executor::spawn_local(async move {
+            let has_answered =
+                partition.until(|it| it.follower().is_none_or(|it| it.is_accepted()));
+            let _late = executor::timeout(NEW_LEADER_AWAITED, has_answered).await;
+            replies.dismiss(&partition, waiting, &PartitionError::NotLeader);
+        })
+        .detach();
     }
 
     fn lead(&self, partition: &Rc<HostedPartition>, state: &Partition) {
@@ -62,13 +125,15 @@ impl Roles {
                     .refuse_parked(partition, &PartitionError::NotLeader);
             }
         }
-        let leadership = Leadership {
-            epoch: state.leader_epoch,
-            in_sync_count: u32::try_from(state.isr.len()).expect("replicas are few"),
-            flush_messages: partition.config.get().flush_message_count,
-        };
-        let progress = partition.replica.borrow_mut().lead(leadership);
-        self.syncer.on_progress(partition, progress);
+        let min_in_sync_count = partition
+            .config
+            .get()
+            .min_in_sync_count(state.replicas.len());
+        partition.replica.borrow_mut().lead(Leadership {
+            state,
+            min_in_sync_count,
+            now: self.context.clock().monotonic(),
+        });
         if !continues {
             self.groups.on_elected(partition);
         }
@@ -82,24 +147,26 @@ impl Roles {
 
     fn end_role(&self, partition: &HostedPartition, why: &PartitionError) {
         self.groups.on_resigned(partition.partition);
+        partition.streams.dismiss();
+        partition.parked.drop_copied();
+        partition.wanted_start.take();
         let waiting = partition.replica.borrow_mut().resign();
         self.replies.dismiss(partition, waiting, why);
     }
 
-    pub fn reconfigure(
-        &self,
-        partition: &Rc<HostedPartition>,
-        state: &Partition,
-        config: TopicConfig,
-    ) {
+    pub fn reconfigure(&self, partition: &Rc<HostedPartition>, config: TopicConfig) {
         partition.config.set(config);
         partition
             .replica
             .borrow_mut()
             .log_mut()
             .set_settings(log_settings(&config));
+        partition
+            .replica
+            .borrow_mut()
+            .set_flush_messages(config.flush_message_count);
         self.syncer.on_reconfigured(partition);
-        self.assume(partition, state);
+        self.follow_image(partition);
     }
 }
 

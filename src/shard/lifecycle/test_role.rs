@@ -5,7 +5,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::{executor, random};
-use crate::metadata::Partition;
+
 use crate::model::NodeId;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
@@ -65,7 +65,11 @@ impl TestRole {
         let mut all = self.table.all();
         let last = all.len().checked_sub(1)?;
         let partition = all.swap_remove(random::up_to(last as u64) as usize);
-        let mut state = self.state_of(&partition);
+        let mut state = self
+            .context
+            .newest_image()
+            .partition(partition.partition)?
+            .clone();
         state.isr.push(SILENT_FOLLOWER);
         self.roles.assume(&partition, &state);
         Some(partition)
@@ -91,12 +95,7 @@ impl TestRole {
             Err(error) => panic!("a sound log was not truncated: {error}"),
         }
         if !partition.is_gone() {
-            self.roles.assume(partition, &self.state_of(partition));
+            self.roles.follow_image(partition);
         }
-    }
-
-    fn state_of(&self, partition: &HostedPartition) -> Partition {
-        let state = self.context.image().partition(partition.partition).cloned();
-        state.expect("a hosted partition is in the image")
     }
 }

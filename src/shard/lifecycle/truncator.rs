@@ -1,7 +1,7 @@
 //! Cuts the end of a partition's log off.
 //!
 //! ```text
-//! the copy has resigned, so nothing more is appended
+//! the copy has no subscription, so nothing more is appended
 //!   -> a checkpoint: the writes in flight have completed, and all is synced and sealed
 //!     -> the partition is let go of: its appender, cached chunks, open files and blocks read go, and every task on it ends
 //!       -> the files are cut, durably (`storage::recovery::truncation`)
@@ -10,6 +10,7 @@
 //!
 //! So nothing in memory can know of what is gone, and nothing is written at its positions before the cut survives a power loss.
 
+use std::path::Path;
 use std::rc::Rc;
 
 use crate::io::turns::Turn;
@@ -74,6 +75,44 @@ impl Truncator {
         if to >= end {
             return Ok(end);
         }
+        let (producers, config) = (
+            partition.replica.borrow().producers().clone(),
+            partition.config.get(),
+        );
+        let rules = TruncationRules {
+            index_interval_bytes: config.index_interval_bytes,
+            is_compacted: config.cleanup_policy.compact,
+        };
+        self.cut(partition, move |dir| {
+            truncation::truncate_to(dir, to, producers, rules)
+        })
+        .await
+    }
+
+    /// The same, but nothing stays, and the log begins at `at`.
+    pub async fn start_over(
+        &self,
+        partition: &Rc<HostedPartition>,
+        at: Offset,
+        _turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        let id = partition.partition;
+        self.cut(partition, move |dir| truncation::start_over(dir, id, at))
+            .await
+    }
+
+    async fn cut(
+        &self,
+        partition: &Rc<HostedPartition>,
+        cut_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
+    ) -> Result<Offset, NotTruncated> {
+        let epoch_now = || {
+            self.context
+                .newest_image()
+                .partition(partition.partition)
+                .map(|it| it.leader_epoch)
+        };
+        let (epoch, end) = (epoch_now(), partition.replica.borrow().log().end().offset);
         match self
             .checkpointer
             .checkpoint(partition, SyncBy::Request)
@@ -83,6 +122,10 @@ impl Truncator {
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
         }
+        // Under another leader, and be it this copy, something else may have to stay.
+        if epoch_now() != epoch || partition.leader_epoch().is_ok() || self.context.is_stopping() {
+            return Err(PartitionError::NotLeader.into());
+        }
         let (id, without_id) = (partition.partition, WithoutId::Adopt);
         self.table
             .set_pending(id, without_id, PartitionError::NotLeader);
@@ -90,17 +133,7 @@ impl Truncator {
             .hosting
             .let_go(partition, &PartitionError::NotLeader)
             .await;
-        let (producers, config) = (
-            partition.replica.borrow().producers().clone(),
-            partition.config.get(),
-        );
-        let rules = TruncationRules {
-            index_interval_bytes: config.index_interval_bytes,
-            is_compacted: config.cleanup_policy.compact,
-        };
-        let cut = turn
-            .change(move |dir| truncation::truncate_to(dir, to, producers, rules))
-            .await;
+        let cut = turn.change(cut_files).await;
         let (topic, index) = (&partition.topic, id.partition);
         match &cut {
             Ok(to) => {

@@ -72,12 +72,25 @@ impl Lookups {
             timestamp: TimestampMs::NONE,
             offset,
         };
+        let settled = partition
+            .replica
+            .borrow()
+            .settled_high_watermark()
+            .ok_or(PartitionError::OffsetNotAvailable);
         let found = match item.at {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
-            OffsetAt::Latest => Some(without_time(partition.replica.borrow().high_watermark())),
-            OffsetAt::Timestamp(timestamp) => self.first_at(partition, timestamp).await?.record,
-            OffsetAt::MaxTimestamp => self.newest(partition).await?,
+            OffsetAt::Latest => Some(without_time(settled?)),
+            OffsetAt::Timestamp(timestamp) => {
+                match self.first_at(partition, timestamp).await?.record {
+                    None => settled.map(|_| None)?,
+                    found => found,
+                }
+            }
+            OffsetAt::MaxTimestamp => {
+                settled?;
+                self.newest(partition).await?
+            }
         };
         let replica = partition.replica.borrow();
         let epochs = replica.log().epochs();

@@ -9,7 +9,7 @@ use crate::io::executor;
 use crate::metrics::{Counter, Stage};
 use crate::model::api_key::FETCH;
 use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{FilePosition, LeaderEpoch};
+use crate::model::{FilePosition, LeaderEpoch, Offset};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
@@ -319,6 +319,9 @@ impl Reader {
                                 got = run;
                                 break Ok(());
                             };
+                            if partition.report_damage(wanted.offset, &self.context) {
+                                return progress.add(Err(PartitionError::NotLeader));
+                            }
                             tracing::debug!(path = %partition.directory.path().display(), offset = %wanted.offset, %next, "records are missing at a segment's end");
                             wanted.offset = next;
                             executor::yield_if_needed().await;
@@ -355,6 +358,11 @@ impl Reader {
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
                 progress.add(Ok(done(&partition.replica.borrow(), got)));
+            }
+            Err(ReadError::Corrupt { .. })
+                if partition.report_damage(wanted.offset, &self.context) =>
+            {
+                progress.add(Err(PartitionError::NotLeader))
             }
             Err(error) if error.shortage().is_some() => progress
                 .replies
@@ -401,7 +409,7 @@ fn nothing() -> ByteRun {
 
 fn done(replica: &HostedReplica, run: ByteRun) -> ReadDone {
     ReadDone {
-        high_watermark: replica.high_watermark(),
+        high_watermark: replica.settled_high_watermark().unwrap_or(Offset::UNKNOWN),
         log_start: replica.log().start(),
         records_bytes: run.len(),
         records: if run.is_empty() {

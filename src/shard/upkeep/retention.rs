@@ -39,6 +39,9 @@ const GUARDED_RETENTION_MS: u64 = 5_000;
 /// How long a deletion that finds no room for its checkpoint waits before it tries again.
 const DELETION_RETRY_MS: u64 = 1_000;
 
+/// How long DeleteRecords of a replicated partition waits. After that: REQUEST_TIMED_OUT, and it may still happen.
+const START_AWAITS_CONTROLLER: Duration = Duration::from_secs(10);
+
 pub struct Retention {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
@@ -100,6 +103,7 @@ impl Retention {
                 .producers_mut()
                 .expire(now.as_ns(), expiration_ns);
             self.tell_of_future(&partition, &told);
+            self.ask_for_due_start(&partition);
             self.delete_due_segments(&partition);
         }
     }
@@ -117,8 +121,10 @@ impl Retention {
             return Err(PartitionError::OnlyCompacted);
         }
         let start = {
-            let mut replica = partition.replica.borrow_mut();
-            let end = replica.high_watermark();
+            let replica = partition.replica.borrow();
+            let end = replica
+                .settled_high_watermark()
+                .ok_or(PartitionError::OffsetNotAvailable)?;
             let start = replica.log().start();
             let offset = match before {
                 DeleteBefore::Offset(offset) => offset,
@@ -127,9 +133,12 @@ impl Retention {
             if offset < Offset::ZERO || offset > end {
                 return Err(PartitionError::OffsetOutOfRange { offset, start, end });
             }
-            replica.log_mut().plan_start(offset);
             offset
         };
+        if partition.is_replicated.get() {
+            return self.delete_everywhere(&partition, start).await;
+        }
+        partition.replica.borrow_mut().log_mut().plan_start(start);
         self.checkpointer
             .checkpoint(&partition, SyncBy::Request)
             .await?;
@@ -140,6 +149,70 @@ impl Retention {
         };
         self.delete_due_segments(&partition);
         Ok(start)
+    }
+
+    /// Completes when the image has the start, which every copy takes from there.
+    async fn delete_everywhere(
+        &self,
+        partition: &HostedPartition,
+        start: Offset,
+    ) -> DeleteRecordsReply {
+        let (epoch, start_of) = (partition.leader_epoch(), |it: &HostedPartition| {
+            it.replica.borrow().log().start()
+        });
+        self.ask_for_start(partition, start);
+        let over = partition.until(|it| start_of(it) >= start || it.leader_epoch() != epoch);
+        executor::timeout(START_AWAITS_CONTROLLER, over)
+            .await
+            .map_err(|_| PartitionError::TimedOut)??;
+        Some(start_of(partition))
+            .filter(|it| *it >= start)
+            .ok_or(PartitionError::NotLeader)
+    }
+
+    /// Of several copies only the leader judges what is due.
+    fn ask_for_due_start(&self, partition: &HostedPartition) {
+        let replica = partition.replica.borrow();
+        if partition.is_replicated.get() && replica.leader().is_ok() {
+            let due = DueSegments::of(
+                replica.log(),
+                rules_of(partition),
+                replica.high_watermark(),
+                self.context.judging_time(),
+            );
+            if !due.is_empty() {
+                self.ask_for_start(
+                    partition,
+                    if due.is_active_due() {
+                        replica.log().end().offset
+                    } else {
+                        due.start()
+                    },
+                );
+            }
+        }
+    }
+
+    fn ask_for_start(&self, partition: &HostedPartition, start: Offset) {
+        partition.wanted_start.update(|it| it.max(start));
+        self.context.reviews().call(partition.partition);
+    }
+
+    /// The image says that a replicated log starts here. A follower goes no further than it knows its log to be the leader's.
+    pub fn follow_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
+        let mut replica = partition.replica.borrow_mut();
+        let start = start.min(if replica.leader().is_ok() {
+            replica.durable_end()
+        } else {
+            replica.high_watermark()
+        });
+        if start > replica.log().start() {
+            replica.log_mut().plan_start(start);
+            replica.log_mut().raise_start(start);
+            drop(replica);
+            partition.changes.notify();
+            self.delete_due_segments(partition);
+        }
     }
 
     /// Takes the segments that are due out of the log and deletes their files, in the background; one such task for each partition.
@@ -166,7 +239,10 @@ impl Retention {
 
     fn due(&self, partition: &HostedPartition) -> DueSegments {
         let replica = partition.replica.borrow();
-        let below = replica.high_watermark();
+        let below = match partition.is_replicated.get() {
+            true => replica.log().start(),
+            false => replica.high_watermark(),
+        };
         DueSegments::of(
             replica.log(),
             rules_of(partition),

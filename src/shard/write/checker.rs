@@ -8,6 +8,7 @@ use crate::config::{self, TopicConfig};
 use crate::io::executor;
 use crate::model::limits::CHECK_STEP_BYTES;
 use crate::partition::checked_batch::CheckedBatch;
+use crate::partition::leader::Acks;
 use crate::record::validate::{Validation, validate_within};
 use crate::record::{RecordValidation, TimestampType, ValidBatch, ValidationRules};
 use crate::shard::check_slots::CheckSlots;
@@ -61,6 +62,30 @@ impl Checker {
             room if room.takes(is_own) => Ok(()),
             room => Err(PartitionError::NoRoom(room)),
         }
+    }
+
+    /// Whether a batch that waits for `acks` could be confirmed.
+    pub fn check_copies(
+        &self,
+        partition: &HostedPartition,
+        acks: Acks,
+    ) -> Result<(), PartitionError> {
+        let replica = partition.replica.borrow();
+        let followers = replica.leader()?.followers();
+        // Without a controller nobody takes the dead out of the ISR.
+        let in_sync_count = if self.context.is_deserted() {
+            followers.subscribed_count()
+        } else {
+            followers.in_sync_count()
+        };
+        let needed_count = followers.min_in_sync_count();
+        if acks == Acks::All && in_sync_count < needed_count {
+            return Err(PartitionError::NotEnoughReplicas {
+                in_sync_count,
+                needed_count,
+            });
+        }
+        partition.check_lease(&self.context)
     }
 
     /// `None`: the check costs more than `at_once_bytes`, from which its cost is taken otherwise.

@@ -83,6 +83,8 @@ impl Flusher {
             executor::spawn_local(async move { flusher.write_on(&partition, write).await })
                 .detach();
         }
+        // Followers are sent the same chunks meanwhile.
+        partition.streams.call();
     }
 
     /// Writes `write` and then what has gathered meanwhile, until nothing is left.

@@ -3,6 +3,7 @@
 //! A batch that must wait, for a long check or for room in the log, is *parked*, and so is every later batch of its partition.
 
 use std::rc::Rc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
@@ -10,6 +11,7 @@ use crate::io::executor;
 use crate::metrics::{Counter, Stage};
 use crate::model::api_key::PRODUCE;
 use crate::partition::checked_batch::CheckedBatch;
+use crate::partition::leader::Acks;
 use crate::partition::replica::Outcome;
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, PartitionError};
@@ -24,11 +26,15 @@ use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::shard::write::checker::Checker;
 use crate::shard::write::flusher::Flusher;
 use crate::shard::write::preparer::Preparer;
+use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::Admission;
 
 /// What the checks of one produce request's batches cost at once, in bytes of a CRC: less than a millisecond. What costs more, or cannot be
 /// known before, as with compressed batches, is checked in steps; the batches of its partition that come after it wait for it.
 const CHECKED_AT_ONCE_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// How long a batch of a coordinator waits for followers (Kafka's `offsets.commit.timeout.ms`).
+const OWN_BATCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Intake {
     context: Rc<ShardContext>,
@@ -61,7 +67,12 @@ impl Intake {
     }
 
     pub fn append(self: &Rc<Self>, request: AppendRequest, reply: ReplyTo<Vec<AppendReply>>) {
-        let AppendRequest { items, sent_at } = request;
+        let AppendRequest {
+            items,
+            acks,
+            timeout,
+            sent_at,
+        } = request;
         let started = self.context.clock().monotonic();
         let metrics = self.context.metrics();
         metrics.record_stage(
@@ -74,8 +85,8 @@ impl Intake {
             Ok(slots) => {
                 let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
                 for (item, slot) in items.into_iter().zip(slots) {
-                    let token = AppendToken::new(slot, &self.context);
-                    match self.admit(&item) {
+                    let token = AppendToken::new(slot, acks, started + timeout, &self.context);
+                    match self.admit(&item, acks) {
                         Ok(partition) => {
                             let batch = UncheckedBatch {
                                 records: item.records,
@@ -103,9 +114,18 @@ impl Intake {
     ) -> Call<Vec<AppendReply>> {
         let (reply, call) = self.context.router().open_call();
 
-        let token = AppendToken::new(ReplySlot::of_one(reply), &self.context);
+        let token = AppendToken::new(
+            ReplySlot::of_one(reply),
+            Acks::All,
+            self.context.clock().monotonic() + OWN_BATCH_TIMEOUT,
+            &self.context,
+        );
         let source = BatchSource::Broker;
-        match self.checker.check_takes(partition, source) {
+        match self
+            .checker
+            .check_takes(partition, source)
+            .and_then(|()| self.checker.check_copies(partition, Acks::All))
+        {
             Err(why) => self.replies.refuse(token, why),
             Ok(()) => {
                 let batch = UncheckedBatch {
@@ -120,8 +140,33 @@ impl Intake {
         call
     }
 
+    /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
+    pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
+        partition.parked.push_copied(run);
+        // It may use the reserve, so that of equally full disks the leader's refuses first.
+        if let Err(why) = self.checker.check_takes(partition, BatchSource::Broker) {
+            return self.replies.refuse_parked(partition, &why);
+        }
+        self.append_waiting_copies(partition);
+        self.make_room(partition);
+    }
+
+    fn append_waiting_copies(&self, partition: &Rc<HostedPartition>) {
+        partition.parked.append_copied(|run| {
+            if partition.preparation.is_rolling.get() {
+                return Err(run);
+            }
+            let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
+            self.cache
+                .counting(partition, |it| it.append_copied(run, wall, now.as_ns()))?;
+            partition.last_append.set(now);
+            self.flusher.mark_dirty(partition);
+            Ok(())
+        });
+    }
+
     /// The item's partition, if it takes a producer's batch at present.
-    fn admit(&self, item: &AppendItem) -> Result<Rc<HostedPartition>, PartitionError> {
+    fn admit(&self, item: &AppendItem, acks: Acks) -> Result<Rc<HostedPartition>, PartitionError> {
         if self.context.is_stopping() {
             return Err(PartitionError::Stopping);
         }
@@ -131,14 +176,7 @@ impl Intake {
         if let Some(why) = partition.write_shortage() {
             return Err(PartitionError::Shortage(why));
         }
-        let in_sync_count = partition.replica.borrow().leader()?.in_sync_count();
-        let needed_count = partition.config.get().min_insync_replica_count;
-        if item.needs_all && in_sync_count < needed_count {
-            return Err(PartitionError::NotEnoughReplicas {
-                in_sync_count,
-                needed_count,
-            });
-        }
+        self.checker.check_copies(&partition, acks)?;
         Ok(partition)
     }
 
@@ -195,6 +233,13 @@ impl Intake {
                 self.replies.refuse(token, PartitionError::NotLeader);
                 return true;
             }
+            Outcome::HandingOver => {
+                replica
+                    .leader_mut()
+                    .expect("a leader hands over")
+                    .hold(token);
+                return true;
+            }
             Outcome::Refused { why, confirm_at } => {
                 (Err(PartitionError::Producer(why)), confirm_at)
             }
@@ -214,13 +259,18 @@ impl Intake {
                 (Ok(done), confirm_at)
             }
         };
-        let leader = replica.leader_mut().expect("only a leader judges a batch");
-        let ready = leader.wait_for_ack(confirm_at, token.appended(answer, now));
+        // What an only copy confirms may also be read.
+        let acks = if partition.is_replicated.get() {
+            token.acks()
+        } else {
+            Acks::All
+        };
+        let ready = replica.wait_for_ack(acks, confirm_at, token.appended(answer, now));
         drop(replica);
         partition.last_append.set(now);
         self.flusher.mark_dirty(partition);
         if let Some(token) = ready {
-            token.answer(&self.context);
+            self.replies.acknowledge(partition, token);
         }
         true
     }
@@ -291,6 +341,7 @@ impl Intake {
                     break;
                 }
             }
+            self.append_waiting_copies(partition);
             self.check_parked(partition);
             if !self.lacks_room(partition) {
                 return Ok(());
@@ -299,7 +350,7 @@ impl Intake {
     }
 
     fn lacks_room(&self, partition: &HostedPartition) -> bool {
-        partition.parked.first_checked().is_some() || self.preparer.has_work(partition)
+        partition.parked.first_extent().is_some() || self.preparer.has_work(partition)
     }
 }
 
@@ -348,6 +399,13 @@ mod tests {
     fn acks_all_is_refused_below_min_insync_replicas() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[("min.insync.replicas", "2")]).await;
+            shard
+                .produce(&partition, 10)
+                .await
+                .expect("never more are needed than there are copies");
+            shard
+                .change_partition(&partition, |it| it.replicas.push(crate::model::NodeId(2)))
+                .await;
             assert!(matches!(
                 shard.produce(&partition, 10).await,
                 Err(PartitionError::NotEnoughReplicas { .. })

@@ -163,9 +163,9 @@ impl Preparer {
         let replica = partition.replica.borrow();
         let log = replica.log();
         let space = &log.active().space;
-        if let Some(first) = partition.parked.first_checked() {
-            let batch_bytes = first.size_bytes() as u64;
-            if log.admission(first.header(), self.context.append_time()) == Admission::AfterRoll {
+        if let Some(first) = partition.parked.first_extent() {
+            let batch_bytes = first.size_bytes;
+            if log.admission(first, self.context.append_time()) == Admission::AfterRoll {
                 return Some(Need::Segment {
                     first_bytes: batch_bytes,
                 });

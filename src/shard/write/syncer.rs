@@ -91,10 +91,24 @@ impl Syncer {
     pub fn on_progress(self: &Rc<Self>, partition: &Rc<HostedPartition>, progress: HostedProgress) {
         partition.changes.notify();
         let needs_sync = progress.needs_sync;
-        self.replies.confirm(progress);
+        self.replies.confirm(partition, progress);
+        partition.streams.call();
         if needs_sync {
             self.request(partition);
         }
+    }
+
+    /// The same after a change among the followers.
+    pub fn advance(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        let progress = partition.replica.borrow_mut().progress();
+        // Under way or not, the sync was asked for when the write completed.
+        self.on_progress(
+            partition,
+            HostedProgress {
+                needs_sync: false,
+                ..progress
+            },
+        );
     }
 
     /// A write has completed: the partition's `flush.ms` begins, unless it runs already.

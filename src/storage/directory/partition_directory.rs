@@ -129,15 +129,18 @@ impl PartitionDirectory {
     }
 
     /// Makes the directory the partition's: makes it, or finds that it is. Another topic's is renamed to a stray one, whose path is
-    /// put into `displaced`. Blocks. It survives a power cut once the log directory is synced, which is the caller's duty.
+    /// put into `displaced`. Blocks. It survives a power cut once the log directory is synced, which is the caller's duty. True if it was
+    /// there before.
     pub fn claim(
         &self,
         without_id: WithoutId,
         displaced: &mut Vec<PathBuf>,
-    ) -> Result<(), ClaimError> {
+    ) -> Result<bool, ClaimError> {
         let own = self.partition.topic;
         match Identity::of(&self.path, self.partition.partition)? {
-            Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {}
+            Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {
+                return Ok(true);
+            }
             Identity::WithoutId(topic)
                 if without_id == WithoutId::Adopt && topic.is_none_or(|topic| topic == own) =>
             {
@@ -146,6 +149,7 @@ impl PartitionDirectory {
                     Err(error) if error.is_disk_full() => {}
                     written => written?,
                 }
+                return Ok(true);
             }
             Identity::Absent => {
                 self.create()?;
@@ -159,7 +163,7 @@ impl PartitionDirectory {
             }
             Identity::Foreign => return Err(ClaimError::Foreign(self.path.clone())),
         }
-        Ok(())
+        Ok(false)
     }
 
     /// Moves the directory out of the way for its removal, if it is there and this partition's. Blocks; the log directory is then to be

@@ -169,6 +169,60 @@ impl Log {
         }
     }
 
+    /// For a follower: whole batches from `offset` on out of the frozen chunks, written or not, and where to go on. `from` is where the
+    /// call before left off. `None`: memory has none that begins there.
+    pub fn read_tail(
+        &self,
+        offset: Offset,
+        max_bytes: usize,
+        from: Option<ReadPlace>,
+    ) -> Option<(ByteRun, ReadPlace)> {
+        if !(self.base()..self.end().offset).contains(&offset) {
+            return None;
+        }
+        let (segment, size) = match self
+            .sealed
+            .find(offset)
+            .filter(|_| offset < self.active.base_offset())
+        {
+            Some(sealed) => (sealed.key(self.id), sealed.size()),
+            None => (self.active_key(), self.active.size()),
+        };
+        let at = match from.filter(|it| it.segment == segment && it.offset == offset) {
+            Some(place) => place.position,
+            None if offset == segment.segment => FilePosition::ZERO,
+            None => self.segment_for(offset)?.floor.in_memory(offset)?,
+        };
+        let wanted = Wanted {
+            offset,
+            max_bytes,
+            first_whole: true,
+            below: self.end().offset,
+        };
+        let (
+            run,
+            Selection::Batches {
+                start, end, next, ..
+            },
+        ) = self.select_in_memory(segment, at, size, wanted, &mut ReadSteps::slice())?
+        else {
+            return None;
+        };
+        let mut base_offset = [0; 8];
+        let begins_there = run.cursor().copy_at(start, &mut base_offset)
+            && i64::from_be_bytes(base_offset) == offset.0;
+        begins_there.then(|| {
+            (
+                run.cut(start, end),
+                ReadPlace {
+                    segment,
+                    position: end,
+                    offset: next,
+                },
+            )
+        })
+    }
+
     /// Where to read on after a read of `key` that found nothing: its last batches may be missing, and no reader may wait there for ever.
     /// `None` where what is wanted may come, or was too large.
     pub fn after_hole(&self, key: SegmentKey, wanted: Wanted) -> Option<Offset> {

@@ -12,3 +12,4 @@ pub mod sealed_scan;
 pub mod truncation;
 
 pub use recovery_start::Distrust;
+mod unfinished;

@@ -14,6 +14,7 @@ use super::recovery_start::{Distrust, RecoveryStart};
 use super::replay::Replay;
 use super::scan::{ScanEnd, ScanStop};
 use super::truncation;
+use super::unfinished::ends_at_damage;
 use crate::io::dir;
 use crate::io::fault_point;
 use crate::io::file_error::{FileError, SYNC_LOG};
@@ -129,6 +130,15 @@ impl Recovery<'_> {
             damaged,
             bytes_read,
         } = self.check_below(first_read)?;
+        let last_bytes = self
+            .files
+            .segments
+            .get(&replay.last_segment)
+            .copied()
+            .unwrap_or(0);
+        let is_cut_short = checkpoint
+            .is_ok_and(|it| it.recovery_point.offset > replay.end.next_offset)
+            || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
         self.cut_behind(&replay)?;
         sealed.append(&mut replay.sealed);
         let log_start_offset =
@@ -189,6 +199,7 @@ impl Recovery<'_> {
             damaged,
             distrust: distrust.filter(|_| !is_new),
             is_unsynced,
+            is_cut_short,
         })
     }
 

@@ -37,9 +37,30 @@ pub struct Recovered {
     pub distrust: Option<Distrust>,
     /// Something was read that may not survive a power cut yet: it is to be synced before anybody is shown it.
     pub is_unsynced: bool,
+    /// The log ends earlier than a kill explains.
+    pub is_cut_short: bool,
 }
 
 impl Recovered {
+    /// Whether something that was written whole may be gone.
+    pub fn may_have_lost(&self) -> bool {
+        self.is_cut_short
+            || !self.damaged.is_empty()
+            || self
+                .cuts
+                .iter()
+                .any(|it| !matches!(it.reason, CutReason::BadBatch(_)))
+    }
+
+    /// The first offset of what is missing or damaged before the log's end.
+    pub fn damaged_from(&self) -> Option<Offset> {
+        let missing = self.cuts.iter().filter_map(|it| match it.reason {
+            CutReason::Missing { expected } => Some(expected),
+            _ => None,
+        });
+        missing.chain(self.damaged.iter().map(|it| it.offset)).min()
+    }
+
     /// Makes what lies after the recovery point survive a power cut, with its names. Blocks.
     pub fn sync(&self, dir: &Path) -> Result<(), FileError> {
         let active = (self.active.size_bytes > 0).then_some(self.active.base_offset);

@@ -249,8 +249,8 @@ fn check_header(
         last_offset_delta,
         ..
     } = header;
-    let is_whole = i64::from(record_count) == i64::from(last_offset_delta) + 1;
-    if !header.counts_fit() || !is_whole && !may_have_gaps {
+    // Also in an active segment records may be missing: a follower copies what its leader has compacted.
+    if !header.counts_fit() {
         return Err(BadBatch::Counts {
             record_count,
             last_offset_delta,

@@ -41,7 +41,7 @@ pub fn scan_sealed(
 fn may_be_gap(stop: ScanStop) -> bool {
     match stop {
         ScanStop::BadBatch(BadBatch::BaseOffset { expected, found }) => found > expected,
-        ScanStop::BadBatch(BadBatch::Counts { .. }) => true,
+
         ScanStop::BadBatch(_) | ScanStop::EndOfFile | ScanStop::SegmentEnd | ScanStop::ZeroTail => {
             false
         }

@@ -18,9 +18,11 @@ use crate::io::fs::{self, File};
 use crate::io::planted::Planted;
 use crate::io::{atomic_file, dir, fault_point};
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId};
+use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
 use crate::record::RecordBatchHeader;
-use crate::storage::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
+use crate::storage::checkpoint::{
+    CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint,
+};
 use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 use crate::storage::cleaner::{self, swap};
 use crate::storage::directory::partition_files::{self, PartitionFiles};
@@ -165,6 +167,34 @@ pub fn truncate_to(
     atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
     // A log whose start lay in what is gone continues empty from that start.
     Ok(end_offset.max(log_start_offset))
+}
+
+/// Empties the log in `dir`, which then begins at `at`. Blocks. Whatever stops it, the log is a prefix of what it was.
+pub fn start_over(
+    dir: &Path,
+    partition: TopicPartition,
+    at: Offset,
+) -> Result<Offset, TruncationError> {
+    swap::finish_interrupted(dir)?;
+    for name in [CHECKPOINT_FILE, LEADER_EPOCHS_FILE, CLEANER_CHECKPOINT_FILE] {
+        atomic_file::remove(&dir.join(name))?;
+    }
+    create_empty(&dir.join(UNDER_WAY_FILE))?;
+    dir::sync_dir(dir)?;
+    for &base_offset in PartitionFiles::list(dir)?.segments.keys().rev() {
+        partition_files::remove_segment(dir, base_offset)?;
+        dir::sync_dir(dir)?;
+    }
+    let recovery_point = RecoveryPoint::segment_start(at, LeaderEpoch::UNKNOWN);
+    PartitionCheckpoint {
+        partition,
+        log_start_offset: at,
+        recovery_point,
+        high_watermark: recovery_point.mark(),
+    }
+    .write(dir)?;
+    atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
+    Ok(at)
 }
 
 /// Makes what an interrupted truncation has cut stay cut. Otherwise a power loss could bring old batches back among new ones.

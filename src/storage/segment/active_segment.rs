@@ -120,7 +120,7 @@ impl ActiveSegment {
     pub fn on_append(&mut self, header: &RecordBatchHeader, now: TimestampMs) {
         let size_bytes = header.size_bytes() as u64;
         self.indexes
-            .on_batch(header.last_offset(), header.max_timestamp, self.size);
+            .on_batch(header.last_offset(), header.newest_record(), self.size);
         self.size = self.size.plus(size_bytes);
         self.times.on_append(header.max_timestamp, now);
     }

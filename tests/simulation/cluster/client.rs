@@ -55,6 +55,7 @@ pub struct ClusterClients {
 struct Confirmed {
     id: Uuid,
     partition_count: i32,
+    replication_factor: i16,
     setting: Option<String>,
     batches: Vec<Produced>,
 }
@@ -331,7 +332,8 @@ impl ClusterClients {
                 continue;
             };
             let answer = &response.responses[0].partition_responses[0];
-            if answer.error_code == 0 {
+            // What becomes of records with several copies is the matter of `copies`.
+            if answer.error_code == 0 && topic.replication_factor == 1 {
                 assert!(
                     topic
                         .batches
@@ -354,10 +356,11 @@ impl ClusterClients {
 
 async fn create(client: &mut Client, name: &str) -> Result<Confirmed, Lost> {
     let partition_count = 1 + up_to(2) as i32;
+    let replication_factor = 1 + i16::from(up_to(5) == 0);
     let topic = CreatableTopic::default()
         .with_name(topic_name(name))
         .with_num_partitions(partition_count)
-        .with_replication_factor(1 + i16::from(up_to(5) == 0));
+        .with_replication_factor(replication_factor);
     let response = client
         .ask(7, &CreateTopicsRequest::default().with_topics(vec![topic]))
         .await?;
@@ -365,6 +368,7 @@ async fn create(client: &mut Client, name: &str) -> Result<Confirmed, Lost> {
     Ok(Confirmed {
         id: response.topics[0].topic_id,
         partition_count,
+        replication_factor,
         ..Confirmed::default()
     })
 }

@@ -64,6 +64,18 @@ impl Machine {
         self.kill(world);
     }
 
+    /// Does not wait for the end.
+    pub fn begin_stop(&mut self, world: &World) {
+        self.broker.begin_stop(world);
+        self.ending = None;
+    }
+
+    /// From its next life on.
+    pub fn set(&mut self, name: &str, value: &str) {
+        self.settings.retain(|(it, _)| it != name);
+        self.settings.push((name.into(), value.into()));
+    }
+
     pub fn lose_power(&mut self, world: &World, loss: PowerLoss) {
         self.kill(world);
         world.lose_power(self.host, loss);

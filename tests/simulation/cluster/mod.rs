@@ -4,8 +4,9 @@
 //! Must never know: more of a node than its clients and its status page do. Runs on: one thread for each seed. After a crash: the seed is all it takes.
 
 mod client;
-mod machine;
+pub mod machine;
 mod scenario;
+pub mod stage;
 mod watcher;
 
 pub use scenario::run;

@@ -1,4 +1,4 @@
-//! One seed: a cluster, and what happens to it.
+//! One seed: a cluster, and what happens to its controllers.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -6,228 +6,132 @@ use std::time::Duration;
 
 use corelog::controller::ClusterView;
 use corelog::io::planted::Planted;
-use corelog::io::simulation::{
-    DiskCopy, DiskFaults, NetworkFaults, NodeId, PowerLoss, Running, World,
-};
-use corelog::metadata::Seat;
+use corelog::io::simulation::{DiskCopy, DiskFaults, NetworkFaults, Running};
 use corelog::model::TimestampMs;
 use rand::RngExt;
-use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 
 use super::client::ClusterClients;
-use super::machine::Machine;
-use super::watcher::Watcher;
-use crate::broker::PEER_PORT;
-use crate::counts::Counts;
+use super::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::scenario::Report;
-use crate::struck::Struck;
-
-const DISK_BYTES: u64 = 1 << 30;
-const LOOKED_AT_EACH: Duration = Duration::from_millis(2);
-
-/// Once faults have ended, within this time the cluster is whole again.
-const RECOVERS_WITHIN_MS: u64 = 30_000;
 
 struct Scenario {
-    seed: u64,
-    world: World,
-    rng: StdRng,
-    /// A machine's position is its node id.
-    machines: Vec<Machine>,
-    client_host: NodeId,
+    stage: Stage,
     clients: Rc<ClusterClients>,
     seat_change: Option<Running<()>>,
-    empty_disk: DiskCopy,
     /// The last one that was taken out of a machine.
     old_disk: Option<(usize, DiskCopy)>,
-    watcher: Watcher,
-    counts: Counts,
-    struck: Struck,
 }
 
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
-    let world = World::new(seed, keeps_trace);
-    world.plant(planted);
-    let mut rng = world.fork_rng();
-    let (node_count, voter_count) = [(3, 3), (3, 3), (5, 5), (5, 3)][rng.random_range(0..4)];
-    let hosts: Vec<_> = (0..node_count)
-        .map(|_| world.add_node(DISK_BYTES))
-        .collect();
-    // Perhaps the first node is a controller only.
-    let first_broker = usize::from(rng.random_bool(0.2));
-    let machine = |(id, host): (usize, &NodeId)| {
-        let roles = match id {
-            4 if voter_count == 3 => "broker",
-            _ if id < first_broker => "controller",
-            _ => "broker,controller",
-        };
-        Machine::new(
-            *host,
-            settings(*host, roles, &hosts[..voter_count], &mut rng),
-        )
-    };
-    let machines: Vec<_> = hosts.iter().enumerate().map(machine).collect();
+    let stage = Stage::new(seed, keeps_trace, planted, 2);
     let clients = ClusterClients::new(
-        machines[first_broker..]
+        stage.machines[stage.first_broker..]
             .iter()
             .map(|it| it.broker.address())
             .collect(),
     );
-    let (client_host, empty_disk) = (world.add_node(0), world.copy_disk(hosts[0]));
-    world.begin_life(client_host);
     let mut scenario = Scenario {
-        seed,
-        world,
-        rng,
-        machines,
-        client_host,
+        stage,
         clients,
         seat_change: None,
-        empty_disk,
         old_disk: None,
-        watcher: Watcher::default(),
-        counts: Counts::default(),
-        struck: Struck::default(),
     };
-    if scenario.play().is_none() {
-        scenario.world.fail("the seed has ended early".to_owned());
-    }
-    let Scenario {
-        world,
-        mut counts,
-        struck,
-        watcher,
-        clients,
-        ..
-    } = scenario;
-    counts.add(&clients.counts.borrow());
-    counts.elections = watcher.term_count();
-    (counts.virtual_seconds, counts.events, counts.turn_steps_max) = (
-        world.now().as_secs(),
-        world.event_count(),
-        world.turn_steps_max(),
-    );
-    Report {
-        failure: world.failure(),
-        digest: world.digest(),
-        trace: world.trace(),
-        counts,
-        struck,
-    }
-}
-
-fn settings(
-    host: NodeId,
-    roles: &str,
-    voters: &[NodeId],
-    rng: &mut StdRng,
-) -> Vec<(String, String)> {
-    let voters: Vec<_> = voters
-        .iter()
-        .map(|it| format!("{}@{}:{PEER_PORT}", it.0, it.address()))
-        .collect();
-    let settings = [
-        ("node.id", host.0.to_string()),
-        ("peer.listener", format!("{}:{PEER_PORT}", host.address())),
-        ("process.roles", roles.to_owned()),
-        ("controller.quorum.voters", voters.join(",")),
-        ("broker.rack", format!("rack-{}", host.0 % 3)),
-        ("log.flush.interval.messages", "1".to_owned()),
-        ("log.retention.ms", "-1".to_owned()),
-        ("log.segment.delete.delay.ms", "500".to_owned()),
-        (
-            "metadata.log.max.record.bytes.between.snapshots",
-            [1_000, 10_000, 1 << 20][rng.random_range(0..3)].to_string(),
-        ),
-    ];
-    settings
-        .map(|(name, value)| (name.to_owned(), value))
-        .into()
+    let played = scenario.play();
+    scenario
+        .stage
+        .report(played, &scenario.clients.counts.borrow())
 }
 
 /// `None` from a step: the world has failed.
 impl Scenario {
     fn play(&mut self) -> Option<()> {
         let clients = [0, 1, 2].map(|number| self.spawn(move |it| it.run(number)));
-        let mut order: Vec<_> = (0..self.machines.len()).collect();
-        order.shuffle(&mut self.rng);
+        let mut order: Vec<_> = (0..self.stage.machines.len()).collect();
+        order.shuffle(&mut self.stage.rng);
         for at in order {
-            self.start(at);
-            self.pause(600)?;
+            self.stage.start(at);
+            self.stage.pause(600)?;
         }
-        for _ in 0..self.rng.random_range(8..30) {
+        for _ in 0..self.stage.rng.random_range(8..30) {
             self.strike()?;
-            self.pause(3_000)?;
-            for at in 0..self.machines.len() {
-                if self.rng.random_bool(0.5) {
-                    self.start(at);
+            self.stage.pause(3_000)?;
+            for at in 0..self.stage.machines.len() {
+                if self.stage.rng.random_bool(0.5) {
+                    self.stage.start(at);
                 }
             }
         }
         self.settle()?;
         self.clients.end();
-        self.expect("clients have their answers", 60_000, |_| {
-            clients.iter().all(Running::is_finished)
-        })?;
-        self.run_for(1_000)?;
+        self.stage
+            .expect("clients have their answers", 60_000, |_| {
+                clients.iter().all(Running::is_finished)
+            })?;
+        self.stage.run_for(1_000)?;
         let image = self.settle()?.image.as_ref().clone();
         let inspection = self.spawn(|it| it.inspect(image));
-        self.expect("the inspection ends", 60_000, |_| inspection.is_finished())
+        self.stage
+            .expect("the inspection ends", 60_000, |_| inspection.is_finished())
     }
 
     fn strike(&mut self) -> Option<()> {
-        let aims_at_leader = self.rng.random_bool(0.4);
+        let aims_at_leader = self.stage.rng.random_bool(0.4);
         let leader = self
+            .stage
             .views()
             .find_map(|it| it.leader)
             .filter(|_| aims_at_leader);
-        let any = self.rng.random_range(0..self.machines.len());
+        let any = self.stage.rng.random_range(0..self.stage.machines.len());
         let at = leader.map_or(any, |it| it.0 as usize);
-        let host = self.machines[at].host;
-        match self.rng.random_range(0..24) {
-            0..2 => self.kill(at),
+        let host = self.stage.machines[at].host;
+        match self.stage.rng.random_range(0..24) {
+            0..2 => self.stage.kill(at),
             2 => {
-                self.kill(at);
-                self.start(at);
+                self.stage.kill(at);
+                self.stage.start(at);
             }
-            3 => self.lose_power(at),
-            4 => (0..self.machines.len()).for_each(|it| self.lose_power(it)),
+            3 => self.stage.lose_power(at),
+            4 => (0..self.stage.machines.len()).for_each(|it| self.stage.lose_power(it)),
             5..7 => {
-                self.world
-                    .kill_in(host, "__metadata", self.rng.random_range(0..40));
-                self.start(at);
-                self.pause(2_000)?;
-                if self.rng.random() {
-                    self.lose_power(at);
+                self.stage
+                    .world
+                    .kill_in(host, "__metadata", self.stage.rng.random_range(0..40));
+                self.stage.start(at);
+                self.stage.pause(2_000)?;
+                if self.stage.rng.random() {
+                    self.stage.lose_power(at);
                 } else {
-                    self.kill(at);
+                    self.stage.kill(at);
                 }
             }
             7 => {
-                self.counts.stops += 1;
-                self.world.set_disk_faults(host, DiskFaults::default());
-                self.machines[at].stop(&self.world);
+                self.stage.counts.stops += 1;
+                self.stage
+                    .world
+                    .set_disk_faults(host, DiskFaults::default());
+                self.stage.machines[at].stop(&self.stage.world);
             }
-            8..12 => self.cut(host),
-            12..14 => self.set_links(|_, _| true),
+            8..12 => self.stage.cut(host),
+            12..14 => self.stage.set_links(|_, _| true),
             14 => {
-                self.counts.resets += 1;
-                self.world.reset_connections(host);
-                self.world.set_network_faults(NetworkFaults {
-                    late_share: self.rng.random_range(0.0..0.2),
-                    reset: self.rng.random_range(0.0..0.02),
+                self.stage.counts.resets += 1;
+                self.stage.world.reset_connections(host);
+                self.stage.world.set_network_faults(NetworkFaults {
+                    late_share: self.stage.rng.random_range(0.0..0.2),
+                    reset: self.stage.rng.random_range(0.0..0.02),
                     ..NetworkFaults::default()
                 });
             }
             15 => {
-                self.counts.clock_jumps += 1;
-                let clock = self.world.clock(host);
+                self.stage.counts.clock_jumps += 1;
+                let clock = self.stage.world.clock(host);
                 clock.set_wall(TimestampMs(
-                    clock.now().0 + self.rng.random_range(-1_000_000..1_000_000),
+                    clock.now().0 + self.stage.rng.random_range(-1_000_000..1_000_000),
                 ));
-                self.world
-                    .set_clock_drift(host, self.rng.random_range(-100_000..100_000));
+                self.stage
+                    .world
+                    .set_clock_drift(host, self.stage.rng.random_range(-100_000..100_000));
             }
             16..18 => self.disturb_disk(at),
             18..20 => self.swap_disk(at)?,
@@ -242,85 +146,45 @@ impl Scenario {
         Some(())
     }
 
-    fn start(&mut self, at: usize) {
-        if !self.world.is_alive(self.machines[at].host) {
-            self.counts.lives += 1;
-            self.machines[at].begin(&self.world, self.rng.random_range(1..3));
-        }
-    }
-
-    fn kill(&mut self, at: usize) {
-        self.counts.kills += 1;
-        self.machines[at].kill(&self.world);
-        if let Some(step) = self.world.take_killed_in(self.machines[at].host) {
-            self.struck.note(self.seed, &step);
-        }
-    }
-
-    fn lose_power(&mut self, at: usize) {
-        self.kill(at);
-        self.counts.power_losses += 1;
-        self.machines[at].lose_power(&self.world, PowerLoss::random(&mut self.rng));
-    }
-
-    /// One node from all, one way or both; two sides; or any links.
-    fn cut(&mut self, host: NodeId) {
-        self.counts.link_cuts += 1;
-        let (kind, bits): (u8, u64) = (self.rng.random_range(0..5), self.rng.random());
-        self.set_links(|from, to| match kind {
-            0 => from != host && to != host,
-            1 => from != host,
-            2 => to != host,
-            3 => bits >> from.0 & 1 == bits >> to.0 & 1,
-            _ => bits >> (2 * (5 * from.0 + to.0)) & 3 != 0,
-        });
-    }
-
-    fn set_links(&self, is_up: impl Fn(NodeId, NodeId) -> bool) {
-        for from in self.machines.iter().map(|it| it.host) {
-            for to in self
-                .machines
-                .iter()
-                .map(|it| it.host)
-                .filter(|it| *it != from)
-            {
-                self.world.set_link(from, to, is_up(from, to));
-            }
-        }
-    }
-
     fn disturb_disk(&mut self, at: usize) {
-        self.counts.disk_faults += 1;
+        self.stage.counts.disk_faults += 1;
         let mut faults = DiskFaults::default();
-        if self.rng.random() {
-            (faults.stalls, faults.stall) =
-                (0.05, Duration::from_millis(self.rng.random_range(1..1_000)));
+        if self.stage.rng.random() {
+            (faults.stalls, faults.stall) = (
+                0.05,
+                Duration::from_millis(self.stage.rng.random_range(1..1_000)),
+            );
         } else {
             faults.fails_in = Some((
                 ["__metadata", "Write of /data/__metadata/metadata.log"]
-                    [self.rng.random_range(0..2)],
+                    [self.stage.rng.random_range(0..2)],
                 0.1,
             ));
-            self.machines[at].excuses = &["Input/output error", "an earlier write failed"];
+            self.stage.machines[at].excuses = &["Input/output error", "an earlier write failed"];
         }
-        self.world.set_disk_faults(self.machines[at].host, faults);
+        self.stage
+            .world
+            .set_disk_faults(self.stage.machines[at].host, faults);
     }
 
     /// A machine gets an empty disk, or the one that it had before. The cluster is whole before that, and anything may strike after.
     fn swap_disk(&mut self, at: usize) -> Option<()> {
         if self.settle()?.image.nodes().voters().count() >= 3 {
-            self.counts.swapped_disks += 1;
-            let old = self.old_disk.take_if(|_| self.rng.random_bool(0.7));
+            self.stage.counts.swapped_disks += 1;
+            let old = self.old_disk.take_if(|_| self.stage.rng.random_bool(0.7));
             let (at, disk) = old
                 .as_ref()
-                .map_or((at, &self.empty_disk), |(at, disk)| (*at, disk));
-            self.world.tell(format_args!(
+                .map_or((at, &self.stage.empty_disk), |(at, disk)| (*at, disk));
+            self.stage.world.tell(format_args!(
                 "node {at} gets another disk; an old one: {}",
                 old.is_some()
             ));
             self.clients
-                .note_lost_disk(self.machines[at].broker.address());
-            self.old_disk = Some((at, self.machines[at].swap_disk(&self.world, disk)));
+                .note_lost_disk(self.stage.machines[at].broker.address());
+            self.old_disk = Some((
+                at,
+                self.stage.machines[at].swap_disk(&self.stage.world, disk),
+            ));
         }
         Some(())
     }
@@ -328,22 +192,23 @@ impl Scenario {
     /// A broker's directory is set back to what it was a life ago.
     fn restore_older_copy(&mut self, at: usize) -> Option<()> {
         self.settle()?;
-        self.kill(at);
+        self.stage.kill(at);
         let (copy, then) = (
-            self.world.copy_disk(self.machines[at].host),
-            self.machines[at].broker.view()?,
+            self.stage.world.copy_disk(self.stage.machines[at].host),
+            self.stage.machines[at].broker.view()?,
         );
         let view = self.settle()?;
         let nodes = view.image.nodes();
         if nodes.voters().count() >= 3 && nodes.serves(then.node) {
-            self.counts.swapped_disks += 1;
-            self.world
+            self.stage.counts.swapped_disks += 1;
+            self.stage
+                .world
                 .tell(format_args!("node {at} gets an older copy of its disk"));
             self.clients
-                .note_lost_disk(self.machines[at].broker.address());
-            self.machines[at].swap_disk(&self.world, &copy);
-            self.machines[at].excuses = &["older copy"];
-            self.watcher.forget(then.directory);
+                .note_lost_disk(self.stage.machines[at].broker.address());
+            self.stage.machines[at].swap_disk(&self.stage.world, &copy);
+            self.stage.machines[at].excuses = &["older copy"];
+            self.stage.watcher.forget(then.directory);
             self.settle()?;
         }
         Some(())
@@ -355,24 +220,26 @@ impl Scenario {
             return Some(());
         }
         // Until all connections stand again.
-        self.run_for(4_000)?;
+        self.stage.run_for(4_000)?;
         let (host, node) = (
-            self.machines[at].host,
-            self.machines[at].broker.view()?.node,
+            self.stage.machines[at].host,
+            self.stage.machines[at].broker.view()?.node,
         );
-        let is_fenced = |it: &mut Self| {
+        let is_fenced = |it: &mut Stage| {
             it.views()
                 .all(|view| view.node == node || !view.image.nodes().serves(node))
         };
-        if self.rng.random() {
-            self.kill(at);
-            self.expect("a killed broker is fenced", 1_900, is_fenced)?;
+        if self.stage.rng.random() {
+            self.stage.kill(at);
+            self.stage
+                .expect("a killed broker is fenced", 1_900, is_fenced)?;
             return self.expect_change(at + 1, 10_000);
         }
-        self.set_links(|from, to| from != host && to != host);
-        self.expect("a silent broker is fenced", 8_000, is_fenced)?;
+        self.stage.set_links(|from, to| from != host && to != host);
+        self.stage
+            .expect("a silent broker is fenced", 8_000, is_fenced)?;
         self.expect_change(at + 1, 10_000)?;
-        self.expect("its image is old", 4_000, |it| {
+        self.stage.expect("its image is old", 4_000, |it| {
             it.views()
                 .any(|view| view.node == node && view.image_age.as_secs() >= 2)
         })
@@ -386,11 +253,13 @@ impl Scenario {
             stall: Duration::from_millis(stall_ms),
             ..DiskFaults::default()
         };
-        if self.rng.random() || view.image.nodes().voters().count() < 3 {
-            self.world.set_disk_faults(self.machines[at].host, slow(60));
-            self.kill(at);
-            self.start(at);
-            self.expect("a slow broker registers", 60_000, |it| {
+        if self.stage.rng.random() || view.image.nodes().voters().count() < 3 {
+            self.stage
+                .world
+                .set_disk_faults(self.stage.machines[at].host, slow(60));
+            self.stage.kill(at);
+            self.stage.start(at);
+            self.stage.expect("a slow broker registers", 60_000, |it| {
                 it.machines[at].broker.view().is_some_and(|own| {
                     own.image
                         .nodes()
@@ -399,79 +268,54 @@ impl Scenario {
                 })
             })?;
         } else {
-            self.machines
+            self.stage
+                .machines
                 .iter()
-                .for_each(|it| self.world.set_disk_faults(it.host, slow(300)));
-            self.kill(view.leader?.0 as usize);
-            self.expect("slow voters elect", 60_000, |it| {
+                .for_each(|it| self.stage.world.set_disk_faults(it.host, slow(300)));
+            self.stage.kill(view.leader?.0 as usize);
+            self.stage.expect("slow voters elect", 60_000, |it| {
                 it.views()
                     .any(|new| new.term > view.term && new.leader.is_some())
             })?;
         }
-        self.machines
-            .iter()
-            .for_each(|it| self.world.set_disk_faults(it.host, DiskFaults::default()));
+        self.stage.machines.iter().for_each(|it| {
+            self.stage
+                .world
+                .set_disk_faults(it.host, DiskFaults::default())
+        });
         Some(())
     }
 
     fn expect_change(&mut self, at: usize, within_ms: u64) -> Option<()> {
-        let broker = self.machines[at % self.machines.len()].broker.address();
+        let broker = self.stage.machines[at % self.stage.machines.len()]
+            .broker
+            .address();
         let probe = self.spawn(move |it| it.insist(broker));
-        self.expect("the majority takes a change", within_ms, |_| {
-            probe.is_finished()
-        })
+        self.stage
+            .expect("the majority takes a change", within_ms, |_| {
+                probe.is_finished()
+            })
     }
 
     /// Ends all faults, and gives a view of the cluster once it is whole .
     fn settle(&mut self) -> Option<Arc<ClusterView>> {
-        self.set_links(|_, _| true);
-        self.world.set_network_faults(NetworkFaults::default());
-        for machine in &self.machines {
-            self.world
-                .set_disk_faults(machine.host, DiskFaults::default());
-            self.world.spare(machine.host);
-        }
+        self.stage.end_faults();
         let mut whole_since = None;
-        self.expect("the cluster is whole again", RECOVERS_WITHIN_MS, |it| {
-            (0..it.machines.len()).for_each(|at| it.start(at));
-            let now = it.world.now();
-            whole_since = it.is_whole().then(|| whole_since.unwrap_or(now));
-            // Longer than it takes a leader to find that it has lost its majority.
-            whole_since.is_some_and(|since| now - since > Duration::from_millis(1_500))
-        })?;
-        self.machines.iter_mut().for_each(|it| it.excuses = &[]);
-        self.views().next()
-    }
-
-    fn is_whole(&self) -> bool {
-        let Some(first) = self.views().next() else {
-            return false;
-        };
-        let nodes = first.image.nodes();
-        let is_seated = |view: &ClusterView| {
-            nodes
-                .member(view.node)
-                .is_some_and(|it| it.directory == view.directory && it.seat != Seat::Learner)
-        };
-        let agrees = |view: &ClusterView| {
-            view.leader.is_some()
-                && view.leader == nodes.controller()
-                && view.image.nodes() == nodes
-        };
-        self.seat_change.as_ref().is_none_or(Running::is_finished)
-            && self.machines.iter().all(|it| it.broker.serves())
-            && nodes.brokers().all(|it| !it.is_fenced)
-            && self
-                .views()
-                .all(|it| is_seated(&it) && agrees(&it) && it.image_age < Duration::from_secs(1))
-    }
-
-    /// Of the nodes that run.
-    fn views(&self) -> impl Iterator<Item = Arc<ClusterView>> {
-        self.machines
-            .iter()
-            .filter(|it| self.world.is_alive(it.host))
-            .filter_map(|it| it.broker.view())
+        self.stage
+            .expect("the cluster is whole again", RECOVERS_WITHIN_MS, |it| {
+                it.start_all();
+                let now = it.world.now();
+                whole_since = (it.is_whole()
+                    && self.seat_change.as_ref().is_none_or(Running::is_finished))
+                .then(|| whole_since.unwrap_or(now));
+                // Longer than it takes a leader to find that it has lost its majority.
+                whole_since.is_some_and(|since| now - since > Duration::from_millis(1_500))
+            })?;
+        self.stage
+            .machines
+            .iter_mut()
+            .for_each(|it| it.excuses = &[]);
+        self.stage.views().next()
     }
 
     fn spawn<F: Future<Output = ()> + 'static>(
@@ -479,64 +323,8 @@ impl Scenario {
         client: impl FnOnce(Rc<ClusterClients>) -> F + 'static,
     ) -> Running<()> {
         let clients = self.clients.clone();
-        self.world
-            .spawn_on(self.client_host, "client", || client(clients))
-    }
-
-    /// Often much less, so that one fault strikes into what another one has begun.
-    fn pause(&mut self, most_ms: u64) -> Option<()> {
-        let time_ms =
-            self.rng.random_range(0..most_ms) / [1, 1, 8, 200][self.rng.random_range(0..4)];
-        self.run_for(time_ms)
-    }
-
-    fn run_for(&mut self, time_ms: u64) -> Option<()> {
-        let until = self.world.now() + Duration::from_millis(time_ms);
-        self.expect("time passes", time_ms, |it| it.world.now() >= until)
-    }
-
-    fn expect(
-        &mut self,
-        what: &str,
-        within_ms: u64,
-        mut holds: impl FnMut(&mut Self) -> bool,
-    ) -> Option<()> {
-        let until = self.world.now() + Duration::from_millis(within_ms);
-        while self.world.failure().is_none() {
-            if holds(self) {
-                return Some(());
-            }
-            if self.world.now() > until {
-                let told: Vec<_> = self
-                    .views()
-                    .map(|it| {
-                        format!(
-                            "node {}: term {}, {:?}, {:?}, {:?}",
-                            it.node,
-                            it.term,
-                            it.leader,
-                            it.image.version(),
-                            it.image.nodes()
-                        )
-                    })
-                    .collect();
-                self.world.fail(format!(
-                    "no progress: {what}, not within {within_ms} ms\n{}",
-                    told.join("\n")
-                ));
-            }
-            self.world.run_for(LOOKED_AT_EACH);
-            for machine in &mut self.machines {
-                let view = machine
-                    .broker
-                    .view()
-                    .filter(|_| self.world.is_alive(machine.host));
-                if let Some(Err(violation)) = view.map(|it| self.watcher.see(&it)) {
-                    self.world.fail(violation);
-                }
-                machine.go_on(&self.world);
-            }
-        }
-        None
+        self.stage
+            .world
+            .spawn_on(self.stage.client_host, "client", || client(clients))
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use corelog::controller::ClusterView;
-use corelog::metadata::{DirectoryId, ImageVersion, MetadataImage};
+use corelog::metadata::{DirectoryId, Ending, ImageVersion, MetadataImage, Partition};
 use corelog::model::NodeId;
 
 #[derive(Default)]
@@ -75,6 +75,14 @@ impl Watcher {
 /// A leader epoch belongs to one life of one broker, which is not fenced.
 fn check_leaders(before: &MetadataImage, after: &MetadataImage) -> Result<(), String> {
     for (id, partition) in after.topics().flat_map(|it| it.partitions_from(0)) {
+        if partition.is_replicated() {
+            check_copies(before.partition(id), partition, [before, after]).map_err(|rule| {
+                format!(
+                    "{rule}: {id} is {partition:?} after {:?}",
+                    before.partition(id)
+                )
+            })?;
+        }
         let Some(leader) = partition.leader else {
             continue;
         };
@@ -91,4 +99,49 @@ fn check_leaders(before: &MetadataImage, after: &MetadataImage) -> Result<(), St
         }
     }
     Ok(())
+}
+
+fn check_copies(
+    was: Option<&Partition>,
+    is: &Partition,
+    [before, after]: [&MetadataImage; 2],
+) -> Result<(), &'static str> {
+    let was = was.unwrap_or(is);
+    let has_just_lost = |node| {
+        after
+            .nodes()
+            .broker(node)
+            .is_some_and(|it| it.ending >= Ending::PowerLost && it.served_epoch != it.epoch)
+    };
+    let is_next_image = before.version().0 + 1 == after.version().0;
+    let rules = [
+        (
+            is.isr.iter().all(|it| after.nodes().serves(*it)),
+            "a fenced broker is in sync",
+        ),
+        (
+            is.elr.iter().all(|it| !has_just_lost(*it)),
+            "a broker that may have lost records is electable",
+        ),
+        (
+            is.leader
+                .map_or(is.isr.is_empty(), |it| is.isr.contains(&it)),
+            "the leader is not of the ISR",
+        ),
+        (
+            is.leader_epoch > was.leader_epoch
+                || (is.leader_epoch, is.leader) == (was.leader_epoch, was.leader),
+            "an epoch has two leaders",
+        ),
+        (
+            !is_next_image
+                || is.leader.is_none_or(|it| {
+                    was.is_electable(it) || was.elr.is_empty() && was.candidate(it).is_some()
+                }),
+            "a leader comes from outside ISR and ELR",
+        ),
+    ];
+    rules
+        .into_iter()
+        .try_for_each(|(holds, broken)| holds.then_some(()).ok_or(broken))
 }

@@ -1,0 +1,90 @@
+//! A fetch's answer in Kafka's words.
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::FetchRequest;
+
+use crate::api::error_code;
+use crate::api::reply::{Reply, RequestId};
+use crate::model::{PartitionIndex, TopicId};
+use crate::protocol::fetch_response::{
+    self, FetchResponse, FetchedPartition, FetchedTopic, Segment,
+};
+use crate::protocol::response;
+use crate::shard::command::ReadReply;
+
+pub fn fetched(index: PartitionIndex, answer: ReadReply) -> FetchedPartition<Bytes> {
+    match answer {
+        Ok(done) => FetchedPartition {
+            index,
+            error_code: 0,
+            high_watermark: done.high_watermark,
+            last_stable_offset: done.high_watermark,
+            log_start_offset: done.log_start,
+            aborted_transactions: None,
+            diverging_epoch: None,
+            current_leader: None,
+            records: done.records.into_vec(),
+        },
+        Err(error) => FetchedPartition::error(index, error_code::of_partition(&error).code()),
+    }
+}
+
+/// An error of the whole request.
+pub fn refuse(id: RequestId, error: ResponseError) -> Result<Reply, response::ResponseError> {
+    let response = FetchResponse::<Bytes> {
+        throttle_time_ms: 0,
+        error_code: error.code(),
+        session_id: 0,
+        topics: Vec::new(),
+        node_endpoints: Vec::new(),
+    };
+    Ok(encode(id, response)?.with_error_codes([error.code()]))
+}
+
+/// The same error for the request and for each partition that it names: versions 4 to 6 have none for the request.
+pub fn refuse_each(
+    id: RequestId,
+    request: FetchRequest,
+    error: ResponseError,
+) -> Result<Reply, response::ResponseError> {
+    let refused = |index| FetchedPartition::<Bytes>::error(PartitionIndex(index), error.code());
+    let topics = request.topics.into_iter().map(|topic| FetchedTopic {
+        partitions: topic
+            .partitions
+            .iter()
+            .map(|it| refused(it.partition))
+            .collect(),
+        name: topic.topic.0,
+        id: TopicId(topic.topic_id),
+    });
+    let response = FetchResponse {
+        throttle_time_ms: 0,
+        error_code: error.code(),
+        session_id: 0,
+        topics: topics.collect(),
+        node_endpoints: Vec::new(),
+    };
+    Ok(encode(id, response)?.with_error_codes([error.code()]))
+}
+
+pub fn encode(
+    id: RequestId,
+    response: FetchResponse<Bytes>,
+) -> Result<Reply, response::ResponseError> {
+    let segments =
+        fetch_response::encode(response, id.version, id.correlation_id).map_err(|error| {
+            response::ResponseError {
+                key: id.key,
+                version: id.version,
+                reason: error.to_string(),
+            }
+        })?;
+    let pieces = segments.into_iter().map(|segment| match segment {
+        Segment::Head(bytes) | Segment::Records(bytes) => bytes,
+    });
+    Ok(Reply {
+        pieces: pieces.collect(),
+        ..Reply::default()
+    })
+}

@@ -1,0 +1,56 @@
+//! Who leads instead, told with the refusal, so that a client needs no round of metadata (KIP-951).
+
+use kafka_protocol::ResponseError;
+
+use crate::api::context::ApiContext;
+use crate::api::text::text;
+use crate::model::TopicPartition;
+use crate::protocol::fetch_response::{CurrentLeader, NodeEndpoint};
+
+/// Those of one response.
+pub struct LeaderHints<'a> {
+    context: &'a ApiContext,
+    endpoints: Vec<NodeEndpoint>,
+}
+
+impl<'a> LeaderHints<'a> {
+    pub fn new(context: &'a ApiContext) -> Self {
+        Self {
+            context,
+            endpoints: Vec::new(),
+        }
+    }
+
+    /// For a partition that is answered with this code.
+    pub fn of(&mut self, id: TopicPartition, error_code: i16) -> Option<CurrentLeader> {
+        if ![
+            ResponseError::NotLeaderOrFollower.code(),
+            ResponseError::FencedLeaderEpoch.code(),
+        ]
+        .contains(&error_code)
+        {
+            return None;
+        }
+        let image = self.context.shard.newest_image();
+        let state = image.partition(id)?;
+        let broker = image.nodes().broker(state.leader?)?;
+        let (node, address) = (broker.node, broker.listener(&self.context.listener)?);
+        if self.endpoints.iter().all(|it| it.node != node) {
+            self.endpoints.push(NodeEndpoint {
+                node,
+                host: text(address.host.clone()),
+                port: address.port.into(),
+                rack: broker.rack.clone().map(text),
+            });
+        }
+        Some(CurrentLeader {
+            node,
+            epoch: state.leader_epoch,
+        })
+    }
+
+    /// Of the leaders that were named.
+    pub fn into_endpoints(self) -> Vec<NodeEndpoint> {
+        self.endpoints
+    }
+}

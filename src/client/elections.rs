@@ -1,0 +1,67 @@
+//! Asking a cluster for other leaders.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::elect_leaders_request::TopicPartitions;
+use kafka_protocol::messages::{ApiKey, ElectLeadersRequest};
+
+use super::cluster::Cluster;
+use super::error::ClientError;
+use super::metadata::topic_name;
+
+/// With its number on the wire (KIP-460).
+#[derive(Clone, Copy, Debug)]
+pub enum ElectionType {
+    Preferred = 0,
+    Unclean = 1,
+}
+
+impl Cluster {
+    /// Of one partition of a topic, or of all partitions. For each that needed a new leader: its name, or why it has none.
+    pub fn elect_leaders(
+        &mut self,
+        election: ElectionType,
+        only: Option<(&str, i32)>,
+    ) -> Result<Vec<Result<String, ClientError>>, ClientError> {
+        let only = only.map(|(topic, index)| {
+            vec![
+                TopicPartitions::default()
+                    .with_topic(topic_name(topic))
+                    .with_partitions(vec![index]),
+            ]
+        });
+        let request = ElectLeadersRequest::default()
+            .with_election_type(election as i8)
+            .with_topic_partitions(only)
+            .with_timeout_ms(self.change_timeout_ms());
+        self.ask(&self.contact(), |broker| {
+            let response = broker.call(&request)?;
+            broker.refuse_error(
+                ApiKey::ElectLeaders,
+                "the election",
+                response.error_code,
+                None,
+            )?;
+            let mut outcomes = Vec::new();
+            for topic in &response.replica_election_results {
+                for it in topic
+                    .partition_result
+                    .iter()
+                    .filter(|it| it.error_code != ResponseError::ElectionNotNeeded.code())
+                {
+                    let name = format!("{}-{}", topic.topic.as_str(), it.partition_id);
+                    outcomes.push(
+                        broker
+                            .refuse_error(
+                                ApiKey::ElectLeaders,
+                                &name,
+                                it.error_code,
+                                it.error_message.as_deref(),
+                            )
+                            .map(|()| name),
+                    );
+                }
+            }
+            Ok(outcomes)
+        })
+    }
+}

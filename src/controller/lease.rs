@@ -1,0 +1,64 @@
+//! Until when no controller takes this broker for silent.
+//!
+//! A lease counts from the sending of a heartbeat that the leader has answered, and a majority of the voters in no later term. So a
+//! leader that was deposed grants none, and the next one can learn from any majority what may have been granted (`witnesses`).
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::io::planted::Planted;
+use crate::metadata::{ImageVersion, Nodes};
+use crate::model::NodeId;
+use crate::peer::Heard;
+
+/// The part of a session that a lease lasts; the rest is for clocks that drift.
+const LEASE_PERCENT: u64 = 90;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Grant {
+    pub until: Monotonic,
+    /// It holds for a shard that knows this image: in an older one the broker may lead what it has lost.
+    pub version: ImageVersion,
+}
+
+#[derive(Default)]
+pub(super) struct Lease {
+    /// The last answer of each member: its term, and the end of the lease that it allows.
+    answers: BTreeMap<NodeId, (u64, Monotonic)>,
+    of_leader: (u64, Grant),
+    grant: Grant,
+}
+
+impl Lease {
+    pub fn grant(&self) -> Grant {
+        self.grant
+    }
+
+    pub fn on_heard(&mut self, by: NodeId, heard: &Heard, nodes: &Nodes, now: Monotonic) {
+        let sent = match Planted::LeaseFromAnswer.is_here() {
+            true => now,
+            false => now.min(Monotonic::ZERO + Duration::from_nanos(heard.sent_ns)),
+        };
+        let until = sent + Duration::from_millis(heard.session_timeout_ms / 100 * LEASE_PERCENT);
+        self.answers.insert(by, (heard.term, until));
+        if let Some(version) = heard.last_entry
+            && heard.term >= self.of_leader.0
+        {
+            self.of_leader = (heard.term, Grant { until, version });
+        }
+        let (term, offered) = self.of_leader;
+        let allowed_by = |node| {
+            self.answers
+                .get(&node)
+                .filter(|(its, _)| *its <= term)
+                .map_or(Monotonic::ZERO, |(_, until)| *until)
+        };
+        let mut allowed: Vec<_> = nodes.voters().map(|it| allowed_by(it.node)).collect();
+        allowed.sort_unstable();
+        let until = offered.until.min(allowed[(allowed.len() - 1) / 2]);
+        if until > self.grant.until {
+            self.grant = Grant { until, ..offered };
+        }
+    }
+}

@@ -1,0 +1,39 @@
+//! When the voters last heard each broker, as they tell a new leader. With it a broker that fell silent together with the leader before
+//! is fenced one session after that, and not one after the election.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::metadata::Nodes;
+use crate::model::NodeId;
+use crate::model::limits::MEMBERS_MAX;
+
+#[derive(Default)]
+pub(super) struct Witnesses {
+    /// By voter: when it told, and how long each node had been silent then.
+    told: BTreeMap<NodeId, (Monotonic, BTreeMap<NodeId, u64>)>,
+}
+
+impl Witnesses {
+    /// `voter` is in the leader's term: it helps no earlier leader to grant a lease any more.
+    pub fn hear(&mut self, voter: NodeId, silences_ms: &[(NodeId, u64)], now: Monotonic) {
+        self.told
+            .entry(voter)
+            .or_insert_with(|| (now, silences_ms.iter().copied().take(MEMBERS_MAX).collect()));
+    }
+
+    /// How old a heartbeat is at the least on which `broker` holds a lease of an earlier leader.
+    pub fn silence_of(&self, broker: NodeId, nodes: &Nodes, now: Monotonic) -> Duration {
+        let known_to = |voter| {
+            let (at, silences_ms) = self.told.get(&voter)?;
+            Some(now.since(*at) + Duration::from_millis(*silences_ms.get(&broker)?))
+        };
+        let mut silences: Vec<_> = nodes
+            .voters()
+            .map(|it| known_to(it.node).unwrap_or_default())
+            .collect();
+        silences.sort_unstable();
+        silences[(silences.len() - 1) / 2]
+    }
+}

@@ -1,0 +1,232 @@
+//! What the cluster agreed on about one partition, and who may lead it.
+//!
+//! ```text
+//!            fenced, or lagging           its log may have lost something
+//!   in sync --------------------> eligible -------------------------------> last known
+//!      ^                             |                                          |
+//!      |          caught up          v   the leader has enough copies in sync   |
+//!      '--------------------------- out <---------------------------------------'
+//! ```
+//!
+//! The high watermark waits for every copy that is not out, and only the leader puts one out. So the first two kinds have all that was
+//! confirmed, the third had it, and no rule here depends on a setting (KIP-966).
+
+use super::nodes::Nodes;
+use crate::io::planted::Planted;
+use crate::model::{LeaderEpoch, NodeId, Offset};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Partition {
+    /// The preferred leader first.
+    pub replicas: Vec<NodeId>,
+    /// None of them is fenced, but for the only copy of a partition.
+    pub isr: Vec<NodeId>,
+    /// Replicas outside the ISR that have all that was confirmed.
+    pub elr: Vec<NodeId>,
+    /// Where nobody else is left, the one of these with the greatest log leads, once all have told theirs.
+    pub last_known: Vec<Candidate>,
+    /// `None` while nobody can lead.
+    pub leader: Option<NodeId>,
+    /// To whom the leader is asked to hand over.
+    pub successor: Option<NodeId>,
+    /// Rises with every new leader.
+    pub leader_epoch: LeaderEpoch,
+    /// Rises with every change of this partition; what an ISR change must carry to be accepted.
+    pub partition_epoch: i32,
+    /// Of a partition with several copies; kept here, it does not go back with a new leader.
+    pub log_start: Offset,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Candidate {
+    pub node: NodeId,
+    /// `None` until it has told.
+    pub end: Option<LogEnd>,
+}
+
+/// The epoch of a log's last batch, and the offset after it.
+#[derive(
+    Clone,
+    Copy,
+    Debug,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    rkyv::Archive,
+    rkyv::Serialize,
+    rkyv::Deserialize,
+)]
+pub struct LogEnd {
+    pub epoch: LeaderEpoch,
+    pub offset: Offset,
+}
+
+/// What a copy that drops out may have lost.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Loss {
+    Nothing,
+    Something,
+    Everything,
+}
+
+impl Partition {
+    /// A new partition: all its replicas are in sync, for there is nothing to have missed, and the first one leads.
+    pub fn new(replicas: Vec<NodeId>) -> Self {
+        Self {
+            isr: replicas.clone(),
+            elr: Vec::new(),
+            last_known: Vec::new(),
+            leader: replicas.first().copied(),
+            successor: None,
+            replicas,
+            leader_epoch: LeaderEpoch::FIRST,
+            partition_epoch: 0,
+            log_start: Offset::ZERO,
+        }
+    }
+
+    pub fn is_replicated(&self) -> bool {
+        self.replicas.len() > 1
+    }
+
+    /// Whether that copy has all that was confirmed.
+    pub fn is_electable(&self, node: NodeId) -> bool {
+        self.isr.contains(&node) || self.elr.contains(&node)
+    }
+
+    pub fn candidate(&self, node: NodeId) -> Option<&Candidate> {
+        self.last_known.iter().find(|it| it.node == node)
+    }
+
+    /// Whether another copy than that of `node` leads, or could now.
+    pub fn can_do_without(&self, node: NodeId, nodes: &Nodes) -> bool {
+        self.isr
+            .iter()
+            .chain(&self.elr)
+            .any(|it| *it != node && nodes.serves(*it))
+    }
+
+    /// The partition after `change`, in the epochs that follow from it.
+    #[must_use]
+    pub fn changed(&self, change: impl FnOnce(&mut Self)) -> Self {
+        let mut next = self.clone();
+        change(&mut next);
+        next.successor.take_if(|it| !next.isr.contains(it));
+        next.partition_epoch = self.partition_epoch.saturating_add(1);
+        next
+    }
+
+    /// Begins a new leader epoch, also where the leader stays.
+    pub fn set_leader(&mut self, leader: Option<NodeId>) {
+        (self.leader, self.successor) = (leader, None);
+        self.leader_epoch = LeaderEpoch(self.leader_epoch.0.saturating_add(1));
+        self.last_known.iter_mut().for_each(|it| it.end = None);
+        if let Some(leader) = leader {
+            self.admit(leader);
+        }
+    }
+
+    /// The log of `node`, which reaches `end` at the least, becomes the truth, whatever it lacks.
+    pub fn set_unclean_leader(&mut self, node: NodeId, end: Offset) {
+        (self.isr, self.elr, self.last_known) = Default::default();
+        self.log_start = self.log_start.min(end);
+        self.set_leader(Some(node));
+    }
+
+    pub(super) fn admit(&mut self, node: NodeId) {
+        self.forget(node);
+        self.isr.push(node);
+        self.isr
+            .sort_by_key(|it| self.replicas.iter().position(|replica| replica == it));
+    }
+
+    /// The copy of `node` takes no part for now. [`Self::elect`] is to follow.
+    pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
+        let (was_electable, was_known) = (self.is_electable(node), self.candidate(node).is_some());
+        if self.leader == Some(node) {
+            self.leader = None;
+        } else if loss == Loss::Nothing && Planted::FencedReplicaCounted.is_here() {
+            return;
+        }
+        if !self.is_replicated() {
+            return;
+        }
+        self.forget(node);
+        match loss {
+            Loss::Nothing if was_electable => self.elr.push(node),
+            Loss::Nothing | Loss::Something if was_electable || was_known => {
+                self.last_known.push(Candidate { node, end: None })
+            }
+            _ => {}
+        }
+    }
+
+    /// Gives a partition without a leader one, if that loses nothing which any copy still has; of equals the one with the least `burden`.
+    pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
+        if self.leader.is_some() {
+            return;
+        }
+        let best_of = |copies: &[NodeId]| {
+            copies
+                .iter()
+                .copied()
+                .filter(|it| nodes.serves(*it))
+                .min_by_key(|it| burden(*it))
+        };
+        let electable = best_of(&self.isr).or_else(|| best_of(&self.elr));
+        if let Some(leader) = electable
+            .or_else(|| best_of(&self.replicas).filter(|_| Planted::ElectedOutsideIsr.is_here()))
+        {
+            return self.set_leader(Some(leader));
+        }
+        if !self.isr.is_empty() || !self.elr.is_empty() {
+            return;
+        }
+        if self.last_known.is_empty() {
+            // Every disk that had all of it is gone: the greatest of the other logs is better than an empty one.
+            let left = self
+                .replicas
+                .iter()
+                .filter(|it| nodes.broker(**it).is_some());
+            self.last_known = left.map(|&node| Candidate { node, end: None }).collect();
+        }
+        let told: Option<Vec<_>> = self
+            .last_known
+            .iter()
+            .map(|it| Some((it.end?, it.node == self.replicas[0], it.node)))
+            .collect();
+        if let Some((end, _, leader)) = told.into_iter().flatten().max() {
+            self.log_start = self.log_start.min(end.offset);
+            self.set_leader(Some(leader));
+        }
+    }
+
+    /// The partition once `broker` has begun or ceased to serve; `None` if that changes nothing.
+    pub(super) fn after_fencing(
+        &self,
+        broker: NodeId,
+        loss: Loss,
+        nodes: &Nodes,
+        burden: impl Fn(NodeId) -> usize,
+    ) -> Option<Self> {
+        if !self.replicas.contains(&broker) {
+            return None;
+        }
+        let mut next = self.clone();
+        if !nodes.serves(broker) {
+            next.drop_out(broker, loss);
+        }
+        next.elect(nodes, burden);
+        if self.leader.is_some() && next.leader.is_none() {
+            next.set_leader(None);
+        }
+        (next != *self).then(|| self.changed(|it| *it = next))
+    }
+
+    fn forget(&mut self, node: NodeId) {
+        self.isr.retain(|it| *it != node);
+        self.elr.retain(|it| *it != node);
+        self.last_known.retain(|it| it.node != node);
+    }
+}

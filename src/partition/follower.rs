@@ -1,0 +1,47 @@
+//! The follower's part of a replica: it confirms nothing itself, and takes the high watermark from its leader.
+
+use crate::io::planted::Planted;
+use crate::model::{LeaderEpoch, NodeId, Offset};
+
+#[derive(Clone, Copy, Debug)]
+pub struct Follower {
+    leader: NodeId,
+    epoch: LeaderEpoch,
+    /// `None` until the leader has found this log to be a prefix of its own: truncation comes first.
+    leader_high_watermark: Option<Offset>,
+}
+
+impl Follower {
+    pub fn new(leader: NodeId, epoch: LeaderEpoch) -> Self {
+        Self {
+            leader,
+            epoch,
+            leader_high_watermark: None,
+        }
+    }
+
+    pub fn leader(&self) -> NodeId {
+        self.leader
+    }
+
+    pub fn epoch(&self) -> LeaderEpoch {
+        self.epoch
+    }
+
+    pub fn is_accepted(&self) -> bool {
+        self.leader_high_watermark.is_some()
+    }
+
+    pub(super) fn hear(&mut self, high_watermark: Offset) {
+        self.leader_high_watermark = Some(high_watermark);
+    }
+
+    /// How much is confirmed of a log that is durable up to there.
+    pub(super) fn confirmed_of(&self, durable: Offset) -> Option<Offset> {
+        self.leader_high_watermark
+            .map(|it| match Planted::FollowerBeyondHighWatermark.is_here() {
+                true => durable,
+                false => it.min(durable),
+            })
+    }
+}

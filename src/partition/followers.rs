@@ -1,0 +1,267 @@
+//! What a leader knows of the other copies in its epoch: how far each has got, whom the high watermark waits for, who belongs in the ISR.
+
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::io::planted::Planted;
+use crate::metadata::{IsrChange, Nodes};
+use crate::model::{BrokerEpoch, NodeId, Offset};
+use crate::partition::leader::Leadership;
+
+/// The high watermark waits for a follower that is out and no further behind than this. Else a busy leader could stay ahead of it for ever.
+const NEAR: Duration = Duration::from_millis(50);
+
+#[derive(Debug, Default)]
+pub struct Followers {
+    all: Vec<FollowerProgress>,
+    isr: Isr,
+    partition_epoch: i32,
+    min_in_sync_count: usize,
+}
+
+#[derive(Debug, Default)]
+enum Isr {
+    /// As the image says.
+    #[default]
+    Committed,
+    /// Until the partition epoch ends the controller may have either, so the high watermark waits for the members of both (KIP-497).
+    Proposed(IsrChange),
+}
+
+/// See [`crate::metadata::Partition`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Standing {
+    InSync,
+    Eligible,
+    LastKnown,
+    Out,
+}
+
+#[derive(Debug)]
+struct FollowerProgress {
+    node: NodeId,
+    standing: Standing,
+    /// The life in which it has subscribed, while it is.
+    subscribed_in: Option<BrokerEpoch>,
+    /// A connection that it has given up may last longer than its next one takes to come.
+    subscription_count: usize,
+    /// `None` until it has reported.
+    durable: Option<Offset>,
+    /// It has all that the leader had then.
+    caught_up_at: Monotonic,
+    /// What the leader had at a later time.
+    goal: (Offset, Monotonic),
+    is_near: bool,
+}
+
+/// How far behind a follower is.
+#[derive(Clone, Copy, Debug)]
+pub struct Lag {
+    pub node: NodeId,
+    pub offset_count: u64,
+    pub time: Duration,
+}
+
+impl Followers {
+    /// Takes what the image says. The leader's own log is durable up to `own`.
+    pub fn renew(&mut self, leadership: Leadership<'_>, own: Offset) {
+        let Leadership { state, now, .. } = leadership;
+        if state.partition_epoch != self.partition_epoch {
+            self.isr = Isr::Committed;
+        }
+        (self.partition_epoch, self.min_in_sync_count) =
+            (state.partition_epoch, leadership.min_in_sync_count);
+        for &node in state.replicas.iter().chain(&state.isr) {
+            if Some(node) != state.leader && self.get(node).is_none() {
+                self.all.push(FollowerProgress {
+                    node,
+                    standing: Standing::Out,
+                    subscribed_in: None,
+                    subscription_count: 0,
+                    durable: None,
+                    caught_up_at: now,
+                    goal: (own, now),
+                    is_near: false,
+                });
+            }
+        }
+        for it in &mut self.all {
+            it.is_near = false;
+            it.standing = match it.node {
+                node if state.isr.contains(&node) => Standing::InSync,
+                node if state.elr.contains(&node) => Standing::Eligible,
+                node if state.candidate(node).is_some() => Standing::LastKnown,
+                _ => Standing::Out,
+            };
+        }
+    }
+
+    /// The leader included, as in all counts here.
+    pub fn in_sync_count(&self) -> usize {
+        1 + self.in_sync().count()
+    }
+
+    /// Of those in sync.
+    pub fn subscribed_count(&self) -> usize {
+        1 + self
+            .in_sync()
+            .filter(|it| it.subscribed_in.is_some())
+            .count()
+    }
+
+    pub fn min_in_sync_count(&self) -> usize {
+        self.min_in_sync_count
+    }
+
+    pub fn are_too_few(&self) -> bool {
+        self.in_sync_count() < self.min_in_sync_count
+    }
+
+    pub fn is_in_sync(&self, node: NodeId) -> bool {
+        self.in_sync().any(|it| it.node == node)
+    }
+
+    pub fn all_in_sync_have(&self, end: Offset) -> bool {
+        self.in_sync().all(|it| it.durable >= Some(end))
+    }
+
+    /// Whether the controller may take that copy for one that has all that was confirmed.
+    pub fn may_be_elected(&self, node: NodeId) -> bool {
+        self.is_joining(node)
+            || self
+                .get(node)
+                .is_some_and(|it| matches!(it.standing, Standing::InSync | Standing::Eligible))
+    }
+
+    /// Whether the high watermark waits for it.
+    pub fn is_awaited(&self, node: NodeId) -> bool {
+        self.get(node).is_some_and(|it| self.awaits(it))
+    }
+
+    /// How much is confirmed of a log that the leader has up to `own`; `None` while the high watermark stands still.
+    pub fn confirmed_of(&self, own: Offset) -> Option<Offset> {
+        if self.are_too_few() {
+            return Planted::HighWatermarkUnderMinIsr.is_here().then_some(own);
+        }
+        let mut awaited = self.all.iter().filter(|it| self.awaits(it));
+        awaited.try_fold(own, |least, it| Some(least.min(it.durable?)))
+    }
+
+    /// A follower whose log is a prefix of the leader's has it durable up to `durable`.
+    pub fn on_report(
+        &mut self,
+        (node, life): (NodeId, BrokerEpoch),
+        durable: Offset,
+        own: Offset,
+        now: Monotonic,
+    ) {
+        if let Some(it) = self
+            .get_mut(node)
+            .filter(|it| it.subscribed_in <= Some(life))
+        {
+            (it.subscribed_in, it.durable) = (Some(life), Some(durable));
+            it.compare(own, now);
+        }
+    }
+
+    pub fn on_subscribed(&mut self, node: NodeId) {
+        if let Some(it) = self.get_mut(node) {
+            it.subscription_count += 1;
+        }
+    }
+
+    pub fn on_unsubscribed(&mut self, node: NodeId) {
+        if let Some(it) = self.get_mut(node) {
+            it.subscription_count -= 1;
+            if it.subscription_count == 0 {
+                (it.subscribed_in, it.is_near) = (None, false);
+            }
+        }
+    }
+
+    /// What to ask of the controller, again and again until the partition epoch ends. Who joins has the log up to `needed`.
+    pub fn review(
+        &mut self,
+        nodes: &Nodes,
+        own: Offset,
+        needed: Offset,
+        lag_max: Duration,
+        now: Monotonic,
+    ) -> Option<IsrChange> {
+        let (mut joining, mut leaving) = (Vec::new(), Vec::new());
+        for it in &mut self.all {
+            it.compare(own, now);
+            let lag = now.since(it.caught_up_at);
+            let life = it
+                .subscribed_in
+                .filter(|life| nodes.serving_epoch(it.node) == Some(*life));
+            it.is_near = life.is_some() && it.goal.1 > it.caught_up_at && lag <= NEAR;
+            match (it.standing, life) {
+                (Standing::InSync, _) => leaving.extend((lag > lag_max).then_some(it.node)),
+                (_, Some(life)) if lag <= lag_max && it.durable >= Some(needed) => {
+                    joining.push((it.node, life))
+                }
+                _ => {}
+            }
+        }
+        if let Isr::Proposed(change) = &self.isr {
+            return Some(change.clone());
+        }
+        let is_held_back = !self.are_too_few()
+            && self
+                .all
+                .iter()
+                .any(|it| matches!(it.standing, Standing::Eligible | Standing::LastKnown));
+        if joining.is_empty() && leaving.is_empty() && !is_held_back {
+            return None;
+        }
+        let change = IsrChange {
+            partition_epoch: self.partition_epoch,
+            joining,
+            leaving,
+            min_in_sync_count: self.min_in_sync_count,
+        };
+        self.isr = Isr::Proposed(change.clone());
+        Some(change)
+    }
+
+    pub fn lags(&self, own: Offset, now: Monotonic) -> impl Iterator<Item = Lag> {
+        self.all.iter().map(move |it| Lag {
+            node: it.node,
+            offset_count: it.durable.map_or(0, |it| own.since(it).max(0) as u64),
+            time: now.since(it.caught_up_at),
+        })
+    }
+
+    fn awaits(&self, it: &FollowerProgress) -> bool {
+        it.standing != Standing::Out || it.is_near || self.is_joining(it.node)
+    }
+
+    fn is_joining(&self, node: NodeId) -> bool {
+        matches!(&self.isr, Isr::Proposed(change) if change.joining.iter().any(|(it, _)| *it == node))
+    }
+
+    fn in_sync(&self) -> impl Iterator<Item = &FollowerProgress> {
+        self.all.iter().filter(|it| it.standing == Standing::InSync)
+    }
+
+    fn get_mut(&mut self, node: NodeId) -> Option<&mut FollowerProgress> {
+        self.all.iter_mut().find(|it| it.node == node)
+    }
+
+    fn get(&self, node: NodeId) -> Option<&FollowerProgress> {
+        self.all.iter().find(|it| it.node == node)
+    }
+}
+
+impl FollowerProgress {
+    fn compare(&mut self, own: Offset, now: Monotonic) {
+        let durable = self.subscribed_in.and(self.durable);
+        if let Some((_, at)) = [(own, now), self.goal]
+            .into_iter()
+            .find(|(end, _)| durable >= Some(*end))
+        {
+            (self.caught_up_at, self.goal) = (at, (own, now));
+        }
+    }
+}

@@ -1,0 +1,68 @@
+//! What two shards say to each other. The follower connects; each message is one `Message` frame.
+//!
+//! ```text
+//! follower -> leader   | frame header | Report (rkyv)   |
+//! leader -> follower   | frame header | Delivery (rkyv) | the batches of its first item | of its second | ...
+//! ```
+//!
+//! Batches lie outside the frame's checksum: each has its own. The archived layout is the protocol.
+
+use crate::metadata::LogEnd;
+use crate::model::{LeaderEpoch, Offset, TopicPartition};
+
+/// Items of one message, which then fits into a frame. The others go with the next one.
+pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
+
+/// What every item begins with. One whose subscription is over at the other end is passed over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Ticket {
+    pub partition: TopicPartition,
+    pub leader_epoch: LeaderEpoch,
+    /// Tells the subscriptions of one connection apart.
+    pub number: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Report {
+    /// The credit: nothing more is sent while so many bytes of batches are not acknowledged.
+    pub window_bytes: u32,
+    pub items: Vec<(Ticket, FromFollower)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum FromFollower {
+    /// In the place of any earlier one for the partition.
+    Subscribe(Position),
+    /// The log is durable up to here.
+    Acknowledge(Offset),
+    Cancel,
+}
+
+/// Where a follower stands; all of its log is durable.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Position {
+    pub end: LogEnd,
+    pub high_watermark: Offset,
+}
+
+pub type Delivery = Vec<(Ticket, FromLeader)>;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum FromLeader {
+    /// The subscription stands, and so many bytes of whole batches follow; perhaps none.
+    Batches {
+        size_bytes: u32,
+        high_watermark: Offset,
+    },
+    /// The subscription is over.
+    Cut(Cut),
+}
+
+/// What a follower is to do with its log before it subscribes again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub enum Cut {
+    /// The leader's last epoch that is not after the follower's, and where it ends there (KIP-279).
+    Diverged(LogEnd),
+    /// The leader's log does not reach back to the follower's, and begins here.
+    StartOver(Offset),
+}

@@ -1,0 +1,172 @@
+//! An open connection between two shards: messages, and batches that are not copied on their way.
+
+use std::cell::Cell;
+use std::convert::Infallible;
+use std::io::IoSlice;
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_lite::future;
+
+use super::frame::{FrameKind, HEADER_BYTES, Header, header_of};
+use super::stream::{SILENCE_MAX, StreamEnd};
+use crate::io::chunk::OpenChunk;
+use crate::io::executor;
+use crate::io::net::{Reader, Writer};
+use crate::metrics::{Counter, ShardMetrics};
+
+/// Each end says something at least this often.
+const PULSE: Duration = Duration::from_millis(250);
+
+/// What is read beyond what was asked for, so that a small message takes one call.
+const READ_AHEAD_BYTES: usize = 2048;
+
+pub struct Flow {
+    inflow: Inflow,
+    outflow: Outflow,
+}
+
+pub struct Inflow {
+    reader: Reader,
+    ahead: Box<[u8; READ_AHEAD_BYTES]>,
+    unread: Range<usize>,
+    /// In pulses, so that a process which has stood still does not take that for the other's silence.
+    silence: Rc<Cell<Duration>>,
+    metrics: ShardMetrics,
+}
+
+pub struct Outflow {
+    writer: Writer,
+    metrics: ShardMetrics,
+}
+
+/// A half of a connection ends only with it.
+pub type UntilEnd = Result<Infallible, StreamEnd>;
+
+impl Flow {
+    pub(super) fn new(reader: Reader, writer: Writer, metrics: &ShardMetrics) -> Self {
+        Self {
+            inflow: Inflow {
+                reader,
+                ahead: Box::new([0; READ_AHEAD_BYTES]),
+                unread: 0..0,
+                silence: Rc::default(),
+                metrics: metrics.clone(),
+            },
+            outflow: Outflow {
+                writer,
+                metrics: metrics.clone(),
+            },
+        }
+    }
+
+    /// Runs both halves, each as a task, until one ends or nothing has arrived for `SILENCE_MAX`. `pulse` is to make `send` say something.
+    pub async fn run<R, S>(
+        self,
+        receive: impl FnOnce(Inflow) -> R,
+        send: impl FnOnce(Outflow) -> S,
+        pulse: impl Fn(),
+    ) -> StreamEnd
+    where
+        R: Future<Output = UntilEnd> + 'static,
+        S: Future<Output = UntilEnd> + 'static,
+    {
+        let silence = self.inflow.silence.clone();
+        let halves = future::or(
+            executor::spawn_local(receive(self.inflow)),
+            executor::spawn_local(send(self.outflow)),
+        );
+        let watch = async {
+            while silence.replace(silence.get() + PULSE) < SILENCE_MAX {
+                executor::sleep(PULSE).await;
+                pulse();
+            }
+            Err(StreamEnd::Closed)
+        };
+        let Err(end) = future::or(halves, watch).await;
+        end
+    }
+}
+
+impl Inflow {
+    /// The body of the next frame, which fits its checksum.
+    pub async fn message(&mut self) -> Result<Vec<u8>, StreamEnd> {
+        let mut header = [0; HEADER_BYTES];
+        self.fill(&mut header).await?;
+        let header = Header::parse(header, &[FrameKind::Message])?;
+        let mut body = vec![0; header.body_bytes()];
+        self.fill(&mut body).await?;
+        header.check(&body)?;
+        Ok(body)
+    }
+
+    pub async fn fill(&mut self, mut out: &mut [u8]) -> Result<(), StreamEnd> {
+        while !out.is_empty() {
+            let ahead = self.take_ahead(out.len());
+            let mut filled_bytes = ahead.len();
+            out[..filled_bytes].copy_from_slice(ahead);
+            if filled_bytes == 0 && out.len() >= READ_AHEAD_BYTES {
+                filled_bytes = self.reader.read(out).await.unwrap_or(0);
+                self.on_received(filled_bytes)?;
+            } else if filled_bytes == 0 {
+                self.unread = 0..self.reader.read(&mut self.ahead[..]).await.unwrap_or(0);
+                self.on_received(self.unread.len())?;
+            }
+            out = &mut out[filled_bytes..];
+        }
+        Ok(())
+    }
+
+    /// Fills an empty chunk with `size_bytes`, in place.
+    pub async fn fill_chunk(
+        &mut self,
+        chunk: &mut OpenChunk,
+        size_bytes: usize,
+    ) -> Result<(), StreamEnd> {
+        chunk.append(self.take_ahead(size_bytes));
+        while chunk.len() < size_bytes {
+            let received_bytes = chunk
+                .receive(&mut self.reader, size_bytes - chunk.len())
+                .await
+                .unwrap_or(0);
+            self.on_received(received_bytes)?;
+            self.metrics
+                .count(Counter::ReplicationInPlaceBytes, received_bytes as u64);
+        }
+        Ok(())
+    }
+
+    fn take_ahead(&mut self, most_bytes: usize) -> &[u8] {
+        let start = self.unread.start;
+        self.unread.start += most_bytes.min(self.unread.len());
+        &self.ahead[start..self.unread.start]
+    }
+
+    fn on_received(&self, bytes: usize) -> Result<(), StreamEnd> {
+        self.silence.take();
+        self.metrics
+            .count(Counter::ReplicationReceivedBytes, bytes as u64);
+        (bytes > 0).then_some(()).ok_or(StreamEnd::Closed)
+    }
+}
+
+impl Outflow {
+    /// Completes when the kernel has a frame with `message`, and the `batches` after it, which it takes from where they lie.
+    pub async fn send(&mut self, message: &[u8], batches: &[Bytes]) -> Result<(), StreamEnd> {
+        let header = header_of(FrameKind::Message, message);
+        let parts = [&header[..], message]
+            .into_iter()
+            .chain(batches.iter().map(|it| &it[..]));
+        let mut parts: Vec<_> = parts.map(IoSlice::new).collect();
+        self.metrics.count(
+            Counter::ReplicationSentBytes,
+            parts.iter().map(|it| it.len() as u64).sum(),
+        );
+        self.writer
+            .write_all(&mut parts, || {})
+            .await
+            .map_err(|_| StreamEnd::Closed)
+    }
+}

@@ -1,0 +1,86 @@
+//! Batches from a leader's disk as a follower takes them: one after the other without a gap.
+//!
+//! They go into an active segment, where a recovery takes a gap for damage. So what compaction has removed is sent as batches without
+//! records, one for each epoch; the follower's own compaction removes these.
+
+use bytes::Bytes;
+
+use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
+use crate::model::{FilePosition, Offset};
+use crate::record::header::RecordBatchHeader;
+use crate::storage::leader_epochs::LeaderEpochs;
+use crate::storage::reading::byte_run::ByteRun;
+
+#[derive(Debug)]
+pub struct Gapless {
+    pub run: ByteRun,
+    pub next: Offset,
+    /// In a log that was never compacted that is damage.
+    pub had_gap: bool,
+}
+
+impl Gapless {
+    /// Of the whole batches in `read`, for a follower at `from`; their segment ends before `end`. `None`: there are none, or what no checksum
+    /// covers of them is wrong.
+    pub fn of(read: &ByteRun, from: Offset, end: Offset, epochs: &LeaderEpochs) -> Option<Self> {
+        let mut made = Self {
+            run: ByteRun::starting_at(FilePosition::ZERO),
+            next: from,
+            had_gap: false,
+        };
+        let (mut cursor, mut bytes) = (read.cursor(), [0; RECORD_BATCH_HEADER_BYTES]);
+        let (mut taken_to, mut at) = (read.start(), read.start());
+        while cursor.copy_at(at, &mut bytes) {
+            let header = RecordBatchHeader::from_array(&bytes).ok()?;
+            let batch_end = at.plus(header.size_bytes() as u64);
+            let is_of_its_epoch = epochs
+                .epoch_of(header.base_offset)
+                .is_none_or(|it| it == header.leader_epoch);
+            if !is_of_its_epoch || header.next_offset() > end || header.next_offset() <= made.next {
+                return None;
+            }
+            if header.base_offset != made.next {
+                made.run.append(read.clone().cut(taken_to, at));
+            }
+            if header.base_offset > made.next {
+                made.fill(header.base_offset, &header, epochs);
+                (taken_to, made.had_gap) = (at, true);
+            } else if header.base_offset < made.next {
+                // The follower ends within what this log was itself sent for a gap.
+                if header.record_count > 0 {
+                    return None;
+                }
+                made.fill(header.next_offset(), &header, epochs);
+                taken_to = batch_end;
+            }
+            (at, made.next) = (batch_end, header.next_offset());
+        }
+        made.run.append(read.clone().cut(taken_to, at));
+        (made.next > from).then_some(made)
+    }
+
+    fn fill(&mut self, to: Offset, following: &RecordBatchHeader, epochs: &LeaderEpochs) {
+        while self.next < to {
+            let later = epochs
+                .entries()
+                .partition_point(|it| it.start_offset <= self.next);
+            let end = epochs
+                .entries()
+                .get(later)
+                .map_or(to, |it| it.start_offset.min(to));
+            let oldest = epochs
+                .entries()
+                .first()
+                .map_or(following.leader_epoch, |it| {
+                    it.epoch.min(following.leader_epoch)
+                });
+            let filler = RecordBatchHeader::filler(
+                self.next,
+                i32::try_from(end.since(self.next)).unwrap_or(i32::MAX),
+                epochs.epoch_of(self.next).unwrap_or(oldest),
+            );
+            self.run.push(Bytes::copy_from_slice(&filler.to_array()));
+            self.next = filler.next_offset();
+        }
+    }
+}

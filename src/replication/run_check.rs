@@ -1,0 +1,126 @@
+//! What a follower checks of the batches that it is sent, piece by piece as they arrive.
+
+use std::ops::RangeInclusive;
+
+use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
+use crate::model::{LeaderEpoch, Offset};
+use crate::record::header::{CrcCheck, RecordBatchHeader};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadRun {
+    #[error("what should be the batch at {0} has no sound header")]
+    Header(Offset),
+    #[error("a batch begins at {found}, where {expected} is due")]
+    Offset { expected: Offset, found: Offset },
+    #[error(
+        "the batch at {0} has leader epoch {1}, which is older than the one before or newer than the subscription"
+    )]
+    Epoch(Offset, LeaderEpoch),
+    #[error("the batch that ends before {0} does not fit its checksum")]
+    Crc(Offset),
+    #[error("the bytes end within a batch, near {0}")]
+    Torn(Offset),
+}
+
+pub struct RunCheck {
+    first: Offset,
+    next: Offset,
+    epochs: RangeInclusive<LeaderEpoch>,
+    headers: Vec<RecordBatchHeader>,
+    /// Of the batch that is arriving.
+    header: [u8; RECORD_BATCH_HEADER_BYTES],
+    seen_bytes: usize,
+    crc: CrcCheck,
+    verdict: Result<(), BadRun>,
+}
+
+impl RunCheck {
+    /// For batches from `next` on, of the log's last epoch up to that of the subscription.
+    pub fn new(next: Offset, epochs: RangeInclusive<LeaderEpoch>) -> Self {
+        Self {
+            first: next,
+            next,
+            epochs,
+            headers: Vec::new(),
+            header: [0; RECORD_BATCH_HEADER_BYTES],
+            seen_bytes: 0,
+            crc: CrcCheck::default(),
+            verdict: Ok(()),
+        }
+    }
+
+    /// False once something was wrong.
+    pub fn add(&mut self, mut piece: &[u8]) -> bool {
+        while self.verdict.is_ok() && !piece.is_empty() {
+            self.verdict = self
+                .take_part(piece)
+                .map(|taken_bytes| piece = &piece[taken_bytes..]);
+        }
+        self.verdict.is_ok()
+    }
+
+    /// The headers of all batches; at least one.
+    pub fn finish(self) -> Result<Vec<RecordBatchHeader>, BadRun> {
+        self.verdict?;
+        (self.seen_bytes == 0 && !self.headers.is_empty())
+            .then_some(self.headers)
+            .ok_or(BadRun::Torn(self.next))
+    }
+
+    /// Up to the end of the header or of the batch; says how much that was.
+    fn take_part(&mut self, piece: &[u8]) -> Result<usize, BadRun> {
+        let from = self.seen_bytes;
+        let known = self
+            .headers
+            .last()
+            .filter(|_| from >= RECORD_BATCH_HEADER_BYTES);
+        let part = &piece[..piece
+            .len()
+            .min(known.map_or(RECORD_BATCH_HEADER_BYTES, |it| it.size_bytes()) - from)];
+        self.crc.add(part);
+        self.seen_bytes += part.len();
+        if let Some(place) = self.header.get_mut(from..self.seen_bytes) {
+            place.copy_from_slice(part);
+        }
+        if self.seen_bytes == RECORD_BATCH_HEADER_BYTES {
+            self.take_header()?;
+        }
+        if let Some(header) = self
+            .headers
+            .last()
+            .filter(|it| it.size_bytes() == self.seen_bytes)
+        {
+            if !std::mem::take(&mut self.crc).fits(header) {
+                return Err(BadRun::Crc(self.next));
+            }
+            self.seen_bytes = 0;
+        }
+        Ok(part.len())
+    }
+
+    fn take_header(&mut self) -> Result<(), BadRun> {
+        let expected = self.next;
+        let header =
+            RecordBatchHeader::from_array(&self.header).map_err(|_| BadRun::Header(expected))?;
+        if header.base_offset != expected {
+            return Err(BadRun::Offset {
+                expected,
+                found: header.base_offset,
+            });
+        }
+        let fits_a_segment = header.last_offset().since(self.first) <= i32::MAX.into()
+            && header.last_offset().0 < i64::MAX;
+        if !header.counts_fit() || !fits_a_segment {
+            return Err(BadRun::Header(expected));
+        }
+        if !header.leader_epoch.is_known() || !self.epochs.contains(&header.leader_epoch) {
+            return Err(BadRun::Epoch(expected, header.leader_epoch));
+        }
+        (self.next, self.epochs) = (
+            header.next_offset(),
+            header.leader_epoch..=*self.epochs.end(),
+        );
+        self.headers.push(header);
+        Ok(())
+    }
+}

@@ -1,0 +1,82 @@
+//! The credit of one connection: batches count against it from their sending until the follower has them durable. So a slow follower
+//! holds one window of memory at either end, and one run of batches more; what it has missed is then read from the log.
+
+use std::cell::Cell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use crate::model::Offset;
+
+/// Whatever a follower grants.
+pub const WINDOW_BYTES_MIN: usize = 256 * 1024;
+pub const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
+
+/// A small run counts as so much: it holds a page.
+const RUN_COST_BYTES_MIN: usize = 4096;
+
+/// What catches up has this part of the window, so that batches which producers wait for do not queue behind much of it.
+const BACKLOG_PART: usize = 4;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Lane {
+    Live,
+    Backlog,
+}
+
+#[derive(Debug, Default)]
+pub struct Window {
+    granted_bytes: Cell<usize>,
+    used_bytes: [Cell<usize>; 2],
+}
+
+/// What one subscription has on its way; given back when it is dropped.
+#[derive(Debug)]
+pub struct InFlight {
+    window: Rc<Window>,
+    runs: VecDeque<(Offset, Lane, usize)>,
+}
+
+impl Window {
+    pub fn grant(&self, bytes: usize) {
+        self.granted_bytes
+            .set(bytes.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX));
+    }
+
+    pub fn is_open(&self, lane: Lane) -> bool {
+        let backlog_bytes = self.granted_bytes.get() / BACKLOG_PART;
+        self.used_bytes[lane as usize].get()
+            < match lane {
+                Lane::Live => self.granted_bytes.get() - backlog_bytes,
+                Lane::Backlog => backlog_bytes,
+            }
+    }
+}
+
+impl InFlight {
+    pub fn new(window: &Rc<Window>) -> Self {
+        Self {
+            window: window.clone(),
+            runs: VecDeque::new(),
+        }
+    }
+
+    /// Batches up to `end`.
+    pub fn on_sent(&mut self, end: Offset, lane: Lane, size_bytes: usize) {
+        let cost_bytes = size_bytes.max(RUN_COST_BYTES_MIN);
+        self.window.used_bytes[lane as usize].update(|it| it + cost_bytes);
+        self.runs.push_back((end, lane, cost_bytes));
+    }
+
+    pub fn on_acknowledged(&mut self, durable: Offset) {
+        let count = self.runs.partition_point(|(end, ..)| *end <= durable);
+        for (_, lane, cost_bytes) in self.runs.drain(..count) {
+            self.window.used_bytes[lane as usize].update(|it| it - cost_bytes);
+        }
+    }
+}
+
+impl Drop for InFlight {
+    fn drop(&mut self) {
+        self.on_acknowledged(Offset(i64::MAX));
+    }
+}

@@ -1,0 +1,57 @@
+//! The partitions that one task is to look at, each once, in the order in which they called for it.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+
+use rustc_hash::FxHashSet;
+
+use crate::io::event::Signal;
+use crate::model::TopicPartition;
+
+#[derive(Default)]
+pub struct Attention {
+    order: RefCell<VecDeque<TopicPartition>>,
+    called: RefCell<FxHashSet<TopicPartition>>,
+    signal: Signal,
+}
+
+impl Attention {
+    pub fn call(&self, id: TopicPartition) {
+        if self.called.borrow_mut().insert(id) {
+            self.order.borrow_mut().push_back(id);
+            self.wake();
+        }
+    }
+
+    /// For something else than a partition.
+    pub fn wake(&self) {
+        self.signal.raise();
+    }
+
+    /// For a task that has left calls waiting.
+    pub fn wake_if_called(&self) {
+        if !self.order.borrow().is_empty() {
+            self.wake();
+        }
+    }
+
+    pub fn take(&self) -> Option<TopicPartition> {
+        let id = self.order.borrow_mut().pop_front()?;
+        self.called.borrow_mut().remove(&id);
+        Some(id)
+    }
+
+    /// Completes when there was a call or a wake since it last did.
+    pub async fn wait(&self) {
+        self.signal.wait().await;
+    }
+
+    pub async fn next(&self) -> TopicPartition {
+        loop {
+            match self.take() {
+                Some(id) => return id,
+                None => self.wait().await,
+            }
+        }
+    }
+}

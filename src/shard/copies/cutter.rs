@@ -1,0 +1,178 @@
+//! Takes from followers' logs what their leaders do not have, and what is damaged. Each subscribes again when it is open anew.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use crate::io::event::Signal;
+use crate::io::executor;
+use crate::io::turns::Turn;
+use crate::model::{LeaderEpoch, Offset};
+use crate::peer::copy_message::Cut;
+use crate::replication::divergence;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::lifecycle::hosting::Hosting;
+use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
+use crate::storage::recovery::truncation::TruncationError;
+
+/// Logs that are cut side by side: after a failover there may be many, and each waits for a dozen syncs.
+const CUTS_AT_ONCE_MAX: usize = 64;
+
+pub struct Cutter {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    hosting: Rc<Hosting>,
+    truncator: Rc<Truncator>,
+    /// Each partition at most once.
+    waiting: RefCell<VecDeque<Order>>,
+    came: Signal,
+}
+
+struct Order {
+    partition: Rc<HostedPartition>,
+    /// It is void under another leader.
+    epoch: LeaderEpoch,
+    left: Left,
+}
+
+/// What is left of the log.
+#[derive(Clone, Copy)]
+enum Left {
+    Below(Offset),
+    NothingAt(Offset),
+}
+
+impl Cutter {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        hosting: &Rc<Hosting>,
+        truncator: &Rc<Truncator>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            hosting: hosting.clone(),
+            truncator: truncator.clone(),
+            waiting: RefCell::default(),
+            came: Signal::new(),
+        })
+    }
+
+    pub fn obey(&self, partition: &Rc<HostedPartition>, cut: Cut) {
+        let replica = partition.replica.borrow();
+        let log = replica.log();
+        self.order(
+            partition,
+            match cut {
+                Cut::Diverged(common) => {
+                    divergence::cut_at(log.epochs(), log.start()..log.end().offset, common)
+                        .map_or(Left::NothingAt(Offset::ZERO), Left::Below)
+                }
+                Cut::StartOver(at) => Left::NothingAt(at.max(Offset::ZERO)),
+            },
+        );
+    }
+
+    /// The segment that holds `from` goes, with all after it. Nobody may count on the copy.
+    pub fn cut_damage(&self, partition: &Rc<HostedPartition>, from: Offset) {
+        let replica = partition.replica.borrow();
+        let (log, from) = (replica.log(), from.min(replica.log().end().offset.plus(-1)));
+        let segment = log
+            .sealed()
+            .find(from)
+            .map_or(log.active().base_offset(), |it| it.base_offset());
+        self.order(
+            partition,
+            if segment > log.start() {
+                Left::Below(segment)
+            } else {
+                Left::NothingAt(Offset::ZERO)
+            },
+        );
+    }
+
+    fn order(&self, partition: &Rc<HostedPartition>, left: Left) {
+        if let Some(role) = partition.follower()
+            && partition.health.is_ready(self.context.clock().monotonic())
+        {
+            partition.parked.drop_copied();
+            partition.health.set_being_cut(true);
+            self.waiting.borrow_mut().push_back(Order {
+                partition: partition.clone(),
+                epoch: role.epoch(),
+                left,
+            });
+            self.came.raise();
+        }
+    }
+
+    /// Runs as long as the shard does.
+    pub async fn run(self: Rc<Self>) {
+        loop {
+            while self.waiting.borrow().is_empty() {
+                self.came.wait().await;
+            }
+            let turn = Rc::new(self.hosting.turn().await);
+            let orders =
+                std::iter::from_fn(|| self.waiting.borrow_mut().pop_front()).take(CUTS_AT_ONCE_MAX);
+            let cuts: Vec<_> = orders
+                .map(|it| executor::spawn_local(self.clone().cut(it, turn.clone())))
+                .collect();
+            for cut in cuts {
+                cut.await;
+            }
+        }
+    }
+
+    async fn cut(
+        self: Rc<Self>,
+        Order {
+            partition,
+            epoch,
+            left,
+        }: Order,
+        turn: Rc<Turn>,
+    ) {
+        let is_wanted = || partition.follower().is_some_and(|it| it.epoch() == epoch);
+        if is_wanted() {
+            let cut = match left {
+                Left::Below(to) => self.truncator.truncate_to(&partition, to, &turn).await,
+                Left::NothingAt(at) => self.truncator.start_over(&partition, at, &turn).await,
+            };
+            let is_open_anew = self
+                .table
+                .get(partition.partition)
+                .filter(|_| partition.is_gone());
+            if let Some(open) = is_open_anew.or_else(|| is_wanted().then(|| partition.clone())) {
+                self.follow_up(&partition, &open, cut);
+            }
+        }
+        partition.health.set_being_cut(false);
+        partition.streams.call();
+    }
+
+    /// What was wrong with the log `before`, and is still there, is known of the `open` one.
+    fn follow_up(
+        &self,
+        before: &HostedPartition,
+        open: &HostedPartition,
+        cut: Result<Offset, NotTruncated>,
+    ) {
+        if let Err(why) = &cut {
+            open.health
+                .on_setback(false, self.context.clock().monotonic());
+            if matches!(why, NotTruncated::Failed(why) if !matches!(why, TruncationError::File(_)))
+            {
+                open.report_damage(Offset::ZERO, &self.context);
+            }
+        }
+        if let Some(damage) = before.health.damage()
+            && !cut.is_ok_and(|end| end <= damage.from)
+        {
+            open.health.on_damage(damage);
+        }
+    }
+}

@@ -1,0 +1,410 @@
+//! The leader's end of a connection: what one follower shard has subscribed to, and the batches on their way there.
+//!
+//! Three tasks share it: one takes reports, one sends, and one in the background reads for subscriptions that are behind.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::io::clock::Monotonic;
+use crate::io::{archive, executor};
+use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use crate::model::{BrokerEpoch, NodeId, Offset, TopicPartition};
+use crate::partition::followers::Followers;
+use crate::peer::copy_message::{Cut, FromFollower, Position, Report, Ticket};
+use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
+use crate::replication::divergence;
+use crate::replication::divergence::Verdict;
+use crate::replication::window::{InFlight, Lane, Window};
+use crate::shard::attention::Attention;
+use crate::shard::context::ShardContext;
+use crate::shard::copies::backlog;
+use crate::shard::copies::outbox::Outbox;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::write::syncer::Syncer;
+use crate::storage::log::ReadPlace;
+use crate::storage::reading::byte_run::ByteRun;
+
+/// The most that one partition sends before the next has its turn; one batch may be more.
+const RUN_BYTES_MAX: usize = 1024 * 1024;
+
+pub struct Feed {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    syncer: Rc<Syncer>,
+    follower: Identity,
+    /// Asked for in an epoch, or by a life of the follower, of which this shard does not know yet.
+    early: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
+    subscriptions: RefCell<FxHashMap<TopicPartition, Subscription>>,
+    window: Rc<Window>,
+    outbox: RefCell<Outbox>,
+    live: Rc<Attention>,
+    behind: Attention,
+    /// For the next pulse: a high watermark that no batch has taken along, or a read that failed.
+    deferred: RefCell<FxHashSet<TopicPartition>>,
+    owes_pulse: Cell<bool>,
+    is_over: Cell<bool>,
+    heard_at: Cell<Option<Monotonic>>,
+}
+
+struct Subscription {
+    ticket: Ticket,
+    life: BrokerEpoch,
+    partition: Rc<HostedPartition>,
+    /// What is sent next, and where that lies in memory.
+    next: Offset,
+    place: Option<ReadPlace>,
+    in_flight: InFlight,
+    told_high_watermark: Offset,
+    /// Which task sends next.
+    lane: Lane,
+}
+
+impl Feed {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        syncer: &Rc<Syncer>,
+        follower: Identity,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            syncer: syncer.clone(),
+            follower,
+            early: RefCell::default(),
+            subscriptions: RefCell::default(),
+            window: Rc::default(),
+            outbox: RefCell::default(),
+            live: Rc::default(),
+            behind: Attention::default(),
+            deferred: RefCell::default(),
+            owes_pulse: Cell::new(false),
+            is_over: Cell::new(false),
+            heard_at: Cell::new(None),
+        })
+    }
+
+    /// Completes when the connection and its subscriptions have ended.
+    pub async fn run(self: &Rc<Self>, flow: Flow) -> StreamEnd {
+        // It is not cancelled: others may wait for a file that it opens.
+        executor::spawn_background(self.clone().catch_up()).detach();
+        let end = flow
+            .run(
+                |it| self.clone().receive(it),
+                |it| self.clone().send(it),
+                || self.pulse(),
+            )
+            .await;
+        self.subscriptions
+            .take()
+            .into_values()
+            .for_each(|it| self.end(it));
+        self.is_over.set(true);
+        self.behind.wake();
+        end
+    }
+
+    /// `None` unless the follower is a broker that has subscribed to something.
+    pub fn last_heard(&self) -> Option<(NodeId, Monotonic)> {
+        Some((self.follower.node, self.heard_at.get()?))
+    }
+
+    async fn receive(self: Rc<Self>, mut inflow: Inflow) -> UntilEnd {
+        loop {
+            let report: Report =
+                archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
+            self.window.grant(report.window_bytes as usize);
+            for (ticket, item) in report.items {
+                self.take(ticket, item)?;
+            }
+            if self.early.borrow().len() > PARTITIONS_PER_CLUSTER_MAX
+                || self.outbox.borrow().overflows()
+            {
+                return Err(Refusal::body("more subscriptions than there are partitions").into());
+            }
+            if !self.subscriptions.borrow().is_empty() {
+                self.heard_at.set(Some(self.context.clock().monotonic()));
+            }
+            self.live.wake();
+            self.behind.wake_if_called();
+            executor::yield_if_needed().await;
+        }
+    }
+
+    fn take(&self, ticket: Ticket, item: FromFollower) -> Result<(), Refusal> {
+        let id = ticket.partition;
+        match item {
+            FromFollower::Cancel => self.cancel(id),
+            FromFollower::Subscribe(position) => {
+                self.cancel(id);
+                self.early.borrow_mut().insert(id, (ticket, position));
+                self.judge(id);
+            }
+            FromFollower::Acknowledge(durable) => {
+                if let Some(it) = self
+                    .subscriptions
+                    .borrow_mut()
+                    .get_mut(&id)
+                    .filter(|it| it.ticket == ticket && it.stands())
+                {
+                    if durable > it.next || durable < Offset::ZERO {
+                        return Err(Refusal::body("an acknowledgement of what was not sent"));
+                    }
+                    it.in_flight.on_acknowledged(durable);
+                    self.count(it, durable);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Answers the subscription that waits for this partition, if the shard leads it in that epoch.
+    pub fn judge(&self, id: TopicPartition) {
+        let Some((ticket, position)) = self.early.borrow().get(&id).copied() else {
+            return;
+        };
+        let (image, node) = (self.context.newest_image(), self.follower.node);
+        let is_replica = node != self.context.me()
+            && image
+                .partition(id)
+                .is_some_and(|it| it.replicas.contains(&node));
+        let broker = image
+            .nodes()
+            .broker(node)
+            .filter(|it| is_replica && it.incarnation == self.follower.incarnation);
+        let (Some(broker), Some(partition)) = (broker, self.table.get(id)) else {
+            return;
+        };
+        let replica = partition.replica.borrow();
+        let Some(leader) = replica
+            .leader()
+            .ok()
+            .filter(|it| it.epoch() == ticket.leader_epoch)
+        else {
+            return;
+        };
+        let log = replica.log();
+        let verdict = divergence::judge(
+            log.epochs(),
+            log.base()..log.end().offset,
+            position,
+            leader.followers().may_be_elected(node),
+        );
+        drop(replica);
+        match verdict {
+            Verdict::LeaderLacks(from) => {
+                partition.report_damage(from, &self.context);
+                return;
+            }
+            Verdict::Cut(cut) => self.outbox.borrow_mut().push_cut(ticket, cut),
+            Verdict::Prefix => {
+                partition.streams.add(&self.live);
+                let mut it = Subscription {
+                    ticket,
+                    life: broker.epoch,
+                    partition,
+                    next: position.end.offset,
+                    place: None,
+                    in_flight: InFlight::new(&self.window),
+                    told_high_watermark: Offset::UNKNOWN,
+                    lane: Lane::Live,
+                };
+                it.change_followers(|all| all.on_subscribed(node));
+                self.count(&it, it.next);
+                self.tell(&mut it, None);
+                self.subscriptions.borrow_mut().insert(id, it);
+            }
+        }
+        self.early.borrow_mut().remove(&id);
+        self.live.wake();
+    }
+
+    fn count(&self, it: &Subscription, durable: Offset) {
+        let (node, now) = (self.follower.node, self.context.clock().monotonic());
+        let own = it.partition.replica.borrow().durable_end();
+        it.change_followers(|all| {
+            all.on_report((node, it.life), durable, own, now);
+            if !all.is_in_sync(node) {
+                self.context.reviews().call(it.ticket.partition);
+            }
+        });
+        self.syncer.advance(&it.partition);
+    }
+
+    fn cancel(&self, id: TopicPartition) {
+        self.early.borrow_mut().remove(&id);
+        if let Some(it) = self.subscriptions.borrow_mut().remove(&id) {
+            self.end(it);
+        }
+    }
+
+    fn end(&self, it: Subscription) {
+        if it.stands() {
+            it.change_followers(|all| all.on_unsubscribed(self.follower.node));
+            self.syncer.advance(&it.partition);
+        }
+    }
+
+    async fn send(self: Rc<Self>, mut outflow: Outflow) -> UntilEnd {
+        loop {
+            while self.has_room(Lane::Live)
+                && let Some(id) = self.live.take()
+            {
+                self.send_live(id);
+            }
+            let (delivery, batches) = self.outbox.borrow_mut().take();
+            if self.owes_pulse.take() || !delivery.is_empty() {
+                self.behind.wake_if_called();
+                outflow.send(&archive::encode(&delivery), &batches).await?;
+            } else {
+                self.live.wait().await;
+            }
+        }
+    }
+
+    /// Out of the chunks that are being written, to a follower that producers wait for.
+    fn send_live(&self, id: TopicPartition) {
+        let mut subscriptions = self.subscriptions.borrow_mut();
+        let Some(it) = subscriptions.get_mut(&id).filter(|it| it.stands()) else {
+            return drop(subscriptions.remove(&id));
+        };
+        let partition = it.partition.clone();
+        let replica = partition.replica.borrow();
+        let has_written_more = it.next < replica.log().written().offset;
+        let is_awaited = replica
+            .leader()
+            .is_ok_and(|it| it.followers().is_awaited(self.follower.node));
+        if it.lane == Lane::Backlog {
+            return;
+        }
+        if (is_awaited || !has_written_more) && self.send_from_memory(it) {
+            self.live.call(id);
+        } else if has_written_more {
+            it.lane = Lane::Backlog;
+            self.behind.call(id);
+        } else if it.told_high_watermark < replica.high_watermark() {
+            self.deferred.borrow_mut().insert(id);
+        }
+    }
+
+    fn send_from_memory(&self, it: &mut Subscription) -> bool {
+        let Some((run, place)) =
+            it.partition
+                .replica
+                .borrow()
+                .log()
+                .read_tail(it.next, RUN_BYTES_MAX, it.place)
+        else {
+            return false;
+        };
+        (it.next, it.place) = (place.offset, Some(place));
+        self.tell(it, Some(run));
+        true
+    }
+
+    async fn catch_up(self: Rc<Self>) {
+        while !self.is_over.get() {
+            match self
+                .has_room(Lane::Backlog)
+                .then(|| self.behind.take())
+                .flatten()
+            {
+                Some(id) => {
+                    let is_sent = self.send_backlog(id).await.is_some();
+                    if !is_sent {
+                        self.deferred.borrow_mut().insert(id);
+                    } else if let Some(it) = self.subscriptions.borrow_mut().get_mut(&id) {
+                        it.lane = Lane::Live;
+                        self.live.call(id);
+                    }
+                    executor::yield_if_needed().await;
+                }
+                None => self.behind.wait().await,
+            }
+        }
+    }
+
+    async fn send_backlog(&self, id: TopicPartition) -> Option<()> {
+        let (ticket, partition, from) = {
+            let mut subscriptions = self.subscriptions.borrow_mut();
+            let it = subscriptions
+                .get_mut(&id)
+                .filter(|it| it.stands() && it.lane == Lane::Backlog)?;
+            if self.send_from_memory(it) {
+                return Some(());
+            }
+            (it.ticket, it.partition.clone(), it.next)
+        };
+        let base = partition.replica.borrow().log().base();
+        if from < base {
+            self.cancel(id);
+            self.outbox
+                .borrow_mut()
+                .push_cut(ticket, Cut::StartOver(base));
+            self.live.wake();
+            return None;
+        }
+        let read = backlog::read(&self.context, &partition, from).await?;
+        let mut subscriptions = self.subscriptions.borrow_mut();
+        let it = subscriptions
+            .get_mut(&id)
+            .filter(|it| it.ticket == ticket && it.next == from && it.stands())?;
+        it.next = read.next;
+        self.tell(it, Some(read.run));
+        Some(())
+    }
+
+    /// Sends the high watermark, with the batches up to `it.next` if there are any.
+    fn tell(&self, it: &mut Subscription, run: Option<ByteRun>) {
+        if let Some(run) = &run {
+            it.in_flight.on_sent(it.next, it.lane, run.len());
+        }
+        it.told_high_watermark = it.partition.replica.borrow().high_watermark();
+        self.outbox
+            .borrow_mut()
+            .push_batches(it.ticket, run, it.told_high_watermark);
+    }
+
+    fn has_room(&self, lane: Lane) -> bool {
+        self.window.is_open(lane) && self.outbox.borrow().has_room()
+    }
+
+    fn pulse(&self) {
+        let early: Vec<_> = self.early.borrow().keys().copied().collect();
+        early.into_iter().for_each(|id| self.judge(id));
+        for id in self.deferred.take() {
+            match self
+                .subscriptions
+                .borrow_mut()
+                .get_mut(&id)
+                .filter(|it| it.stands())
+            {
+                Some(it) if it.lane == Lane::Backlog => self.behind.call(id),
+                Some(it) => self.tell(it, None),
+                None => {}
+            }
+        }
+        self.owes_pulse.set(true);
+        self.live.wake();
+    }
+}
+
+impl Subscription {
+    fn stands(&self) -> bool {
+        self.partition.leader_epoch() == Ok(self.ticket.leader_epoch)
+    }
+
+    fn change_followers(&self, change: impl FnOnce(&mut Followers)) {
+        change(
+            self.partition
+                .replica
+                .borrow_mut()
+                .leader_mut()
+                .expect("the subscription stands")
+                .followers_mut(),
+        );
+    }
+}

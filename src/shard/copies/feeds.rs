@@ -1,0 +1,69 @@
+//! The connections that follower shards have made to this one.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::io::clock::Monotonic;
+use crate::model::{NodeId, TopicPartition};
+use crate::peer::ShardStream;
+use crate::shard::context::ShardContext;
+use crate::shard::copies::feed::Feed;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::write::syncer::Syncer;
+
+pub struct Feeds {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    syncer: Rc<Syncer>,
+    open: RefCell<Vec<Rc<Feed>>>,
+    /// Of the brokers whose connections have ended.
+    heard_at: RefCell<BTreeMap<NodeId, Monotonic>>,
+}
+
+impl Feeds {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        syncer: &Rc<Syncer>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            syncer: syncer.clone(),
+            open: RefCell::default(),
+            heard_at: RefCell::default(),
+        })
+    }
+
+    /// Completes when the connection has ended.
+    pub async fn serve(self: Rc<Self>, stream: ShardStream) {
+        let serve = async |follower, flow| {
+            let feed = Feed::new(&self.context, &self.table, &self.syncer, follower);
+            self.open.borrow_mut().push(feed.clone());
+            let end = feed.run(flow).await;
+            self.open.borrow_mut().retain(|it| !Rc::ptr_eq(it, &feed));
+            self.heard_at.borrow_mut().extend(feed.last_heard());
+            end
+        };
+        stream
+            .serve(
+                self.context.metrics(),
+                self.context.cluster().refusals(),
+                serve,
+            )
+            .await;
+    }
+
+    /// A subscription may have come before the image that it is about.
+    pub fn on_new_role(&self, id: TopicPartition) {
+        self.open.borrow().iter().for_each(|it| it.judge(id));
+    }
+
+    /// When each broker was last heard.
+    pub fn last_heard(&self) -> BTreeMap<NodeId, Monotonic> {
+        let mut heard_at = self.heard_at.borrow().clone();
+        heard_at.extend(self.open.borrow().iter().filter_map(|it| it.last_heard()));
+        heard_at
+    }
+}

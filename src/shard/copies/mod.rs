@@ -1,0 +1,32 @@
+//! Replication, shard to shard. In the order of reading:
+//!
+//! ```text
+//! sources        which leading shards this one follows, and a connection to each
+//!   source         one of them: subscribes, appends what arrives, acknowledges what is durable
+//!     arrivals       batches off the socket, large ones in place
+//!   cutter         truncates where the leader says so, or the log is damaged
+//! feeds          the connections of followers
+//!   feed           one of them: sends the chunks that are being written, and counts acknowledgements
+//!     backlog        what memory no longer holds
+//!     outbox         what waits for the socket
+//! review         who is in sync, who waits in vain, what is to be asked of the controller
+//!   hand_overs     leaders that make way
+//!   petitions      asks it
+//! scrubber       looks for damage in what a start has found
+//! ```
+//!
+//! Owns: the connections between shards, and all that a copy asks of the controller. Must never know: clients. Runs on: the shard's core.
+//! After a crash: nothing; a follower subscribes with what its log holds.
+
+mod arrivals;
+mod backlog;
+pub(super) mod cutter;
+mod feed;
+pub(super) mod feeds;
+pub(super) mod hand_overs;
+mod outbox;
+mod petitions;
+pub(super) mod review;
+pub(super) mod scrubber;
+mod source;
+pub(super) mod sources;

@@ -1,0 +1,255 @@
+//! A look at each replicated partition, when it calls for one and every `ROUND`: who waits in vain, and what the controller is to change.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::metadata::{Nodes, Partition, Wish};
+use crate::metrics::Gauge;
+use crate::model::TopicPartition;
+use crate::partition::leader::Acks;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::copies::cutter::Cutter;
+use crate::shard::copies::feeds::Feeds;
+use crate::shard::copies::hand_overs::HandOvers;
+use crate::shard::copies::petitions::Petitions;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::upkeep::retention::Retention;
+use crate::shard::write::syncer::Syncer;
+
+const ROUND: Duration = Duration::from_millis(250);
+
+pub struct Review {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    replies: Rc<Replies>,
+    syncer: Rc<Syncer>,
+    retention: Rc<Retention>,
+    cutter: Rc<Cutter>,
+    feeds: Rc<Feeds>,
+    petitions: Rc<Petitions>,
+    hand_overs: Rc<HandOvers>,
+}
+
+impl Review {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        replies: &Rc<Replies>,
+        syncer: &Rc<Syncer>,
+        retention: &Rc<Retention>,
+        cutter: &Rc<Cutter>,
+        feeds: &Rc<Feeds>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            replies: replies.clone(),
+            syncer: syncer.clone(),
+            retention: retention.clone(),
+            cutter: cutter.clone(),
+            feeds: feeds.clone(),
+            petitions: Petitions::new(context),
+            hand_overs: HandOvers::new(context, table),
+        })
+    }
+
+    pub fn hand_overs(&self) -> &HandOvers {
+        &self.hand_overs
+    }
+
+    /// Runs as long as the shard does.
+    pub async fn run(self: Rc<Self>) {
+        executor::spawn_local(self.petitions.clone().run()).detach();
+        // A shard without any replicated partition has nothing to wake for.
+        self.context.reviews().wait().await;
+        executor::spawn_local(self.clone().go_rounds()).detach();
+        loop {
+            self.look_at(self.context.reviews().next().await);
+            executor::yield_if_needed().await;
+        }
+    }
+
+    async fn go_rounds(self: Rc<Self>) {
+        loop {
+            executor::sleep(ROUND).await;
+
+            self.context.renew_lease();
+            self.hand_overs.balance();
+            let mut replicated = self.table.all();
+            replicated.retain(|it| it.is_replicated.get());
+
+            for id in replicated
+                .iter()
+                .map(|it| it.partition)
+                .chain(self.table.pending().into_iter().map(|(id, _)| id))
+            {
+                self.look_at(id);
+                executor::yield_if_needed().await;
+            }
+            self.publish_gauges(&replicated);
+        }
+    }
+
+    fn look_at(&self, id: TopicPartition) {
+        let image = self.context.newest_image();
+        let Some(state) = image
+            .partition(id)
+            .filter(|it| it.is_replicated() && !self.context.is_stopping())
+        else {
+            return;
+        };
+        let (nodes, me) = (image.nodes(), self.context.me());
+        let (wish, withdraws) = match self.table.get(id) {
+            Some(partition) => {
+                self.retention.follow_start(&partition, state.log_start);
+                let wish = match state.leader {
+                    None => self.candidacy(&partition, state),
+                    Some(leader) if leader == me => self.lead(&partition, state, nodes),
+                    Some(_) => None,
+                };
+                (wish, self.withdraws(&partition, state))
+            }
+            None => (
+                None,
+                state.is_electable(me)
+                    && !matches!(self.table.led(id), Err(PartitionError::NotLeader)),
+            ),
+        };
+        let withdrawal = (withdraws && state.can_do_without(me, nodes)).then_some(Wish::Withdraw);
+        self.petitions.set(id, state, nodes, withdrawal.or(wish));
+    }
+
+    /// Whether somebody counts on the copy who should not. A damaged one on which nobody does is cut.
+    fn withdraws(&self, partition: &Rc<HostedPartition>, state: &Partition) -> bool {
+        let is_electable = state.is_electable(self.context.me());
+        match partition.health.damage() {
+            Some(damage) if is_electable || state.leader_epoch <= damage.found_in => true,
+            Some(damage) => {
+                self.cutter.cut_damage(partition, damage.from);
+                false
+            }
+            None if partition.check_usable().is_err() => {
+                partition.streams.call();
+                is_electable
+            }
+            None => is_electable && partition.health.is_full(self.context.clock().monotonic()),
+        }
+    }
+
+    fn candidacy(&self, partition: &HostedPartition, state: &Partition) -> Option<Wish> {
+        let replica = partition.replica.borrow();
+        // Writes may be under way; on a disk that has failed they never end, and what it holds is known after a restart.
+        partition
+            .check_usable()
+            .ok()
+            .filter(|()| replica.durable_end() == replica.log().end().offset)?;
+        let damage = partition.health.damage();
+        let end = damage.map_or(replica.log_end(), |it| replica.end_before(it.from));
+        if partition.config.get().unclean_leader_election && damage.is_none() {
+            return Some(Wish::TakeOver(end));
+        }
+        let is_asked = state.elr.is_empty() && state.candidate(self.context.me())?.end.is_none();
+        is_asked.then_some(Wish::Stand(end))
+    }
+
+    fn lead(
+        &self,
+        partition: &Rc<HostedPartition>,
+        state: &Partition,
+        nodes: &Nodes,
+    ) -> Option<Wish> {
+        let lag_max = Duration::from_millis(self.context.config().replication.lag_time_max_ms);
+        let mut replica = partition.replica.borrow_mut();
+        let (own, high_watermark) = (replica.durable_end(), replica.high_watermark());
+        let leader = replica.leader_mut().ok()?;
+        let needed = high_watermark.max(leader.inherited_end());
+        let change = leader.followers_mut().review(
+            nodes,
+            own,
+            needed,
+            lag_max,
+            self.context.clock().monotonic(),
+        );
+        drop(replica);
+        if high_watermark < own {
+            self.syncer.advance(partition);
+        }
+        self.end_vain_waits(partition);
+        let start = Some(partition.wanted_start.get()).filter(|it| *it > state.log_start);
+        self.hand_overs
+            .wish(partition, state)
+            .or(change.map(Wish::ChangeIsr))
+            .or(start.map(Wish::RaiseStart))
+    }
+
+    fn end_vain_waits(&self, partition: &HostedPartition) {
+        let now = self.context.clock().monotonic();
+        let mut replica = partition.replica.borrow_mut();
+        let Ok(leader) = replica.leader_mut() else {
+            return;
+        };
+        let (tokens, why) = match partition.check_lease(&self.context) {
+            Err(why) => (
+                [Acks::Leader, Acks::All]
+                    .into_iter()
+                    .flat_map(|it| leader.take_acks(it, |_| true))
+                    .collect(),
+                why,
+            ),
+            Ok(()) if leader.followers().are_too_few() => (
+                leader.take_acks(Acks::All, |_| true),
+                PartitionError::NotEnoughReplicasAfterAppend,
+            ),
+            Ok(()) => (
+                leader.take_acks(Acks::All, |it| it.is_late(now)),
+                PartitionError::TimedOut,
+            ),
+        };
+        tokens
+            .into_iter()
+            .for_each(|it| self.replies.refuse(it, why.clone()));
+    }
+
+    fn publish_gauges(&self, replicated: &[Rc<HostedPartition>]) {
+        let (now, heard_at) = (self.context.clock().monotonic(), self.feeds.last_heard());
+        let [
+            mut short_count,
+            mut too_short_count,
+            mut lag_count,
+            mut lag_ms,
+            mut silent_ms,
+        ] = [0; 5];
+        for partition in replicated {
+            let replica = partition.replica.borrow();
+            let Ok(followers) = replica.leader().map(|it| it.followers()) else {
+                continue;
+            };
+            let lags = || followers.lags(replica.durable_end(), now);
+            short_count += u64::from(followers.in_sync_count() <= lags().count());
+            too_short_count += u64::from(followers.are_too_few());
+            for lag in lags() {
+                lag_count = lag_count.max(lag.offset_count);
+                lag_ms = lag_ms.max(lag.time.as_millis() as u64);
+                silent_ms = silent_ms.max(
+                    heard_at
+                        .get(&lag.node)
+                        .map_or(lag.time, |at| now.since(*at))
+                        .as_millis() as u64,
+                );
+            }
+        }
+        for (gauge, value) in [
+            (Gauge::UnderReplicatedPartitions, short_count),
+            (Gauge::UnderMinIsrPartitions, too_short_count),
+            (Gauge::FollowerLagOffsetsMax, lag_count),
+            (Gauge::FollowerLagMsMax, lag_ms),
+            (Gauge::FollowerLastFetchMsMax, silent_ms),
+        ] {
+            self.context.metrics().set_gauge(gauge, value);
+        }
+    }
+}

@@ -1,0 +1,353 @@
+//! The follower's end of a connection: the partitions that this shard copies from one shard of a leader.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+
+use crate::io::planted::Planted;
+use crate::io::recv::RecvPool;
+use crate::io::{archive, executor};
+use crate::metadata::LogEnd;
+use crate::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition};
+use crate::peer::copy_message::{
+    Cut, Delivery, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Position, Report, Ticket,
+};
+use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, UntilEnd};
+use crate::replication::run_check::RunCheck;
+use crate::replication::window::WINDOW_BYTES_MAX;
+use crate::shard::attention::Attention;
+use crate::shard::context::ShardContext;
+use crate::shard::copies::arrivals::Arrivals;
+use crate::shard::copies::cutter::Cutter;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::placement;
+use crate::shard::write::intake::Intake;
+
+/// Receive buffers that a connection keeps for reuse.
+const FREE_BUFFERS_BYTES: usize = 512 * 1024;
+
+/// After a connection has ended; twice as long after each attempt that fails.
+const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(10);
+const RECONNECT_PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// One shard in one life of a broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LeadingShard {
+    node: NodeId,
+    life: BrokerEpoch,
+    shard: ShardId,
+}
+
+pub struct Source {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    intake: Rc<Intake>,
+    cutter: Rc<Cutter>,
+    leader: LeadingShard,
+    /// Without a subscription: it is not ready for one, or there is no connection.
+    members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
+    due: Rc<Attention>,
+    ticket_count: Cell<u64>,
+    window_bytes: Cell<usize>,
+    owes_pulse: Cell<bool>,
+}
+
+struct Subscription {
+    ticket: Ticket,
+    partition: Rc<HostedPartition>,
+    /// The partition's, when it subscribed.
+    setback_count: u64,
+    received: LogEnd,
+    acknowledged: Offset,
+}
+
+impl LeadingShard {
+    /// `None` unless the copy follows.
+    pub fn of(partition: &HostedPartition, context: &ShardContext) -> Option<Self> {
+        let image = context.newest_image();
+        let broker = image.nodes().broker(partition.follower()?.leader())?;
+        Some(Self {
+            node: broker.node,
+            life: broker.epoch,
+            shard: placement::owner_of(partition.partition, broker.shard_count.max(1)),
+        })
+    }
+}
+
+impl Source {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        intake: &Rc<Intake>,
+        cutter: &Rc<Cutter>,
+        leader: LeadingShard,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            intake: intake.clone(),
+            cutter: cutter.clone(),
+            leader,
+            members: RefCell::default(),
+            due: Rc::default(),
+            ticket_count: Cell::new(0),
+            window_bytes: Cell::new(0),
+            owes_pulse: Cell::new(false),
+        })
+    }
+
+    /// It leaves by itself when it follows this leader no more.
+    pub fn add(&self, partition: &HostedPartition) {
+        self.members
+            .borrow_mut()
+            .entry(partition.partition)
+            .or_default();
+        partition.streams.add(&self.due);
+    }
+
+    pub fn set_window_bytes(&self, bytes: usize) {
+        self.window_bytes.set(bytes.min(WINDOW_BYTES_MAX));
+    }
+
+    /// Connects again and again; completes when no partition is left.
+    pub async fn run(self: &Rc<Self>) {
+        let mut pause = RECONNECT_PAUSE_MIN;
+        while !self.members.borrow().is_empty() {
+            let end = match self.connect().await {
+                Ok(flow) => {
+                    pause = RECONNECT_PAUSE_MIN;
+                    self.pulse();
+                    flow.run(
+                        |it| self.clone().receive(it),
+                        |it| self.clone().send(it),
+                        || self.pulse(),
+                    )
+                    .await
+                }
+                Err(end) => end,
+            };
+            tracing::debug!(leader = ?self.leader, %end, "a connection to a leader has ended");
+            self.members.borrow_mut().retain(|id, subscription| {
+                *subscription = None;
+                self.member(*id).is_some()
+            });
+            executor::sleep(pause).await;
+            pause = RECONNECT_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    async fn connect(&self) -> Result<Flow, StreamEnd> {
+        let image = self.context.newest_image();
+        let [Some(me), Some(leader)] =
+            [self.context.me(), self.leader.node].map(|it| Identity::of_broker(it, &image))
+        else {
+            return Err(StreamEnd::Closed);
+        };
+        ShardStream::connect(
+            me,
+            leader.address,
+            self.leader.shard,
+            self.context.metrics(),
+        )
+        .await
+    }
+
+    fn member(&self, id: TopicPartition) -> Option<Rc<HostedPartition>> {
+        self.table
+            .get(id)
+            .filter(|it| LeadingShard::of(it, &self.context) == Some(self.leader))
+    }
+
+    fn pulse(&self) {
+        self.members
+            .borrow()
+            .iter()
+            .filter(|(_, it)| it.is_none())
+            .for_each(|(id, _)| self.due.call(*id));
+        self.owes_pulse.set(true);
+        self.due.wake();
+    }
+
+    async fn send(self: Rc<Self>, mut outflow: Outflow) -> UntilEnd {
+        while !self.members.borrow().is_empty() {
+            let news = std::iter::from_fn(|| self.due.take()).filter_map(|id| self.news_of(id));
+            let report = Report {
+                window_bytes: self.window_bytes.get() as u32,
+                items: news.take(ITEMS_PER_MESSAGE_MAX).collect(),
+            };
+            if self.owes_pulse.take() || !report.items.is_empty() {
+                outflow.send(&archive::encode(&report), &[]).await?;
+            } else {
+                self.due.wait().await;
+            }
+        }
+        Err(StreamEnd::Closed)
+    }
+
+    fn news_of(&self, id: TopicPartition) -> Option<(Ticket, FromFollower)> {
+        let mut members = self.members.borrow_mut();
+        let subscription = members.get_mut(&id)?;
+        if let Some(over) = subscription.take_if(|it| !it.stands()) {
+            self.due.call(id);
+            return Some((over.ticket, FromFollower::Cancel));
+        }
+        if let Some(it) = subscription {
+            let durable = match Planted::AckBeforeFollowerWrite.is_here() {
+                true => it.received.offset,
+                false => it.partition.replica.borrow().durable_end(),
+            };
+            return (std::mem::replace(&mut it.acknowledged, durable) < durable)
+                .then_some((it.ticket, FromFollower::Acknowledge(durable)));
+        }
+        let Some(partition) = self.member(id) else {
+            members.remove(&id);
+            return None;
+        };
+        let high_watermark = partition.replica.borrow().high_watermark();
+        let it = subscription.insert(self.subscribe(partition)?);
+        Some((
+            it.ticket,
+            FromFollower::Subscribe(Position {
+                end: it.received,
+                high_watermark,
+            }),
+        ))
+    }
+
+    /// Only when all that it was sent before is durable: so no stalling disk is sent one window after the other.
+    fn subscribe(&self, partition: Rc<HostedPartition>) -> Option<Subscription> {
+        let replica = partition.replica.borrow();
+        let (role, end, health) = (replica.follower()?, replica.log_end(), &partition.health);
+        let is_sound = health.is_ready(self.context.clock().monotonic())
+            && health.damage().is_none()
+            && partition.check_usable().is_ok();
+        if !is_sound
+            || replica.durable_end() < end.offset
+            || partition.parked.first_extent().is_some()
+        {
+            return None;
+        }
+        if Planted::TruncateToHighWatermark.is_here() && replica.high_watermark() < end.offset {
+            self.cutter.obey(
+                &partition,
+                Cut::Diverged(LogEnd {
+                    offset: replica.high_watermark(),
+                    ..end
+                }),
+            );
+            return None;
+        }
+        let number = self.ticket_count.replace(self.ticket_count.get() + 1);
+        Some(Subscription {
+            ticket: Ticket {
+                partition: partition.partition,
+                leader_epoch: role.epoch(),
+                number,
+            },
+            setback_count: health.setback_count(),
+            received: end,
+            acknowledged: end.offset,
+            partition: partition.clone(),
+        })
+    }
+
+    async fn receive(self: Rc<Self>, mut inflow: Inflow) -> UntilEnd {
+        let buffers = RecvPool::new(FREE_BUFFERS_BYTES);
+        loop {
+            let delivery: Delivery =
+                archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
+            let mut arrivals =
+                Arrivals::after(&delivery, &mut inflow, &buffers, self.context.pool());
+            for (ticket, item) in delivery {
+                match item {
+                    FromLeader::Cut(cut) => self.take_cut(ticket, cut),
+                    FromLeader::Batches {
+                        size_bytes,
+                        high_watermark,
+                    } => {
+                        if size_bytes > 0 {
+                            self.take_run(ticket, &mut arrivals).await?;
+                        }
+                        self.with(ticket, |it| {
+                            it.partition
+                                .replica
+                                .borrow_mut()
+                                .hear_leader(high_watermark);
+                            it.partition.changes.notify();
+                        });
+                    }
+                }
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+
+    fn take_cut(&self, ticket: Ticket, cut: Cut) {
+        if let Some(partition) = self.with(ticket, |it| it.partition.clone()) {
+            self.members.borrow_mut().insert(ticket.partition, None);
+            self.cutter.obey(&partition, cut);
+        }
+    }
+
+    async fn take_run(&self, ticket: Ticket, arrivals: &mut Arrivals<'_>) -> Result<(), StreamEnd> {
+        let expected = self.with(ticket, |it| {
+            (
+                it.received,
+                it.partition.replica.borrow().log().end().position.0,
+            )
+        });
+        let (end, before_bytes) = expected.unwrap_or((
+            LogEnd {
+                epoch: LeaderEpoch::UNKNOWN,
+                offset: Offset::ZERO,
+            },
+            0,
+        ));
+        let run = arrivals
+            .next(
+                RunCheck::new(end.offset, end.epoch..=ticket.leader_epoch),
+                before_bytes,
+            )
+            .await?;
+        // The role may have ended while the bytes came.
+        self.with(ticket, |it| match run {
+_ if expected.is_none() => {}
+Ok(run) => {
+let last = run.headers.last().expect("a run has a batch");
+it.received = LogEnd { epoch: last.leader_epoch, offset: last.next_offset() };
+self.intake.append_copied(&it.partition, run);
+}
+Err(why) => {
+tracing::error!(topic = %it.partition.topic, partition = %ticket.partition.partition, leader = %self.leader.node, %why, "batches of the leader are refused");
+it.partition.health.on_setback(false, self.context.clock().monotonic());
+self.due.call(ticket.partition);
+}
+});
+        Ok(())
+    }
+
+    /// Does nothing for a subscription that is over.
+    fn with<T>(&self, ticket: Ticket, work: impl FnOnce(&mut Subscription) -> T) -> Option<T> {
+        self.members
+            .borrow_mut()
+            .get_mut(&ticket.partition)?
+            .as_mut()
+            .filter(|it| it.ticket == ticket && it.stands())
+            .map(work)
+    }
+}
+
+impl Subscription {
+    fn stands(&self) -> bool {
+        let health = &self.partition.health;
+        self.partition
+            .follower()
+            .is_some_and(|it| it.epoch() == self.ticket.leader_epoch)
+            && health.setback_count() == self.setback_count
+            && health.damage().is_none()
+            && self.partition.check_usable().is_ok()
+    }
+}

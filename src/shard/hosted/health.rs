@@ -1,0 +1,67 @@
+//! What keeps a copy of a replicated partition from following its leader.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::model::{LeaderEpoch, Offset};
+
+/// After a setback a copy subscribes again no sooner.
+const REST: Duration = Duration::from_millis(500);
+
+#[derive(Debug, Default)]
+pub struct Health {
+    damage: Cell<Option<Damage>>,
+    setback_count: Cell<u64>,
+    rests_until: Cell<Monotonic>,
+    is_full: Cell<bool>,
+    is_being_cut: Cell<bool>,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Damage {
+    pub from: Offset,
+    /// Up to this one a leader may count on what the copy has acknowledged.
+    pub found_in: LeaderEpoch,
+}
+
+impl Health {
+    pub fn damage(&self) -> Option<Damage> {
+        self.damage.get()
+    }
+
+    /// True if none was known.
+    pub fn on_damage(&self, found: Damage) -> bool {
+        let before = self.damage.get();
+        self.damage.set(Some(before.map_or(found, |it| Damage {
+            from: it.from.min(found.from),
+            ..it
+        })));
+        before.is_none()
+    }
+
+    /// Batches that it was sent were dropped, which ends its subscription.
+    pub fn on_setback(&self, is_full: bool, now: Monotonic) {
+        self.setback_count.update(|it| it + 1);
+        self.rests_until.set(now + REST);
+        self.is_full.set(is_full);
+    }
+
+    pub fn setback_count(&self) -> u64 {
+        self.setback_count.get()
+    }
+
+    /// It rests because its disk had no room.
+    pub fn is_full(&self, now: Monotonic) -> bool {
+        self.is_full.get() && now < self.rests_until.get()
+    }
+
+    pub fn set_being_cut(&self, is_so: bool) {
+        self.is_being_cut.set(is_so);
+    }
+
+    /// It neither rests nor is being cut.
+    pub fn is_ready(&self, now: Monotonic) -> bool {
+        !self.is_being_cut.get() && now >= self.rests_until.get()
+    }
+}

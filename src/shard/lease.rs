@@ -1,0 +1,41 @@
+//! The broker's lease as far as it holds for one shard. Without it another broker may lead what this shard believes that it leads.
+
+use std::cell::Cell;
+
+use crate::controller::{ClusterWatch, Grant};
+use crate::io::clock::Monotonic;
+use crate::metadata::ImageVersion;
+
+#[derive(Default)]
+pub struct ShardLease {
+    until: Cell<Monotonic>,
+    /// The oldest grant whose image the shard did not have yet.
+    awaited: Cell<Option<Grant>>,
+    is_deserted: Cell<bool>,
+}
+
+impl ShardLease {
+    pub fn holds(&self, now: Monotonic) -> bool {
+        now < self.until.get()
+    }
+
+    /// See `ClusterView::is_deserted`.
+    pub fn is_deserted(&self) -> bool {
+        self.is_deserted.get()
+    }
+
+    /// Takes what the controller has got, for a shard whose roles are those of `version`. This takes a lock, and so is not for every batch.
+    pub fn renew(&self, cluster: &ClusterWatch, version: ImageVersion) {
+        let Some(view) = cluster.view() else {
+            return;
+        };
+        self.is_deserted.set(view.is_deserted);
+        for grant in self.awaited.take().into_iter().chain([view.lease]) {
+            if grant.version <= version {
+                self.until.update(|it| it.max(grant.until));
+            } else {
+                self.awaited.update(|it| it.or(Some(grant)));
+            }
+        }
+    }
+}

@@ -1,0 +1,312 @@
+//! The machines of a cluster, what can be done to them, and time that passes under the watcher's eyes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use corelog::controller::ClusterView;
+use corelog::io::planted::Planted;
+use corelog::io::simulation::{DiskCopy, DiskFaults, NetworkFaults, NodeId, PowerLoss, World};
+use corelog::metadata::Seat;
+use rand::RngExt;
+use rand::rngs::StdRng;
+
+use super::machine::Machine;
+use super::watcher::Watcher;
+use crate::broker::PEER_PORT;
+use crate::counts::Counts;
+use crate::scenario::Report;
+use crate::struck::Struck;
+
+const DISK_BYTES: u64 = 1 << 30;
+const LOOKED_AT_EACH: Duration = Duration::from_millis(2);
+
+/// Once faults have ended, within this time the cluster is whole again.
+pub const RECOVERS_WITHIN_MS: u64 = 30_000;
+
+type StepCheck = dyn FnMut(&World, &[Machine]) -> Result<(), String>;
+
+pub struct Stage {
+    seed: u64,
+    pub world: World,
+    pub rng: StdRng,
+    /// A machine's position is its node id.
+    pub machines: Vec<Machine>,
+    /// Those before it are controllers only.
+    pub first_broker: usize,
+    pub client_host: NodeId,
+    pub empty_disk: DiskCopy,
+    pub watcher: Watcher,
+    pub on_step: Option<Box<StepCheck>>,
+    pub counts: Counts,
+    struck: Struck,
+}
+
+/// `None` from a step: the world has failed.
+impl Stage {
+    /// Three or five machines, of which none runs yet.
+    pub fn new(
+        seed: u64,
+        keeps_trace: bool,
+        planted: Option<Planted>,
+        broker_count_min: usize,
+    ) -> Self {
+        let world = World::new(seed, keeps_trace);
+        world.plant(planted);
+        let mut rng = world.fork_rng();
+        let (node_count, voter_count) = [(3, 3), (3, 3), (5, 5), (5, 3)][rng.random_range(0..4)];
+        let hosts: Vec<_> = (0..node_count)
+            .map(|_| world.add_node(DISK_BYTES))
+            .collect();
+        // Perhaps the first node is a controller only.
+        let first_broker = usize::from(rng.random_bool(0.2) && node_count > broker_count_min);
+        let machine = |(id, host): (usize, &NodeId)| {
+            let roles = match id {
+                4 if voter_count == 3 => "broker",
+                _ if id < first_broker => "controller",
+                _ => "broker,controller",
+            };
+            Machine::new(
+                *host,
+                settings(*host, roles, &hosts[..voter_count], &mut rng),
+            )
+        };
+        let machines: Vec<_> = hosts.iter().enumerate().map(machine).collect();
+        let (client_host, empty_disk) = (world.add_node(0), world.copy_disk(hosts[0]));
+        world.begin_life(client_host);
+        Self {
+            seed,
+            world,
+            rng,
+            machines,
+            first_broker,
+            client_host,
+            empty_disk,
+            watcher: Watcher::default(),
+            on_step: None,
+            counts: Counts::default(),
+            struck: Struck::default(),
+        }
+    }
+
+    /// `played`: what the last step has given.
+    pub fn report(self, played: Option<()>, of_clients: &Counts) -> Report {
+        let Self {
+            world,
+            mut counts,
+            struck,
+            watcher,
+            machines,
+            ..
+        } = self;
+        if played.is_none() {
+            world.fail("the seed has ended early".to_owned());
+        }
+        counts.add(of_clients);
+        counts.elections += watcher.term_count();
+        counts.truncations += machines
+            .iter()
+            .map(|it| it.broker.truncation_count())
+            .sum::<u64>();
+        (counts.virtual_seconds, counts.events, counts.turn_steps_max) = (
+            world.now().as_secs(),
+            world.event_count(),
+            world.turn_steps_max(),
+        );
+        Report {
+            failure: world.failure(),
+            digest: world.digest(),
+            trace: world.trace(),
+            counts,
+            struck,
+        }
+    }
+
+    pub fn end_faults(&self) {
+        self.set_links(|_, _| true);
+        self.world.set_network_faults(NetworkFaults::default());
+        for machine in &self.machines {
+            self.world
+                .set_disk_faults(machine.host, DiskFaults::default());
+            self.world.set_disk_capacity_bytes(machine.host, DISK_BYTES);
+            self.world.spare(machine.host);
+        }
+    }
+
+    pub fn start_all(&mut self) {
+        (0..self.machines.len()).for_each(|at| self.start(at));
+    }
+
+    pub fn start(&mut self, at: usize) {
+        if !self.world.is_alive(self.machines[at].host) {
+            self.counts.lives += 1;
+            self.counts.truncations += self.machines[at].broker.truncation_count();
+            self.machines[at].begin(&self.world, self.rng.random_range(1..3));
+        }
+    }
+
+    pub fn kill(&mut self, at: usize) {
+        self.counts.kills += 1;
+        self.machines[at].kill(&self.world);
+        if let Some(step) = self.world.take_killed_in(self.machines[at].host) {
+            self.struck.note(self.seed, &step);
+        }
+    }
+
+    pub fn lose_power(&mut self, at: usize) {
+        self.kill(at);
+        self.counts.power_losses += 1;
+        self.machines[at].lose_power(&self.world, PowerLoss::random(&mut self.rng));
+    }
+
+    /// One node from all, one way or both; two sides; or any links.
+    pub fn cut(&mut self, host: NodeId) {
+        self.counts.link_cuts += 1;
+        let (kind, bits): (u8, u64) = (self.rng.random_range(0..5), self.rng.random());
+        self.set_links(|from, to| match kind {
+            0 => from != host && to != host,
+            1 => from != host,
+            2 => to != host,
+            3 => bits >> from.0 & 1 == bits >> to.0 & 1,
+            _ => bits >> (2 * (5 * from.0 + to.0)) & 3 != 0,
+        });
+    }
+
+    pub fn set_links(&self, is_up: impl Fn(NodeId, NodeId) -> bool) {
+        for from in self.machines.iter().map(|it| it.host) {
+            for to in self
+                .machines
+                .iter()
+                .map(|it| it.host)
+                .filter(|it| *it != from)
+            {
+                self.world.set_link(from, to, is_up(from, to));
+            }
+        }
+    }
+
+    pub fn is_whole(&self) -> bool {
+        let Some(first) = self.views().next() else {
+            return false;
+        };
+        let nodes = first.image.nodes();
+        let is_seated = |view: &ClusterView| {
+            nodes
+                .member(view.node)
+                .is_some_and(|it| it.directory == view.directory && it.seat != Seat::Learner)
+        };
+        let agrees = |view: &ClusterView| {
+            view.leader.is_some()
+                && view.leader == nodes.controller()
+                && view.image.nodes() == nodes
+        };
+        self.machines.iter().all(|it| it.broker.serves())
+            && nodes.brokers().all(|it| !it.is_fenced)
+            && self
+                .views()
+                .all(|it| is_seated(&it) && agrees(&it) && it.image_age < Duration::from_secs(1))
+    }
+
+    /// Of the nodes that run.
+    pub fn views(&self) -> impl Iterator<Item = Arc<ClusterView>> {
+        self.machines
+            .iter()
+            .filter(|it| self.world.is_alive(it.host))
+            .filter_map(|it| it.broker.view())
+    }
+
+    /// Often much less, so that one fault strikes into what another one has begun.
+    pub fn pause(&mut self, most_ms: u64) -> Option<()> {
+        let time_ms =
+            self.rng.random_range(0..most_ms) / [1, 1, 8, 200][self.rng.random_range(0..4)];
+        self.run_for(time_ms)
+    }
+
+    pub fn run_for(&mut self, time_ms: u64) -> Option<()> {
+        let until = self.world.now() + Duration::from_millis(time_ms);
+        self.expect("time passes", time_ms, |it| it.world.now() >= until)
+    }
+
+    pub fn expect(
+        &mut self,
+        what: &str,
+        within_ms: u64,
+        mut holds: impl FnMut(&mut Self) -> bool,
+    ) -> Option<()> {
+        let until = self.world.now() + Duration::from_millis(within_ms);
+        while self.world.failure().is_none() {
+            if holds(self) {
+                return Some(());
+            }
+            if self.world.now() > until {
+                let told: Vec<_> = self
+                    .views()
+                    .map(|it| {
+                        format!(
+                            "node {}: term {}, {:?}, {:?}, {:?}",
+                            it.node,
+                            it.term,
+                            it.leader,
+                            it.image.version(),
+                            (
+                                it.image.nodes(),
+                                it.image.topics().take(5).collect::<Vec<_>>()
+                            )
+                        )
+                    })
+                    .collect();
+                self.world.fail(format!(
+                    "no progress: {what}, not within {within_ms} ms\n{}",
+                    told.join("\n")
+                ));
+            }
+            self.world.run_for(LOOKED_AT_EACH);
+            for machine in &mut self.machines {
+                let view = machine
+                    .broker
+                    .view()
+                    .filter(|_| self.world.is_alive(machine.host));
+                if let Some(Err(violation)) = view.map(|it| self.watcher.see(&it)) {
+                    self.world.fail(violation);
+                }
+                machine.go_on(&self.world);
+            }
+            if let Some(Err(violation)) = self
+                .on_step
+                .as_mut()
+                .map(|it| it(&self.world, &self.machines))
+            {
+                self.world.fail(violation);
+            }
+        }
+        None
+    }
+}
+
+fn settings(
+    host: NodeId,
+    roles: &str,
+    voters: &[NodeId],
+    rng: &mut StdRng,
+) -> Vec<(String, String)> {
+    let voters: Vec<_> = voters
+        .iter()
+        .map(|it| format!("{}@{}:{PEER_PORT}", it.0, it.address()))
+        .collect();
+    let settings = [
+        ("node.id", host.0.to_string()),
+        ("peer.listener", format!("{}:{PEER_PORT}", host.address())),
+        ("process.roles", roles.to_owned()),
+        ("controller.quorum.voters", voters.join(",")),
+        ("broker.rack", format!("rack-{}", host.0 % 3)),
+        ("log.flush.interval.messages", "1".to_owned()),
+        ("log.retention.ms", "-1".to_owned()),
+        ("log.segment.delete.delay.ms", "500".to_owned()),
+        (
+            "metadata.log.max.record.bytes.between.snapshots",
+            [1_000, 10_000, 1 << 20][rng.random_range(0..3)].to_string(),
+        ),
+    ];
+    settings
+        .map(|(name, value)| (name.to_owned(), value))
+        .into()
+}

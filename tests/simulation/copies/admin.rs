@@ -1,0 +1,138 @@
+//! The operator: makes the topics, deletes records, moves leaders, changes settings, and makes and deletes a topic on the side.
+
+use std::rc::Rc;
+
+use corelog::io::random::up_to;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_records_request::{
+    DeleteRecordsPartition, DeleteRecordsTopic,
+};
+use kafka_protocol::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use kafka_protocol::messages::{
+    CreateTopicsRequest, DeleteRecordsRequest, DeleteTopicsRequest, ElectLeadersRequest,
+    IncrementalAlterConfigsRequest,
+};
+
+use super::load::{Load, Topic, think};
+use crate::admin::{text, topic_name};
+
+pub async fn create_topics(load: Rc<Load>) {
+    let topics = Topic::ALL.map(|topic| {
+        let own = match topic {
+            Topic::Kept => ("segment.bytes", "1048576"),
+            Topic::Deleting => ("retention.ms", ["-1", "2000"][up_to(1) as usize]),
+            Topic::Compacted => ("cleanup.policy", "compact"),
+        };
+        let settings =
+            [own, ("segment.ms", ["500", "3000"][up_to(1) as usize])].map(|(name, value)| {
+                CreatableTopicConfig::default()
+                    .with_name(text(name))
+                    .with_value(Some(text(value)))
+            });
+        let factor = [
+            -1,
+            -1,
+            -1,
+            -1,
+            2,
+            load.image().nodes().brokers().count() as i16,
+        ][up_to(5) as usize];
+        new_topic(topic.name())
+            .with_replication_factor(factor)
+            .with_configs(settings.into())
+    });
+    let response = load
+        .any_broker()
+        .ask(
+            7,
+            &CreateTopicsRequest::default().with_topics(topics.into()),
+        )
+        .await;
+    assert!(
+        response.is_some_and(|it| it.topics.iter().all(|it| it.error_code == 0)),
+        "a sound cluster makes topics"
+    );
+}
+
+pub async fn run(load: Rc<Load>) {
+    while !load.is_over.get() {
+        let is_done = step(&load).await == Some(0);
+        load.counts.borrow_mut().admin += u64::from(is_done);
+        think(1_000).await;
+    }
+}
+
+/// Its error code.
+async fn step(load: &Load) -> Option<i16> {
+    let mut way = load.any_broker();
+    Some(match up_to(9) {
+        0 => {
+            way.ask(
+                7,
+                &CreateTopicsRequest::default().with_topics(vec![new_topic("side")]),
+            )
+            .await?
+            .topics[0]
+                .error_code
+        }
+        1 => {
+            way.ask(
+                5,
+                &DeleteTopicsRequest::default().with_topic_names(vec![topic_name("side")]),
+            )
+            .await?
+            .responses[0]
+                .error_code
+        }
+        2 => {
+            let setting = AlterableConfig::default()
+                .with_name(text("min.insync.replicas"))
+                .with_value(Some((1 + up_to(2)).to_string().into()));
+            let resource = AlterConfigsResource::default()
+                .with_resource_type(2)
+                .with_resource_name(text(Topic::ALL[up_to(2) as usize].name()))
+                .with_configs(vec![setting]);
+            way.ask(
+                1,
+                &IncrementalAlterConfigsRequest::default().with_resources(vec![resource]),
+            )
+            .await?
+            .responses[0]
+                .error_code
+        }
+        3..6 => {
+            way.ask(
+                2,
+                &ElectLeadersRequest::default().with_topic_partitions(None),
+            )
+            .await?
+            .error_code
+        }
+        _ => delete_records(load).await?,
+    })
+}
+
+async fn delete_records(load: &Load) -> Option<i16> {
+    let (mut way, _) = load.find_leader(Topic::Deleting.name()).await?;
+    let (history, era) = (load.history(Topic::Deleting), load.era.get());
+    let offset = (history.borrow().end() - up_to(30) as i64).max(0);
+    let topic = DeleteRecordsTopic::default()
+        .with_name(topic_name(Topic::Deleting.name()))
+        .with_partitions(vec![DeleteRecordsPartition::default().with_offset(offset)]);
+    let response = way
+        .ask(2, &DeleteRecordsRequest::default().with_topics(vec![topic]))
+        .await
+        .filter(|_| era == load.era.get())?;
+    let (answer, mut history) = (&response.topics[0].partitions[0], history.borrow_mut());
+    history.log_start = history.log_start.max(answer.low_watermark);
+    Some(answer.error_code)
+}
+
+fn new_topic(name: &str) -> CreatableTopic {
+    CreatableTopic::default()
+        .with_name(topic_name(name))
+        .with_num_partitions(1)
+        .with_replication_factor(-1)
+}

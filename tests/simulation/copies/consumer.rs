@@ -1,0 +1,235 @@
+//! A consumer of one partition. Like real ones it never goes back to an older leader epoch (KIP-320).
+
+use std::collections::BTreeSet;
+use std::rc::Rc;
+
+use corelog::io::random::up_to;
+use corelog::record::RecordBatchHeader;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::offset_for_leader_epoch_request::{
+    OffsetForLeaderPartition, OffsetForLeaderTopic,
+};
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
+
+use super::load::{Load, Topic, Way, think};
+use crate::admin::topic_name;
+
+const LATEST: i64 = -1;
+const EARLIEST: i64 = -2;
+
+pub struct Consumer {
+    load: Rc<Load>,
+    topic: Topic,
+    way: Way,
+    era: u64,
+    epoch: i32,
+    position: i64,
+    /// The epoch and the end of the last batch that it has read.
+    last: Option<(i32, i64)>,
+    /// The highest that it was told.
+    log_start: i64,
+    high_watermark: i64,
+    seen: BTreeSet<i64>,
+}
+
+impl Consumer {
+    pub fn new(load: Rc<Load>, topic: Topic) -> Self {
+        Self {
+            way: load.any_broker(),
+            era: load.era.get(),
+            load,
+            topic,
+            epoch: 0,
+            position: 0,
+            last: None,
+            log_start: 0,
+            high_watermark: 0,
+            seen: BTreeSet::new(),
+        }
+    }
+
+    pub async fn run(mut self) {
+        while !self.load.is_over.get() {
+            think(100).await;
+            if self.era != self.load.era.get() {
+                self = Self::new(self.load, self.topic);
+            }
+            if up_to(100) == 0 {
+                self.position = self.log_start;
+            }
+            if self.fetch().await.is_none() {
+                self.find_way().await;
+            }
+        }
+    }
+
+    /// Of a log at rest: reads all of it.
+    pub async fn inspect(mut self) {
+        while self.find_way().await.is_none() {}
+        while self.position < self.high_watermark {
+            if self.fetch().await.is_none() {
+                self.find_way().await;
+            }
+        }
+        let history = self.load.history(self.topic).borrow();
+        assert!(
+            self.log_start >= history.log_start,
+            "the log start goes back to {}",
+            self.log_start
+        );
+        let lost = &history.due(self.log_start, self.topic == Topic::Compacted) - &self.seen;
+        assert!(
+            lost.is_empty() && self.high_watermark >= history.end(),
+            "a confirmed record is lost or changed: {:?} lacks {lost:?}",
+            self.topic
+        );
+    }
+
+    async fn find_way(&mut self) -> Option<()> {
+        (self.way, self.epoch) = self
+            .load
+            .find_leader(self.topic.name())
+            .await
+            .filter(|(_, epoch)| *epoch >= self.epoch)?;
+        if let Some((epoch, end)) = self.last {
+            let asked = OffsetForLeaderPartition::default()
+                .with_current_leader_epoch(self.epoch)
+                .with_leader_epoch(epoch);
+            let request = OffsetForLeaderEpochRequest::default().with_topics(vec![
+                OffsetForLeaderTopic::default()
+                    .with_topic(topic_name(self.topic.name()))
+                    .with_partitions(vec![asked]),
+            ]);
+            let response = self.way.ask(4, &request).await?;
+            let answer = &response.topics[0].partitions[0];
+            self.counts(answer.error_code)?;
+            assert!(
+                answer.end_offset >= end,
+                "a confirmed record is lost or changed: epoch {epoch} of {:?} was read up to {end}: {answer:?}",
+                self.topic
+            );
+        }
+        let log_start = self.offset_at(EARLIEST).await?;
+        self.hear(log_start, self.high_watermark);
+        let high_watermark = self.offset_at(LATEST).await?;
+        self.hear(log_start, high_watermark);
+        Some(())
+    }
+
+    async fn offset_at(&mut self, timestamp: i64) -> Option<i64> {
+        let asked = ListOffsetsPartition::default()
+            .with_current_leader_epoch(self.epoch)
+            .with_timestamp(timestamp);
+        let request = ListOffsetsRequest::default().with_topics(vec![
+            ListOffsetsTopic::default()
+                .with_name(topic_name(self.topic.name()))
+                .with_partitions(vec![asked]),
+        ]);
+        let response = self.way.ask(7, &request).await?;
+        let answer = &response.topics[0].partitions[0];
+        self.counts(answer.error_code).map(|()| answer.offset)
+    }
+
+    async fn fetch(&mut self) -> Option<()> {
+        let asked = FetchPartition::default()
+            .with_current_leader_epoch(self.epoch)
+            .with_fetch_offset(self.position)
+            .with_partition_max_bytes(1 << 20);
+        let request = FetchRequest::default()
+            .with_max_wait_ms(300)
+            .with_min_bytes(1)
+            .with_topics(vec![
+                FetchTopic::default()
+                    .with_topic_id(self.load.id(self.topic))
+                    .with_partitions(vec![asked]),
+            ]);
+        let response = self.way.ask(16, &request).await?;
+        let answer = &response.responses[0].partitions[0];
+        if answer.current_leader.leader_epoch > self.epoch && up_to(1) == 0 {
+            (self.way, self.epoch) = (
+                Way::to(answer.current_leader.leader_id.0),
+                answer.current_leader.leader_epoch,
+            );
+            return Some(());
+        }
+        self.counts(answer.error_code)?;
+        let mut rest = answer.records.as_deref().unwrap_or_default();
+        while let Ok(header) = RecordBatchHeader::parse(rest) {
+            assert!(
+                header.crc_fits(
+                    rest.split_off(..header.size_bytes())
+                        .expect("batches are whole")
+                ),
+                "a damaged batch is served"
+            );
+            self.take(&header);
+            assert!(
+                answer.high_watermark == -1 || self.position <= answer.high_watermark,
+                "a batch is shown above the high watermark"
+            );
+        }
+        self.hear(
+            answer.log_start_offset,
+            if answer.high_watermark == -1 {
+                self.high_watermark
+            } else {
+                answer.high_watermark
+            },
+        );
+        Some(())
+    }
+
+    fn take(&mut self, header: &RecordBatchHeader) {
+        let (base, next) = (header.base_offset.0, header.next_offset().0);
+        assert!(
+            self.position < next
+                && (base <= self.position && header.record_count > 0
+                    || self.topic == Topic::Compacted),
+            "a read from {} gives {header:?}",
+            self.position
+        );
+        self.position = next;
+        if header.record_count > 0 {
+            self.last = Some((header.leader_epoch.0, next));
+            self.seen.insert(base);
+            self.load.history(self.topic).borrow_mut().learn(
+                header,
+                self.load.state(self.topic).log_start.0,
+                self.load.now(),
+            );
+            self.load.counts.borrow_mut().read += header.record_count as u64;
+        }
+    }
+
+    fn hear(&mut self, log_start: i64, high_watermark: i64) {
+        assert!(
+            log_start >= self.log_start && high_watermark >= self.high_watermark,
+            "the marks go back: {:?} was {}..{}, and is {log_start}..{high_watermark}",
+            self.topic,
+            self.log_start,
+            self.high_watermark
+        );
+        assert!(
+            log_start == 0 || self.topic == Topic::Deleting,
+            "nobody has deleted below {log_start}"
+        );
+        (self.log_start, self.high_watermark, self.position) =
+            (log_start, high_watermark, self.position.max(log_start));
+    }
+
+    /// Whether an answer with this code says something of the log.
+    fn counts(&self, code: i16) -> Option<()> {
+        if self.era != self.load.era.get() {
+            return None;
+        }
+        assert!(
+            code != ResponseError::OffsetOutOfRange.code() || self.topic == Topic::Deleting,
+            "a confirmed record is lost or changed: {} of {:?} is out of range",
+            self.position,
+            self.topic
+        );
+        (code == 0).then_some(())
+    }
+}

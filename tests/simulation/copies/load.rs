@@ -1,0 +1,175 @@
+//! What the clients of a seed share.
+
+use std::cell::{Cell, RefCell};
+use std::fmt::Debug;
+use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+use std::time::Duration;
+
+use corelog::io::clock::Clock;
+use corelog::io::executor::sleep;
+use corelog::io::random::up_to;
+use corelog::io::simulation::NodeId;
+use corelog::metadata::{MetadataImage, Partition};
+use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::protocol::Request;
+use uuid::Uuid;
+
+use super::history::History;
+use crate::broker::PORT;
+use crate::counts::Counts;
+use crate::wire::{Client, Lost};
+
+/// Each has one partition.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Topic {
+    Kept,
+    Deleting,
+    Compacted,
+}
+
+impl Topic {
+    pub const ALL: [Self; 3] = [Self::Kept, Self::Deleting, Self::Compacted];
+
+    pub fn name(self) -> &'static str {
+        ["kept", "deleting", "compacted"][self as usize]
+    }
+}
+
+pub struct Load {
+    brokers: Range<usize>,
+    clock: Clock,
+    histories: [RefCell<History>; 3],
+    /// The newest that any node has. For the checks: no client finds its way by it.
+    image: RefCell<Arc<MetadataImage>>,
+    /// Offsets that the group was told are committed, and when.
+    pub commits: RefCell<Vec<(i64, Duration)>>,
+    /// Counts the times that all copies have lost what was not synced. What was asked before says nothing after.
+    pub era: Cell<u64>,
+    /// How often a broker has begun or ceased to serve.
+    pub fencing_count: Cell<u64>,
+    /// Nothing but planned changes happens, so that acks=1 loses nothing either.
+    pub is_calm: Cell<bool>,
+    pub is_over: Cell<bool>,
+    pub counts: RefCell<Counts>,
+}
+
+impl Load {
+    pub fn new(brokers: Range<usize>, clock: Clock, image: Arc<MetadataImage>) -> Self {
+        Self {
+            brokers,
+            clock,
+            histories: Default::default(),
+            image: RefCell::new(image),
+            commits: RefCell::default(),
+            era: Cell::new(0),
+            fencing_count: Cell::new(0),
+            is_calm: Cell::new(false),
+            is_over: Cell::new(false),
+            counts: RefCell::default(),
+        }
+    }
+
+    pub fn now(&self) -> Duration {
+        Duration::from_nanos(self.clock.monotonic().as_ns())
+    }
+
+    pub fn history(&self, topic: Topic) -> &RefCell<History> {
+        &self.histories[topic as usize]
+    }
+
+    pub fn image(&self) -> Arc<MetadataImage> {
+        self.image.borrow().clone()
+    }
+
+    pub fn see(&self, image: &Arc<MetadataImage>) {
+        if image.version() > self.image.borrow().version()
+            && self.image.replace(image.clone()).nodes() != image.nodes()
+        {
+            self.fencing_count.update(|it| it + 1);
+        }
+    }
+
+    pub fn id(&self, topic: Topic) -> Uuid {
+        self.image().topic(topic.name()).expect("it was made").id.0
+    }
+
+    pub fn state(&self, topic: Topic) -> Partition {
+        self.image()
+            .topic(topic.name())
+            .expect("it was made")
+            .partitions[0]
+            .clone()
+    }
+
+    pub fn any_broker(&self) -> Way {
+        Way::to((self.brokers.start as u64 + up_to(self.brokers.len() as u64 - 1)) as i32)
+    }
+
+    /// After a back-off: who some broker says leads the topic's partition, and in which epoch.
+    pub async fn find_leader(&self, name: &str) -> Option<(Way, i32)> {
+        think(200).await;
+        let response = self
+            .any_broker()
+            .ask(12, &MetadataRequest::default().with_topics(None))
+            .await?;
+        let partition = &response
+            .topics
+            .iter()
+            .find(|it| it.name.as_ref().is_some_and(|it| it.as_str() == name))?
+            .partitions[0];
+        (partition.leader_id.0 >= 0)
+            .then(|| (Way::to(partition.leader_id.0), partition.leader_epoch))
+    }
+}
+
+/// A client's connection to one broker.
+pub struct Way {
+    pub broker: i32,
+    client: Client,
+}
+
+impl Way {
+    pub fn to(broker: i32) -> Self {
+        Self {
+            broker,
+            client: Client::new(
+                SocketAddr::new(NodeId(broker as u16).address(), PORT),
+                "copies",
+            ),
+        }
+    }
+
+    /// `None`: the connection has ended.
+    pub async fn ask<R: Request<Response: Debug> + Debug>(
+        &mut self,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
+        self.ask_each(version, &[request]).await.remove(0)
+    }
+
+    pub async fn ask_each<R: Request<Response: Debug> + Debug>(
+        &mut self,
+        version: i16,
+        requests: &[&R],
+    ) -> Vec<Option<R::Response>> {
+        let outcomes = self.client.ask_each(version, requests).await;
+        assert!(
+            !outcomes.iter().any(|it| matches!(it, Err(Lost::Silent))),
+            "a request of API {} is not answered by {}",
+            R::KEY,
+            self.broker
+        );
+        outcomes.into_iter().map(Result::ok).collect()
+    }
+}
+
+/// Often much less.
+pub async fn think(most_ms: u64) {
+    sleep(Duration::from_micros(
+        up_to(most_ms * 1000) / [1, 1, 10, 100][up_to(3) as usize],
+    ))
+    .await;
+}

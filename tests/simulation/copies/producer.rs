@@ -1,0 +1,232 @@
+//! Producers. Each stays with a broker for as long as that takes its batches.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use corelog::io::clock::Clock;
+use corelog::io::executor::sleep;
+use corelog::io::random::up_to;
+use corelog::model::{NodeId, Offset, ProducerEpoch, ProducerId, Sequence};
+use corelog::record::RecordBatchHeader;
+use corelog::record::encode::BatchBuilder;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
+use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
+
+use super::load::{Load, Topic, Way, think};
+
+const VERSION: i16 = 13;
+
+pub struct Producer {
+    load: Rc<Load>,
+    topic: Topic,
+    way: Way,
+}
+
+struct Batch {
+    header: RecordBatchHeader,
+    request: ProduceRequest,
+    /// What was known when it was first sent: it must come after that.
+    after: i64,
+}
+
+impl Producer {
+    pub fn new(load: Rc<Load>, topic: Topic) -> Self {
+        Self {
+            way: load.any_broker(),
+            load,
+            topic,
+        }
+    }
+
+    /// acks=all; sends every batch until it is confirmed.
+    pub async fn run_idempotent(mut self) {
+        while !self.load.is_over.get() {
+            think(100).await;
+            let response = self
+                .load
+                .any_broker()
+                .ask(
+                    2,
+                    &InitProducerIdRequest::default().with_transactional_id(None),
+                )
+                .await;
+            if let Some(response) = response.filter(|it| it.error_code == 0) {
+                self.run_era(ProducerId(response.producer_id.0)).await;
+            }
+        }
+    }
+
+    async fn run_era(&mut self, id: ProducerId) {
+        let (era, mut sequence, mut open, mut last) =
+            (self.load.era.get(), Sequence(0), VecDeque::new(), -1);
+        while !(self.load.is_over.get() && open.is_empty()) {
+            think(150).await;
+            // A log that does not know the producer takes any sequence, so that a second batch could overtake a refused first.
+            let open_max = if last >= 0 && self.topic == Topic::Kept {
+                1 + up_to(3)
+            } else {
+                1
+            };
+            while open.len() < open_max as usize && !self.load.is_over.get() {
+                let batch = self.batch(
+                    -1,
+                    BatchBuilder::new().producer(id, ProducerEpoch(0), sequence),
+                );
+                sequence = sequence.plus(batch.header.record_count);
+                open.push_back(batch);
+            }
+            let responses = self
+                .way
+                .ask_each(
+                    VERSION,
+                    &open.iter().map(|it| &it.request).collect::<Vec<_>>(),
+                )
+                .await;
+            if era != self.load.era.get() {
+                return;
+            }
+            for response in responses {
+                let Some(base) = self.offset_in(response).await else {
+                    break;
+                };
+                assert!(
+                    std::mem::replace(&mut last, base) < base,
+                    "a confirmed record is lost or changed: a later batch stands at {base}"
+                );
+                let batch = open.pop_front().expect("it was sent");
+                self.learn(&batch, base);
+                self.load.counts.borrow_mut().idempotent += batch.header.record_count as u64;
+            }
+        }
+    }
+
+    /// acks=1 mostly; sends every batch once.
+    pub async fn run_plain(mut self) {
+        let load = self.load.clone();
+        while !load.is_over.get() {
+            think(200).await;
+            let batch = self.batch(if up_to(5) == 0 { -1 } else { 1 }, BatchBuilder::new());
+            let (era, was_calm, fencing_count) =
+                (load.era.get(), load.is_calm.get(), load.fencing_count.get());
+            let was_fenced = !load.image().nodes().serves(NodeId(self.way.broker));
+            let response = self.way.ask(VERSION, &batch.request).await;
+            let Some(base) = self
+                .offset_in(response)
+                .await
+                .filter(|_| era == load.era.get())
+            else {
+                continue;
+            };
+            if batch.request.acks == -1 {
+                self.learn(&batch, base);
+            } else if was_fenced {
+                // Until the image that it may have by now has been seen.
+                sleep(Duration::from_millis(10)).await;
+                assert!(
+                    load.fencing_count.get() != fencing_count,
+                    "a broker acknowledges although it is fenced: {}",
+                    self.way.broker
+                );
+            } else if was_calm {
+                sleep(Duration::from_millis(100)).await;
+                if load.is_calm.get() {
+                    self.learn(&Batch { after: 0, ..batch }, base);
+                }
+            }
+        }
+    }
+
+    fn batch(&self, acks: i16, mut builder: BatchBuilder) -> Batch {
+        let key = up_to(3) as u8;
+        let word_count = 1 + up_to(match up_to(100) {
+            0 => 30_000,
+            1..10 => 1_000,
+            _ => 30,
+        });
+        for _ in 0..=up_to(if self.topic == Topic::Compacted { 0 } else { 2 }) {
+            builder = builder.record(
+                Clock::system().now(),
+                Some(&[key]),
+                Some(
+                    &(up_to(1 << 60) | 1)
+                        .to_be_bytes()
+                        .repeat(word_count as usize),
+                ),
+            );
+        }
+        let bytes = builder.build();
+        let (header, mut history) = (
+            RecordBatchHeader::parse(&bytes).expect("it was built"),
+            self.load.history(self.topic).borrow_mut(),
+        );
+        history.on_sent(&header, key);
+        let data = TopicProduceData::default()
+            .with_topic_id(self.load.id(self.topic))
+            .with_partition_data(vec![
+                PartitionProduceData::default().with_records(Some(bytes.into())),
+            ]);
+        Batch {
+            header,
+            after: history.end(),
+            request: ProduceRequest::default()
+                .with_acks(acks)
+                .with_timeout_ms(3_000)
+                .with_topic_data(vec![data]),
+        }
+    }
+
+    fn learn(&self, batch: &Batch, base: i64) {
+        assert!(
+            base >= batch.after,
+            "a confirmed record is lost or changed: {:?} had reached {}, and a new batch stands at {base}",
+            self.topic,
+            batch.after
+        );
+        let header = RecordBatchHeader {
+            base_offset: Offset(base),
+            ..batch.header
+        };
+        self.load.history(self.topic).borrow_mut().learn(
+            &header,
+            self.load.state(self.topic).log_start.0,
+            self.load.now(),
+        );
+        self.load.counts.borrow_mut().confirmed += header.record_count as u64;
+    }
+
+    /// Waits only where there is none: for the way to the leader.
+    async fn offset_in(&mut self, response: Option<ProduceResponse>) -> Option<i64> {
+        use ResponseError::{
+            KafkaStorageError, NotEnoughReplicas, NotEnoughReplicasAfterAppend,
+            NotLeaderOrFollower, RequestTimedOut, UnknownTopicId,
+        };
+        if let Some(response) = response {
+            let answer = &response.responses[0].partition_responses[0];
+            let leader = answer.current_leader.leader_id;
+            match ResponseError::try_from_code(answer.error_code) {
+                None => return Some(answer.base_offset),
+                Some(NotLeaderOrFollower) if leader.0 >= 0 && leader.0 != self.way.broker => {
+                    assert_eq!(
+                        response.node_endpoints[0].node_id, leader,
+                        "a leader is named with its endpoint"
+                    );
+                    self.way = Way::to(leader.0);
+                    return None;
+                }
+                Some(
+                    KafkaStorageError
+                    | NotEnoughReplicas
+                    | NotEnoughReplicasAfterAppend
+                    | NotLeaderOrFollower
+                    | RequestTimedOut
+                    | UnknownTopicId,
+                ) => {}
+                Some(_) => panic!("a producer of {:?} is told {answer:?}", self.topic),
+            }
+        }
+        self.way = self.load.find_leader(self.topic.name()).await?.0;
+        None
+    }
+}

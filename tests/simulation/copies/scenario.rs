@@ -1,0 +1,424 @@
+//! One seed: a cluster under load, and what happens to it.
+//!
+//! Whatever takes records from a disk strikes only while another copy has them all; anything else at any time. The one exception is the
+//! power of all nodes, after which exactly that may be gone which no disk has kept.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::rc::Rc;
+use std::time::Duration;
+
+use corelog::io::planted::Planted;
+use corelog::io::simulation::{DiskFaults, NetworkFaults, Running};
+use corelog::model::{NodeId, TimestampMs};
+use corelog::record::header::CRC_COVERS_FROM;
+use rand::RngExt;
+use rand::seq::IndexedRandom;
+
+use super::admin;
+use super::consumer::Consumer;
+use super::disks::{self, Disks, WHOLE_TOPICS};
+use super::group::Member;
+use super::load::{Load, Topic};
+use super::producer::Producer;
+use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
+use crate::committed::SYNCED_AFTER;
+use crate::counts::Counts;
+use crate::ledger::Place;
+use crate::scenario::Report;
+use crate::{faults, struck};
+
+/// Small ones, so that things happen.
+const SETTINGS: [(&str, &str); 8] = [
+    ("replica.lag.time.max.ms", "1500"),
+    ("leader.imbalance.check.interval.seconds", "3"),
+    ("log.retention.check.interval.ms", "1500"),
+    ("log.cleaner.backoff.ms", "800"),
+    ("log.flush.offset.checkpoint.interval.ms", "2500"),
+    ("offsets.topic.num.partitions", "1"),
+    ("group.initial.rebalance.delay.ms", "0"),
+    ("log.roll.ms", "3000"),
+];
+
+/// With these a node may end whose disk is full or fails.
+const DISK_ERRORS: &[&str] = &["os error", "an earlier write failed"];
+
+struct Scenario {
+    stage: Stage,
+    load: Rc<Load>,
+    disks: Rc<RefCell<Disks>>,
+    /// `flush.messages=1`
+    is_synced: bool,
+    /// Whose disks may have lost something since the cluster was last whole.
+    harmed: Rc<RefCell<BTreeSet<usize>>>,
+    /// Its disk fails, and stays offline until it is repaired.
+    broken: Option<usize>,
+}
+
+pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
+    let mut stage = Stage::new(seed, keeps_trace, planted, 3);
+    let is_synced = stage.rng.random_bool(0.4);
+    for machine in &mut stage.machines {
+        SETTINGS
+            .iter()
+            .for_each(|(name, value)| machine.set(name, value));
+        machine.set(
+            "log.flush.interval.messages",
+            if is_synced { "1" } else { "1000000" },
+        );
+    }
+    stage.start_all();
+    let formed = stage.expect("the cluster forms", RECOVERS_WITHIN_MS, |it| it.is_whole());
+    let Some(view) = formed.and(stage.views().next()) else {
+        return stage.report(None, &Counts::default());
+    };
+    let load = Rc::new(Load::new(
+        stage.first_broker..stage.machines.len(),
+        stage.world.clock(stage.client_host),
+        view.image.clone(),
+    ));
+    let mut scenario = Scenario {
+        stage,
+        load,
+        disks: Rc::default(),
+        is_synced,
+        harmed: Rc::default(),
+        broken: None,
+    };
+    let played = scenario.play();
+    scenario
+        .stage
+        .report(played, &scenario.load.counts.borrow())
+}
+
+/// `None` from a step: the world has failed.
+impl Scenario {
+    fn play(&mut self) -> Option<()> {
+        self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
+        self.watch()?;
+        let mut clients = vec![
+            self.spawn(admin::run),
+            self.spawn(|it| Member::new(it).run()),
+        ];
+        for topic in Topic::ALL {
+            clients.push(self.spawn(move |it| Producer::new(it, topic).run_idempotent()));
+            clients.push(self.spawn(move |it| Consumer::new(it, topic).run()));
+        }
+        clients.extend(
+            WHOLE_TOPICS.map(|topic| self.spawn(move |it| Producer::new(it, topic).run_plain())),
+        );
+        self.stage.run_for(300)?;
+        for _ in 0..self.stage.rng.random_range(3..10) {
+            self.strike()?;
+            self.stage.pause(2_500)?;
+            for at in 0..self.stage.machines.len() {
+                if self.stage.rng.random_bool(0.6) && self.broken != Some(at) {
+                    self.stage.start(at);
+                }
+            }
+            self.stage.pause(500)?;
+        }
+        self.heal()?;
+        self.load.is_over.set(true);
+        self.finish("every request is answered", clients)?;
+        // Each time of other copies.
+        for _ in 0..3 {
+            self.finish(
+                "every log is read",
+                Topic::ALL
+                    .map(|topic| self.spawn(move |it| Consumer::new(it, topic).inspect()))
+                    .into(),
+            )?;
+            self.move_leaders();
+        }
+        self.heal()
+    }
+
+    /// From now on the disks are checked after every step.
+    fn watch(&mut self) -> Option<()> {
+        let (load, disks, harmed) = (self.load.clone(), self.disks.clone(), self.harmed.clone());
+        self.stage.on_step = Some(Box::new(move |world, machines| {
+            machines
+                .iter()
+                .filter_map(|it| it.broker.view())
+                .for_each(|it| load.see(&it.image));
+            disks.borrow_mut().check(world, &load, |node| {
+                harmed.borrow().contains(&(node.0 as usize))
+            })
+        }));
+        self.stage.run_for(20)
+    }
+
+    fn strike(&mut self) -> Option<()> {
+        let stage = &mut self.stage;
+        let state = self.load.state(Topic::ALL[stage.rng.random_range(0..3)]);
+        let aimed_at = [state.leader, state.leader, state.isr.last().copied(), None]
+            [stage.rng.random_range(0..4)];
+        let at = aimed_at.map_or(stage.rng.random_range(0..stage.machines.len()), |it| {
+            it.0 as usize
+        });
+        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..32));
+        stage.world.tell(format_args!("strike {kind} at node {at}"));
+        match kind {
+            0..4 => stage.kill(at),
+            4..6 => {
+                stage.world.kill_in(
+                    host,
+                    struck::some_word(&mut stage.rng),
+                    stage.rng.random_range(0..60),
+                );
+                stage.pause(1_000)?;
+                stage.kill(at);
+            }
+            6 => (0..stage.machines.len()).for_each(|it| stage.kill(it)),
+            7..9 => {
+                stage.counts.stops += 1;
+                stage.machines[at].begin_stop(&stage.world);
+            }
+            9..13 => stage.cut(host),
+            13..15 => stage.end_faults(),
+            15 => {
+                stage.counts.resets += 1;
+                stage.world.reset_connections(host);
+                stage.world.set_network_faults(NetworkFaults {
+                    late_share: stage.rng.random_range(0.0..0.2),
+                    reset: stage.rng.random_range(0.0..0.02),
+                    ..NetworkFaults::default()
+                });
+            }
+            16 => {
+                stage.counts.clock_jumps += 1;
+                let clock = stage.world.clock(host);
+                clock.set_wall(TimestampMs(
+                    clock.now().0 + stage.rng.random_range(-300_000..300_000),
+                ));
+                // Between any two no more than a lease allows for.
+                stage
+                    .world
+                    .set_clock_drift(host, stage.rng.random_range(-45_000..45_000));
+            }
+            17..20 => {
+                let stall = Duration::from_millis(
+                    stage.rng.random_range(1..2_500) / [1, 20][stage.rng.random_range(0..2)],
+                );
+                stage.world.set_disk_faults(
+                    host,
+                    DiskFaults {
+                        stalls: 0.05,
+                        stall,
+                        ..DiskFaults::default()
+                    },
+                );
+            }
+            20 => {
+                stage.counts.full_disks += 1;
+                stage.machines[at].excuses = DISK_ERRORS;
+                stage
+                    .world
+                    .set_disk_capacity_bytes(host, stage.world.disk_used_bytes(host));
+            }
+            21 => {
+                stage.counts.used_up_descriptors += 1;
+                stage.machines[at].excuses = DISK_ERRORS;
+                stage.world.set_disk_faults(
+                    host,
+                    DiskFaults {
+                        no_descriptor: 0.3,
+                        ..DiskFaults::default()
+                    },
+                );
+            }
+            22..24 => self.move_leaders(),
+            24 => self.answer_late(at)?,
+            25 => self.restart_in_turn()?,
+            26 => self.lose_all_power()?,
+            27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
+            _ => self.harm(at)?,
+        }
+        Some(())
+    }
+
+    fn move_leaders(&mut self) {
+        let stage = &mut self.stage;
+        let broker = &stage.machines[stage.rng.random_range(0..stage.machines.len())].broker;
+        for topic in self.load.image().topics() {
+            stage.counts.elections += 1;
+            broker.elect_leader(Place {
+                topic: topic.id.0,
+                partition: 0,
+            });
+        }
+    }
+
+    /// A node is cut off, and the answers to its last heartbeats reach it just before it is fenced.
+    fn answer_late(&mut self, at: usize) -> Option<()> {
+        let host = self.stage.machines[at].host;
+        self.stage.counts.link_cuts += 1;
+        for (hears, is_heard, time_ms) in [
+            (false, true, 250),
+            (false, false, 1_400),
+            (true, false, 20),
+            (false, false, 1_000),
+        ] {
+            self.stage
+                .set_links(|from, to| (hears || to != host) && (is_heard || from != host));
+            self.stage.run_for(time_ms)?;
+        }
+        Some(())
+    }
+
+    fn restart_in_turn(&mut self) -> Option<()> {
+        self.settle()?;
+        self.load.is_calm.set(true);
+        for at in 0..self.stage.machines.len() {
+            self.stage.counts.stops += 1;
+            self.stage.machines[at].begin_stop(&self.stage.world);
+            self.stage.expect("a broker stops", 10_000, |it| {
+                !it.world.is_alive(it.machines[at].host)
+            })?;
+            self.heal()?;
+        }
+        self.load.is_calm.set(false);
+        self.stage.run_for(100)
+    }
+
+    /// One disk loses something.
+    fn harm(&mut self, at: usize) -> Option<()> {
+        self.settle()?;
+        self.harmed.borrow_mut().insert(at);
+        let stage = &mut self.stage;
+        let host = stage.machines[at].host;
+        match stage.rng.random_range(0..5) {
+            0 => {
+                stage.counts.swapped_disks += 1;
+                stage.machines[at].swap_disk(&stage.world, &stage.empty_disk);
+            }
+            1 => {
+                stage.counts.disk_faults += 1;
+                (self.broken, stage.machines[at].excuses) = (Some(at), DISK_ERRORS);
+                stage
+                    .world
+                    .set_disk_faults(host, faults::of_broken_disk(&mut stage.rng));
+            }
+            2 => {
+                stage.counts.disk_faults += 1;
+                stage.kill(at);
+                stage.world.with_files(host, |mut files| {
+                    if let Some(it) =
+                        disks::batches(&files, Topic::Kept, 0, None).choose(&mut stage.rng)
+                    {
+                        let within = stage
+                            .rng
+                            .random_range(CRC_COVERS_FROM..it.header.size_bytes());
+                        files.flip_bit(
+                            &disks::segment_path(Topic::Kept, it.segment),
+                            it.position + within as u64,
+                        );
+                    }
+                });
+            }
+            _ => stage.lose_power(at),
+        }
+        Some(())
+    }
+
+    fn lose_all_power(&mut self) -> Option<()> {
+        if !self.is_synced {
+            self.settle()?;
+            self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
+            self.harmed
+                .borrow_mut()
+                .extend(0..self.stage.machines.len());
+        }
+        (0..self.stage.machines.len()).for_each(|it| self.stage.lose_power(it));
+        if self.is_synced {
+            return Some(());
+        }
+        let (load, world) = (&self.load, &self.stage.world);
+        load.era.update(|it| it + 1);
+        let is_synced = |since| since + SYNCED_AFTER < load.now();
+        load.commits
+            .borrow_mut()
+            .retain(|(_, since)| is_synced(*since));
+        for topic in Topic::ALL {
+            let synced_to = load
+                .history(topic)
+                .borrow()
+                .from(0)
+                .filter(|(_, it)| is_synced(it.since))
+                .last()
+                .map_or(0, |(_, it)| it.next);
+            let kept_by = |node: &NodeId| {
+                disks::compare(world, load, topic, *node, None)
+                    .err()
+                    .unwrap_or(i64::MAX)
+            };
+            let kept_to = load
+                .state(topic)
+                .isr
+                .iter()
+                .filter(|_| topic == Topic::Kept)
+                .map(kept_by)
+                .max();
+            load.history(topic)
+                .borrow_mut()
+                .forget_from(synced_to.max(kept_to.unwrap_or(0)));
+        }
+        Some(())
+    }
+
+    /// Heals, and lets pass what is still on its way: a change of an ISR, the end of a session, a stall.
+    fn settle(&mut self) -> Option<()> {
+        self.heal()?;
+        self.stage.run_for(300)?;
+        self.heal()
+    }
+
+    /// Ends all faults. Completes when every partition is led, and every copy is in sync and has all that is known.
+    fn heal(&mut self) -> Option<()> {
+        self.stage.end_faults();
+        if let Some(at) = self.broken.take() {
+            self.stage.lose_power(at);
+        }
+        let load = &self.load;
+        self.stage
+            .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
+                stage.start_all();
+                let has_all = |topic, node: &NodeId| {
+                    disks::compare(&stage.world, load, topic, *node, None).is_ok()
+                };
+                load.image()
+                    .topics()
+                    .flat_map(|it| &it.partitions)
+                    .all(|it| it.isr.len() == it.replicas.len())
+                    && stage.is_whole()
+                    && WHOLE_TOPICS.into_iter().all(|topic| {
+                        load.state(topic)
+                            .replicas
+                            .iter()
+                            .all(|node| has_all(topic, node))
+                    })
+            })?;
+        if !self.harmed.take().is_empty() {
+            self.disks.borrow_mut().forget();
+        }
+        Some(())
+    }
+
+    fn spawn<F: Future<Output = ()> + 'static>(
+        &self,
+        client: impl FnOnce(Rc<Load>) -> F + 'static,
+    ) -> Running<()> {
+        let load = self.load.clone();
+        self.stage
+            .world
+            .spawn_on(self.stage.client_host, "client", || client(load))
+    }
+
+    fn finish(&mut self, what: &str, clients: Vec<Running<()>>) -> Option<()> {
+        self.stage.expect(what, RECOVERS_WITHIN_MS, |stage| {
+            stage.start_all();
+            clients.iter().all(Running::is_finished)
+        })
+    }
+}

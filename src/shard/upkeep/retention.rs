@@ -351,7 +351,11 @@ impl Retention {
         if let Err(error) = renamed {
             tracing::warn!(%error, "old segments were not deleted; the next start tries again");
         }
-        let delay = Duration::from_millis(partition.config.get().file_delete_delay_ms);
+        // The disk may have too little for a segment while the guard sees room.
+        let delay = match partition.preparation.is_out_of_space.get() {
+            true => Duration::ZERO,
+            false => Duration::from_millis(partition.config.get().file_delete_delay_ms),
+        };
         self.remover
             .remove_after(delay, partition.directory.path(), bases_of(dropped));
         if delay.is_zero() {

@@ -244,6 +244,7 @@ mod tests {
                 "corelog.record.validation" => "header",
                 "message.timestamp.type" => "LogAppendTime",
                 "min.cleanable.dirty.ratio" => "0.75",
+                "unclean.leader.election.enable" => "true",
                 _ => "123456789",
             };
             let changed = overridden(&[(setting.name, other)]).unwrap();

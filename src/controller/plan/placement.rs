@@ -1,7 +1,10 @@
 //! Which brokers get new partitions.
 //!
 //! A partition is led by the broker that leads the fewest of its topic; among those by one whose rack does, then by the one that leads the
-//! fewest of all. Its further replicas go to other racks where there are any.
+//! fewest of all. Its further replicas go to other racks where there are any. The second replica takes over
+//! when the leader is lost, so that of one leader goes round the others.
+
+use std::collections::BTreeMap;
 
 use crate::controller::error::LayoutError;
 use crate::metadata::{MetadataImage, Partition, PartitionRecord};
@@ -13,6 +16,8 @@ pub(super) struct Placement {
     /// In the order of their ids.
     brokers: Vec<Load>,
     partition_count: usize,
+    /// How many partitions have these as their first and second replica.
+    successions: BTreeMap<(NodeId, NodeId), usize>,
 }
 
 #[derive(Clone, Copy)]
@@ -41,6 +46,7 @@ impl Placement {
         let mut placement = Self {
             brokers: brokers.collect(),
             partition_count: 0,
+            successions: BTreeMap::new(),
         };
         for partition in image.topics().flat_map(|it| &it.partitions) {
             placement.count_one(partition.replicas.iter().copied());
@@ -158,13 +164,16 @@ impl Placement {
         free.rotate_left(leader);
         let mut in_rack = vec![0; free.len()];
         let mut next = 0;
-        let take_one = |_| {
+        let take_one = |index| {
             let taken = free.remove(next);
             in_rack[taken.rack] += 1;
             let burden = |at: &usize| {
                 (
                     in_rack[free[*at].rack],
                     free[*at].is_fenced,
+                    self.successions
+                        .get(&(taken.node, free[*at].node))
+                        .filter(|_| index == 0),
                     free[*at].replica_count - free[*at].leader_count,
                 )
             };
@@ -176,7 +185,12 @@ impl Placement {
 
     fn count_one(&mut self, replicas: impl Iterator<Item = NodeId>) {
         self.partition_count += 1;
+        let mut first = None;
         for (index, replica) in replicas.enumerate() {
+            let first = *first.get_or_insert(replica);
+            if index == 1 {
+                *self.successions.entry((first, replica)).or_default() += 1;
+            }
             if let Some(at) = self.position(replica) {
                 self.brokers[at].leader_count += usize::from(index == 0);
                 self.brokers[at].replica_count += 1;
@@ -221,7 +235,7 @@ mod tests {
         assert!(
             partitions
                 .iter()
-                .all(|it| racks(it.replicas.iter().copied()) == 3 && it.isr.len() == 1)
+                .all(|it| racks(it.replicas.iter().copied()) == 3 && it.isr.len() == 3)
         );
         placement.count(&partitions);
         assert!(
@@ -259,5 +273,20 @@ mod tests {
                 brokers: 6
             })
         );
+    }
+
+    #[test]
+    fn what_a_lost_broker_led_is_shared_by_all_brokers_of_the_other_racks() {
+        let mut placement = six_brokers();
+        for count in [10, 7, 7] {
+            placement.count(&placement.spread(&[], count, 3).unwrap());
+        }
+        assert_eq!(placement.successions.len(), 6 * 4);
+        let counts: Vec<_> = placement
+            .brokers
+            .iter()
+            .map(|it| (it.leader_count, it.replica_count))
+            .collect();
+        assert_eq!(counts, [(4, 12); 6]);
     }
 }

@@ -480,7 +480,7 @@ mod tests {
     fn lying_counts_are_refused_even_with_a_valid_crc() {
         let mut header = RecordBatchHeader::parse(&batch(0, 0, 3)).unwrap();
         for (record_count, last_offset_delta) in
-            [(3, 3), (3, -1), (0, -1), (-1, 2), (i32::MIN, i32::MAX)]
+            [(3, 1), (3, -1), (0, -1), (-1, 2), (i32::MIN, i32::MAX)]
         {
             header.record_count = record_count;
             header.last_offset_delta = last_offset_delta;

@@ -99,6 +99,7 @@ fn order(load: NullLoad<'_>, broker: &BrokerAddress, how_long: Duration) -> Load
     let end_ns = how_long.as_nanos() as u64;
     let topic = |number| Topic {
         name: format!("null-{number}"),
+        brokers: Vec::new(),
         leaders: vec![broker.clone(); plan.partitions as usize],
     };
     let producer = |number| ProducerOrder {

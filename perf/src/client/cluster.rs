@@ -5,7 +5,9 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
@@ -14,6 +16,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
 use super::connection::Connection;
@@ -47,9 +50,32 @@ pub struct BrokerAddress(pub String);
 pub struct Topic {
     pub name: String,
     pub leaders: Vec<BrokerAddress>,
+    /// Who can be asked where a leader has gone. Empty with one broker: nothing moves.
+    pub brokers: Vec<BrokerAddress>,
 }
 
 impl Topic {
+    /// As the first of `brokers` tells it that knows a leader for every partition. They are asked in any order, since one may be cut off.
+    pub fn look_up(name: &str, brokers: &[BrokerAddress]) -> Option<Self> {
+        let mut brokers: Vec<_> = brokers.iter().collect();
+        brokers.shuffle(&mut rand::rng());
+        brokers
+            .into_iter()
+            .find_map(|it| topic_now(&mut Connection::open(&it.0).ok()?, name).ok()?)
+    }
+
+    /// The same partitions with the leaders of this moment, if anybody knows them.
+    pub fn as_led_now(&self) -> Self {
+        let now = Self::look_up(&self.name, &self.brokers);
+        let leaders = now
+            .as_ref()
+            .and_then(|it| it.leaders.get(..self.leaders.len()));
+        Self {
+            leaders: leaders.unwrap_or(&self.leaders).to_vec(),
+            ..self.clone()
+        }
+    }
+
     /// Partition numbers by the broker that leads them.
     pub fn partitions_by_leader(&self) -> BTreeMap<&BrokerAddress, Vec<usize>> {
         let mut by_leader: BTreeMap<_, Vec<usize>> = BTreeMap::new();
@@ -65,6 +91,8 @@ pub type Settings = BTreeMap<String, Option<String>>;
 
 pub struct Cluster {
     bootstrap: String,
+    /// Asked when that one is gone.
+    others: Vec<String>,
 }
 
 impl Cluster {
@@ -75,9 +103,17 @@ impl Cluster {
         for address in addresses.split(',').map(str::trim) {
             let cluster = Self {
                 bootstrap: address.to_owned(),
+                others: Vec::new(),
             };
-            match cluster.open() {
-                Ok(_) => return Ok(cluster),
+            match cluster.brokers() {
+                Ok(brokers) => {
+                    let others = brokers
+                        .into_iter()
+                        .map(|(_, it)| it.0)
+                        .filter(|it| it != address)
+                        .collect();
+                    return Ok(Self { others, ..cluster });
+                }
                 Err(error) => last_error = Some(error),
             }
         }
@@ -90,7 +126,12 @@ impl Cluster {
     }
 
     fn open(&self) -> Result<Connection, ClientError> {
-        Connection::open(&self.bootstrap)
+        Connection::open(&self.bootstrap).or_else(|error| {
+            self.others
+                .iter()
+                .find_map(|it| Connection::open(it).ok())
+                .ok_or(error)
+        })
     }
 
     /// The number of brokers and the address and id of each.
@@ -151,6 +192,37 @@ impl Cluster {
             self.grow_topic(&mut controller, name, count)?;
         }
         Ok(true)
+    }
+
+    /// Creates a topic whose partitions all lie on these brokers, and are led by the first.
+    pub fn create_topic_on(
+        &self,
+        name: &str,
+        partitions: u32,
+        brokers: &[i32],
+    ) -> Result<(), ClientError> {
+        let assignment = |index| {
+            CreatableReplicaAssignment::default()
+                .with_partition_index(index)
+                .with_broker_ids(brokers.iter().copied().map(Into::into).collect())
+        };
+        let topic = CreatableTopic::default()
+            .with_name(TopicName(text(name)))
+            .with_num_partitions(-1)
+            .with_replication_factor(-1)
+            .with_assignments((0..partitions as i32).map(assignment).collect());
+        let request = CreateTopicsRequest::default()
+            .with_topics(vec![topic])
+            .with_timeout_ms(ADMIN_TIMEOUT_MS);
+        let mut controller = self.open_controller()?;
+        let response = controller.call(&request, 2, 4)?;
+        response.topics.iter().try_for_each(|it| {
+            controller.refuse_error(
+                ApiKey::CreateTopics,
+                it.error_code,
+                it.error_message.as_deref(),
+            )
+        })
     }
 
     fn grow_topic(
@@ -244,7 +316,9 @@ impl Cluster {
 
     /// The high watermark of each partition of the topic.
     pub fn end_offsets(&self, topic: &Topic) -> Result<Vec<i64>, ClientError> {
-        until_ready(topic.leaders.len(), || self.end_offsets_now(topic))
+        until_ready(topic.leaders.len(), || {
+            self.end_offsets_now(&topic.as_led_now())
+        })
     }
 
     fn end_offsets_now(&self, topic: &Topic) -> Result<Vec<i64>, ClientError> {
@@ -379,6 +453,11 @@ fn topic_now(connection: &mut Connection, name: &str) -> Result<Option<Topic>, C
     Ok(leaders.filter(|_| numbered_from_zero).map(|leaders| Topic {
         name: name.to_owned(),
         leaders,
+        brokers: addresses
+            .values()
+            .filter(|_| addresses.len() > 1)
+            .cloned()
+            .collect(),
     }))
 }
 

@@ -48,6 +48,7 @@ pub fn plans(
                 plans.push(ReadPlan {
                     topic: topic.name.clone(),
                     leader: leader.clone(),
+                    brokers: topic.brokers.clone(),
                     positions,
                     limits,
                 });
@@ -67,6 +68,7 @@ mod tests {
         let leader = |name: &str| BrokerAddress(name.to_owned());
         let topic = Arc::new(Topic {
             name: "t".to_owned(),
+            brokers: Vec::new(),
             leaders: vec![
                 leader("a"),
                 leader("b"),

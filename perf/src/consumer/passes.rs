@@ -109,6 +109,7 @@ fn pass(
         None => reader.insert(Reader::open(ReadPlan {
             topic: plan.topic.clone(),
             leader: plan.leader.clone(),
+            brokers: Vec::new(),
             positions: Vec::new(),
             limits: plan.limits,
         })?),

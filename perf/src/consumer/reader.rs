@@ -7,7 +7,7 @@ use std::ops::Range;
 use serde::{Deserialize, Serialize};
 
 use crate::client::batches::whole_batches;
-use crate::client::cluster::BrokerAddress;
+use crate::client::cluster::{BrokerAddress, Topic};
 use crate::client::connection::{Connection, Traffic};
 use crate::client::error::ClientError;
 use crate::client::fetch::{FETCH_VERSION, FetchLimits, partitions, request};
@@ -27,8 +27,31 @@ pub struct Position {
 pub struct ReadPlan {
     pub topic: String,
     pub leader: BrokerAddress,
+    /// See [`Topic::brokers`].
+    pub brokers: Vec<BrokerAddress>,
     pub positions: Vec<Position>,
     pub limits: FetchLimits,
+}
+
+impl ReadPlan {
+    /// One plan for each broker that leads some of its partitions now.
+    pub fn as_led_now(&self) -> Vec<Self> {
+        let leaders =
+            Topic::look_up(&self.topic, &self.brokers).map_or(Vec::new(), |it| it.leaders);
+        let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for position in &self.positions {
+            let leader = leaders.get(position.partition).unwrap_or(&self.leader);
+            by_leader.entry(leader.clone()).or_default().push(*position);
+        }
+        by_leader
+            .into_iter()
+            .map(|(leader, positions)| Self {
+                leader,
+                positions,
+                ..self.clone()
+            })
+            .collect()
+    }
 }
 
 /// The records of one partition in one answer: whole batches.
@@ -108,9 +131,11 @@ impl Reader {
         };
         let mut buffer = mem::take(&mut self.buffers[0]);
         let size_bytes = self.connection.receive(&mut buffer)?;
-        let fetched = self.take_answer(&buffer[..size_bytes], correlation_id)?;
-        // If that fails, what has arrived is still handed out.
-        let asked = self.ask();
+        let mut fetched = Vec::new();
+        // If either fails, what has arrived is still handed out.
+        let asked = self
+            .take_answer(&buffer[..size_bytes], correlation_id, &mut fetched)
+            .and_then(|()| self.ask());
         for place in fetched {
             each(Fetched {
                 partition: place.partition,
@@ -140,13 +165,13 @@ impl Reader {
         Ok(())
     }
 
-    /// Moves the positions on and returns, for each partition that has records, where they lie in the answer.
+    /// Moves the positions on and notes, for each partition that has records, where they lie in the answer.
     fn take_answer(
         &mut self,
         answer: &[u8],
         correlation_id: i32,
-    ) -> Result<Vec<Place>, ClientError> {
-        let mut fetched = Vec::new();
+        fetched: &mut Vec<Place>,
+    ) -> Result<(), ClientError> {
         let mut refused = None;
         let mut unreadable = None;
         let positions = &mut self.plan.positions;
@@ -191,7 +216,7 @@ impl Reader {
         }
         match unreadable {
             Some(reason) => Err(self.connection.protocol(reason)),
-            None => Ok(fetched),
+            None => Ok(()),
         }
     }
 }

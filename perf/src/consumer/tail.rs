@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
-use std::thread::sleep;
+use std::thread::{self, sleep};
 use std::time::Duration;
 
 use super::reader::{Fetched, ReadPlan, Reader};
@@ -41,7 +41,7 @@ pub struct Begun {
 }
 
 /// Whoever has to know which offsets a consumer was handed.
-pub trait Handover {
+pub trait Handover: Sync {
     /// Of what is to be handed out from `first` on, the first that no consumer of the subscription had before.
     fn first_new(&self, partition: usize, first: i64) -> i64;
     fn handed(&self, partition: usize, offsets: Range<i64>);
@@ -64,13 +64,13 @@ pub struct TailResult {
     pub errors: BTreeMap<String, u64>,
 }
 
-/// Reads until `is_over`. A broker that goes away is asked again until it is back. While a backlog is built it has no connection, so
-/// that none goes idle for too long.
+/// Reads until `is_over`. A broker that goes away is asked again until it is back or another one leads; partitions that part get a thread for
+/// each leader. While a backlog is built it has no connection, so that none goes idle for too long.
 pub fn tail(
     mut plan: ReadPlan,
     following: &Following,
     handover: &impl Handover,
-    is_over: impl Fn() -> bool,
+    is_over: &(impl Fn() -> bool + Sync),
 ) -> TailResult {
     let live = &following.live;
     let mut result = TailResult::new();
@@ -79,23 +79,27 @@ pub fn tail(
             sleep(PAUSE_TICK);
             continue;
         }
-        let mut reader = match Reader::open(plan.clone()) {
-            Ok(reader) => reader,
-            Err(error) => {
-                result.fail(&error, live);
-                continue;
+        let read = Reader::open(plan.clone()).and_then(|mut reader| {
+            let mut step = Ok(true);
+            while step.is_ok() && !is_over() && live.stage() != LoadStage::Building {
+                step = reader.step(|fetched| result.take(fetched, following, handover));
+                live.moved(reader.take_traffic());
+                Live::add(&live.fetches, u64::from(step.is_ok()));
             }
-        };
-        while !is_over() && live.stage() != LoadStage::Building {
-            let step = reader.step(|fetched| result.take(fetched, following, handover));
-            live.moved(reader.take_traffic());
-            if let Err(error) = step {
-                result.fail(&error, live);
-                break;
-            }
-            Live::add(&live.fetches, 1);
+            plan.positions = reader.positions().to_vec();
+            step
+        });
+        let Err(error) = read else { continue };
+        result.fail(&error, live);
+        match <[_; 1]>::try_from(plan.as_led_now()) {
+            Ok([only]) => plan = only,
+            Err(parts) => thread::scope(|scope| {
+                let read = |part| scope.spawn(|| tail(part, following, handover, is_over));
+                for reader in parts.into_iter().map(read).collect::<Vec<_>>() {
+                    result.merge(reader.join().expect("no reader panics"));
+                }
+            }),
         }
-        plan.positions = reader.positions().to_vec();
     }
     result
 }

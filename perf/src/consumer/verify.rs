@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kafka_protocol::ResponseError;
+
 use super::reader::{ReadPlan, Reader};
 use crate::audit::{AuditFindings, PartitionAudit};
 use crate::client::batches::whole_batches;
@@ -58,6 +60,12 @@ pub fn verify(
         match step {
             Ok(true) => {}
             Ok(false) => break,
+            // A leader that has moved says nothing about the log.
+            Err(error @ ClientError::Refused { code, .. })
+                if code.0 == ResponseError::NotLeaderOrFollower.code() =>
+            {
+                return Err(error);
+            }
             // What the broker answers but nobody can read is the log's fault, not the connection's.
             Err(error @ (ClientError::Protocol { .. } | ClientError::Refused { .. })) => {
                 audits

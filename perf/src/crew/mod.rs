@@ -163,7 +163,7 @@ impl Crew {
             .map(|(consumer, plan)| {
                 let (following, released) = (following.clone(), Arc::clone(&released));
                 spawn(format!("consumer-{consumer}"), move || {
-                    tail(plan, &following, &Assigned, || released.load(Relaxed))
+                    tail(plan, &following, &Assigned, &|| released.load(Relaxed))
                 })
             })
             .collect();

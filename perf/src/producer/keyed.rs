@@ -15,11 +15,12 @@ impl Producer {
         };
         let schedule = &self.plan.schedule;
         accumulator.advance(&mut self.next_record, schedule, now_ns);
-        let (paths, path_of, in_flight_max) = (&self.paths, &self.path_of, self.plan.in_flight_max);
-        let first = accumulator.take(|partition| paths[path_of[partition]].is_ready(in_flight_max));
+        let (paths, routes, in_flight_max) = (&self.paths, &self.routes, self.plan.in_flight_max);
+        let first = accumulator
+            .take(|partition| paths[routes.leader_of(partition)].is_ready(in_flight_max));
         match first {
             Some(first) => {
-                let (broker, since_ns) = (path_of[first.partition], first.since_ns);
+                let (broker, since_ns) = (routes.leader_of(first.partition), first.since_ns);
                 let spans = self.take_complete(first, now_ns);
                 self.start_request(broker, spans, since_ns, now_ns);
                 Next::At(now_ns)
@@ -32,7 +33,7 @@ impl Producer {
 
     /// `first` and the complete batches of other partitions that the same broker leads, as many as fit one request.
     fn take_complete(&mut self, first: Complete, now_ns: u64) -> Vec<BatchSpan> {
-        let broker = self.path_of[first.partition];
+        let broker = self.routes.leader_of(first.partition);
         let batches_max = match &self.paths[broker] {
             Path::Up { link, .. } => link.batches_per_request_max(),
             Path::Down { .. } => 0,
@@ -55,7 +56,7 @@ impl Producer {
             }
             // A request has one batch of a partition.
             next = accumulator.take(|partition| {
-                self.path_of[partition] == broker
+                self.routes.leader_of(partition) == broker
                     && spans.iter().all(|span| span.partition != partition)
             });
         }

@@ -16,6 +16,7 @@ mod outcome;
 mod path;
 mod plan;
 mod record_sums;
+mod routes;
 pub mod span;
 #[cfg(test)]
 mod tests;
@@ -37,8 +38,9 @@ use self::frame::{
 use self::link::Link;
 use self::outcome::Outcomes;
 use self::path::Path;
+use self::routes::Routes;
 use self::span::BatchSpan;
-use crate::client::cluster::BrokerAddress;
+use crate::client::cluster::Topic;
 use crate::client::error::ClientError;
 use crate::clock::Clock;
 use crate::histogram::LatencyHistogram;
@@ -59,11 +61,10 @@ pub struct Producer {
     clock: Clock,
     live: Arc<Live>,
     encoder: BatchEncoder,
-    brokers: Vec<BrokerAddress>,
+    routes: Routes,
+    /// By broker.
     paths: Vec<Path>,
-    /// The broker of each partition, by its place in `brokers`.
-    path_of: Vec<usize>,
-    next_partition: usize,
+    next_look_up_ns: u64,
     /// Where records have keys.
     accumulator: Option<Accumulator>,
     next_record: u64,
@@ -85,23 +86,6 @@ enum Next {
 impl Producer {
     /// Connects to every leader; a broker that is not there is an error now, later it is part of the measurement.
     pub fn connect(plan: ProducerPlan, clock: Clock, live: Arc<Live>) -> Result<Self, ClientError> {
-        let brokers: Vec<_> = plan
-            .topic
-            .partitions_by_leader()
-            .into_keys()
-            .cloned()
-            .collect();
-        let path_of = plan
-            .topic
-            .leaders
-            .iter()
-            .map(|leader| {
-                brokers
-                    .iter()
-                    .position(|broker| broker == leader)
-                    .expect("it is a leader")
-            })
-            .collect();
         let template = BatchTemplate::new(
             plan.run,
             plan.number,
@@ -123,22 +107,21 @@ impl Producer {
             )
         });
         let mut producer = Self {
-            next_partition: plan.number.0 as usize % plan.topic.leaders.len(),
+            routes: Routes::new(&plan.topic.leaders, plan.number.0 as usize),
             outcomes: Outcomes::new(&plan, clock),
             accumulator,
             encoder,
             paths: Vec::new(),
-            path_of,
+            next_look_up_ns: 0,
             next_record: 0,
             lag: LatencyHistogram::new(),
             send_delay: LatencyHistogram::new(),
             next_publish_ns: 0,
-            brokers,
             plan,
             clock,
             live,
         };
-        for broker in 0..producer.brokers.len() {
+        for broker in 0..producer.routes.addresses().len() {
             let link = producer.open_link(broker)?;
             producer.paths.push(Path::Up {
                 link,
@@ -150,7 +133,7 @@ impl Producer {
 
     fn open_link(&self, broker: usize) -> Result<Box<Link>, ClientError> {
         Link::open(
-            &self.brokers[broker].0,
+            &self.routes.addresses()[broker].0,
             PRODUCE_VERSION_MIN,
             PRODUCE_VERSION_MAX,
             |version| {
@@ -179,6 +162,7 @@ impl Producer {
         loop {
             self.heed_end();
             let now_ns = self.clock.now_ns();
+            self.follow_leaders(now_ns);
             self.reconnect(now_ns);
             let next = if self.outcomes.has_resends() {
                 self.resend(now_ns)
@@ -267,10 +251,10 @@ impl Producer {
                 continue;
             };
             let batches_max = link.batches_per_request_max();
-            let path_of = &self.path_of;
-            let spans = self
-                .outcomes
-                .take_resends(batches_max, |partition| path_of[partition] == broker);
+
+            let spans = self.outcomes.take_resends(batches_max, |partition| {
+                self.routes.leader_of(partition) == broker
+            });
             if !spans.is_empty() {
                 self.write_request(broker, spans);
             }
@@ -278,15 +262,39 @@ impl Producer {
         Next::At(now_ns + RESEND_DELAY_NS)
     }
 
+    /// Asks who leads, if a leader is away or has refused something.
+    fn follow_leaders(&mut self, now_ns: u64) {
+        let is_missed = |(broker, path)| {
+            matches!(path, &Path::Down { .. }) && self.routes.led_count(broker) > 0
+        };
+        if now_ns < self.next_look_up_ns
+            || !(self.outcomes.take_was_refused() || self.paths.iter().enumerate().any(is_missed))
+        {
+            return;
+        }
+        let topic = &self.plan.topic;
+        if let Some(now) = Topic::look_up(&topic.name, &topic.brokers)
+            && let Some(leaders) = now.leaders.get(..topic.leaders.len())
+        {
+            self.routes.follow(leaders);
+            self.paths
+                .resize_with(self.routes.addresses().len(), || Path::Down {
+                    retry_ns: now_ns,
+                });
+        }
+        self.next_look_up_ns = self.clock.now_ns() + RESEND_DELAY_NS;
+    }
+
     fn reconnect(&mut self, now_ns: u64) {
         for broker in 0..self.paths.len() {
             if matches!(self.paths[broker], Path::Down { retry_ns } if retry_ns <= now_ns) {
-                self.paths[broker] = match self.open_link(broker) {
-                    Ok(link) => Path::Up {
+                let is_needed = self.routes.led_count(broker) > 0;
+                self.paths[broker] = match is_needed.then(|| self.open_link(broker)) {
+                    Some(Ok(link)) => Path::Up {
                         link,
                         free_since_ns: self.clock.now_ns(),
                     },
-                    Err(_) => Path::Down {
+                    _ => Path::Down {
                         retry_ns: self.clock.now_ns() + RECONNECT_DELAY_NS,
                     },
                 };

@@ -27,6 +27,7 @@ pub struct Outcomes {
     errors: BTreeMap<String, u64>,
     resends: Vec<BatchSpan>,
     resend_from_ns: u64,
+    was_refused: bool,
     resent: BTreeMap<String, u64>,
     unsent_records: u64,
 }
@@ -43,6 +44,7 @@ impl Outcomes {
             errors: BTreeMap::new(),
             resends: Vec::new(),
             resend_from_ns: 0,
+            was_refused: false,
             resent: BTreeMap::new(),
             unsent_records: 0,
         }
@@ -62,6 +64,7 @@ impl Outcomes {
         let now_ns = self.clock.now_ns();
         for (place, span) in answer.spans.into_iter().enumerate() {
             let ack = ack_of(&answer.acks, place, span.partition as i32);
+            self.was_refused |= ack.is_some_and(|it| !it.error.is_ok());
             match ack {
                 None => self.failed(&span, Failure::NoAnswerForPartition, None, live),
                 Some(ack) if ack.error.is_ok() => self.acked(&span, ack.base_offset, now_ns, live),
@@ -162,6 +165,11 @@ impl Outcomes {
         };
         *self.errors.entry(error).or_default() += u64::from(span.record_count);
         live.failed(failure, u64::from(span.record_count));
+    }
+
+    /// Whether any batch was since the last call.
+    pub fn take_was_refused(&mut self) -> bool {
+        std::mem::take(&mut self.was_refused)
     }
 
     pub fn has_resends(&self) -> bool {

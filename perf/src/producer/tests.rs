@@ -42,6 +42,7 @@ fn produce_with(
         identity: ProducerIdentity::NONE,
         topic: Arc::new(Topic {
             name: "t".to_owned(),
+            brokers: Vec::new(),
             leaders: vec![BrokerAddress(broker.address.clone()); 2],
         }),
         schedule: Schedule::Paced {
@@ -111,6 +112,7 @@ fn every_leader_gets_its_partitions_records_and_each_is_acked() {
     let result = produce(&brokers[0], |plan| {
         plan.topic = Arc::new(Topic {
             name: "t".to_owned(),
+            brokers: Vec::new(),
             leaders: leaders.to_vec(),
         });
     });

@@ -6,8 +6,8 @@ use crate::schedule::Due;
 
 /// What the schedule and the brokers allow at an instant.
 enum Turn {
-    /// A batch, due since then, to this partition.
-    Now { partition: usize, since_ns: u64 },
+    /// A batch, due since then, to this broker.
+    Now { broker: usize, since_ns: u64 },
     /// Nothing yet.
     Not(Next),
 }
@@ -19,12 +19,9 @@ impl Producer {
             return Next::NothingToSend;
         }
         match self.turn(now_ns) {
-            Turn::Now {
-                partition,
-                since_ns,
-            } => {
-                let spans = self.take_due(partition, now_ns);
-                self.start_request(self.path_of[partition], spans, since_ns, now_ns);
+            Turn::Now { broker, since_ns } => {
+                let spans = self.take_due(broker, now_ns);
+                self.start_request(broker, spans, since_ns, now_ns);
             }
             Turn::Not(next) => return next,
         }
@@ -35,14 +32,12 @@ impl Producer {
     }
 
     fn turn(&self, now_ns: u64) -> Turn {
+        let is_ready = |broker: usize| self.paths[broker].is_ready(self.plan.in_flight_max);
         match self.due(now_ns) {
             Due::Never => Turn::Not(Next::NothingToSend),
             Due::At(at_ns) => Turn::Not(Next::At(at_ns)),
-            Due::Now { since_ns, .. } => match self.next_ready_partition() {
-                Some(partition) => Turn::Now {
-                    partition,
-                    since_ns,
-                },
+            Due::Now { since_ns, .. } => match self.routes.next_broker(is_ready) {
+                Some(broker) => Turn::Now { broker, since_ns },
                 None => Turn::Not(Next::WhenSocketStirs),
             },
         }
@@ -57,32 +52,17 @@ impl Producer {
         )
     }
 
-    /// The next partition in turn whose broker can take a request.
-    fn next_ready_partition(&self) -> Option<usize> {
-        let is_ready = |broker: usize| self.paths[broker].is_ready(self.plan.in_flight_max);
-        if !(0..self.paths.len()).any(is_ready) {
-            return None;
-        }
-        let count = self.path_of.len();
-        (0..count)
-            .map(|step| (self.next_partition + step) % count)
-            .find(|&partition| is_ready(self.path_of[partition]))
-    }
-
-    /// A batch for `first_partition` and for those that follow it in turn, as long as they are due, led by the same
-    /// broker, and fit one request.
-    fn take_due(&mut self, first_partition: usize, now_ns: u64) -> Vec<BatchSpan> {
-        let broker = self.path_of[first_partition];
+    /// A batch for each of the broker's partitions in turn, as long as they are due and fit one request.
+    fn take_due(&mut self, broker: usize, now_ns: u64) -> Vec<BatchSpan> {
         let batches_max = match &self.paths[broker] {
             Path::Up { link, .. } => link.batches_per_request_max(),
             Path::Down { .. } => 0,
         };
         let mut spans = Vec::new();
-        let mut partition = first_partition;
-        while spans.len() < batches_max
-            && self.path_of[partition] == broker
+        while spans.len() < batches_max.min(self.routes.led_count(broker))
             && let Due::Now { record_count, .. } = self.due(now_ns)
         {
+            let partition = self.routes.take_partition(broker);
             spans.push(BatchSpan {
                 partition,
                 first_sequence: self.outcomes.ledger.send(partition, record_count),
@@ -92,9 +72,8 @@ impl Producer {
                 keyed: None,
             });
             self.next_record += u64::from(record_count);
-            partition = (partition + 1) % self.path_of.len();
         }
-        self.next_partition = partition;
+        self.routes.pass_turn(broker);
         spans
     }
 }

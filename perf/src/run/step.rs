@@ -87,6 +87,7 @@ impl StepHistograms {
 
 impl Run<'_> {
     pub(super) fn step(&mut self, plan: StepPlan) -> Result<StepOutcome, RunError> {
+        self.follow_leaders();
         let starts = self.end_offsets()?;
         let order = self.load_order(plan, &starts)?;
         self.groups

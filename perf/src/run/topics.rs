@@ -105,8 +105,17 @@ impl Run<'_> {
                     }
                     sleep(COME_BACK_POLL);
                 }
-                ends => return ends,
+                ends => {
+                    self.follow_leaders();
+                    return ends;
+                }
             }
+        }
+    }
+
+    pub(super) fn follow_leaders(&mut self) {
+        for topic in &mut self.topics {
+            *topic = Arc::new(topic.as_led_now());
         }
     }
 

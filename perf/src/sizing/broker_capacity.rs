@@ -18,6 +18,10 @@ pub struct BrokerCapacity {
     pub partitions_max: Sourced<u64>,
     /// What one copy of a partition holds in memory.
     pub partition_memory_bytes: Sourced<u64>,
+    /// What a copy writes for each MB taken in.
+    pub written_bytes_per_mb: Sourced<u64>,
+    /// What goes to a follower for each.
+    pub wire_bytes_per_mb: Sourced<u64>,
     pub cost: UnitCosts,
 }
 

@@ -39,9 +39,10 @@ impl Resource {
     /// For I ingest, R copies, F reader groups, Q Produce requests, T retention, P partitions; of the cluster, which n brokers share.
     pub fn formula(self) -> &'static str {
         match self {
-            Self::DiskBandwidth | Self::NetworkIn => "I*R",
+            Self::DiskBandwidth => "I*R*write factor",
+            Self::NetworkIn => "I*(1 + (R-1)*wire factor)",
             Self::DiskSpace => "I*R*T, I on average",
-            Self::NetworkOut => "I*(R-1+F)",
+            Self::NetworkOut => "I*(F + (R-1)*wire factor)",
             Self::Cpu => {
                 "I*(c_lead + (R-1)*(c_send + c_follow) + F*c_fetch) + Q*(c_request + F*c_fetch_request) + P*R*c_partition"
             }
@@ -111,17 +112,27 @@ impl Constraint {
             cluster_needs,
             broker_has: u128::from(broker_has),
         };
+        let written = peak * copies * u128::from(broker.written_bytes_per_mb.value) / 1_000_000;
+        let copied = peak * (copies - 1) * u128::from(broker.wire_bytes_per_mb.value) / 1_000_000;
         vec![
-            Self::disk_bandwidth(demand, broker.disk_bytes_per_s.value),
+            of(
+                Resource::DiskBandwidth,
+                written,
+                broker.disk_bytes_per_s.value,
+            ),
             of(
                 Resource::DiskSpace,
                 demand.kept_bytes(),
                 broker.disk_bytes.value,
             ),
-            Self::network_in(demand, broker.nic_bytes_per_s.value),
+            of(
+                Resource::NetworkIn,
+                peak + copied,
+                broker.nic_bytes_per_s.value,
+            ),
             of(
                 Resource::NetworkOut,
-                peak * (copies - 1 + readers),
+                peak * readers + copied,
                 broker.nic_bytes_per_s.value,
             ),
             Self {

@@ -111,6 +111,14 @@ pub struct BrokerArgs {
     /// Memory of one copy of a partition [default: 1MB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub partition_memory: Option<Bytes>,
+
+    /// Bytes that a copy writes for each byte taken in, as 1.02 [default: 1]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub write_factor: Option<f64>,
+
+    /// Bytes that go to a follower for each byte taken in [default: 1]
+    #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
+    pub wire_factor: Option<f64>,
     /// CPU of a leader to take and write what is produced [default: 1.2s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_lead: Option<u64>,
@@ -315,6 +323,13 @@ impl BrokerArgs {
             flag: "disk-space",
             what: "what one broker's disks hold, as 20TB",
         })?;
+        let per_mb = |factor: Option<f64>, measured| {
+            chosen(
+                factor.map(|it| (it * 1e6).round() as u64),
+                measured,
+                1_000_000,
+            )
+        };
         Ok(BrokerCapacity {
             disk_bytes_per_s: chosen(self.disk_rate, &measured.disk_bytes_per_s, DISK_BYTES_PER_S),
             disk_bytes: Sourced::new(disk_space.0, Source::Flag),
@@ -331,6 +346,8 @@ impl BrokerArgs {
                 &measured.partition_memory_bytes,
                 PARTITION_MEMORY_BYTES,
             ),
+            written_bytes_per_mb: per_mb(self.write_factor, &measured.written_bytes_per_mb),
+            wire_bytes_per_mb: per_mb(self.wire_factor, &measured.wire_bytes_per_mb),
             cost: self.unit_costs(measured),
         })
     }
@@ -339,8 +356,8 @@ impl BrokerArgs {
         UnitCosts {
             lead_ns_per_gb: chosen(self.c_lead, &measured.lead_ns_per_gb, LEAD_NS_PER_GB),
             fetch_ns_per_gb: chosen(self.c_fetch, &measured.fetch_ns_per_gb, FETCH_NS_PER_GB),
-            send_ns_per_gb: Sourced::flag_or(self.c_send, FETCH_NS_PER_GB),
-            follow_ns_per_gb: Sourced::flag_or(self.c_follow, LEAD_NS_PER_GB),
+            send_ns_per_gb: chosen(self.c_send, &measured.send_ns_per_gb, FETCH_NS_PER_GB),
+            follow_ns_per_gb: chosen(self.c_follow, &measured.follow_ns_per_gb, LEAD_NS_PER_GB),
             cold_ns_per_gb: chosen(self.c_cold, &measured.cold_ns_per_gb, FETCH_NS_PER_GB),
             request_ns: chosen(self.c_request, &measured.request_ns, IN_THE_BYTES),
             fetch_request_ns: chosen(

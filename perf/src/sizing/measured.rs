@@ -9,6 +9,7 @@ use super::run_report::{Machine, RunReport};
 use super::source::{Reports, Source, Sourced};
 use super::unit_cost_report::{self, Costs, Segment, UnitCostReport, segment_of};
 use crate::report::{Schema, StoredError, StoredReport};
+use crate::unit_costs::CopyCost;
 
 /// What must be the same in all reports of one kind, or they did not measure the same thing.
 const SAME_IN_ALL: [&str; 9] = [
@@ -57,6 +58,10 @@ pub struct Measured {
     pub disk_bytes_per_s: Option<Sourced<u64>>,
     pub lead_ns_per_gb: Option<Sourced<u64>>,
     pub fetch_ns_per_gb: Option<Sourced<u64>>,
+    pub send_ns_per_gb: Option<Sourced<u64>>,
+    pub follow_ns_per_gb: Option<Sourced<u64>>,
+    pub written_bytes_per_mb: Option<Sourced<u64>>,
+    pub wire_bytes_per_mb: Option<Sourced<u64>>,
     pub cold_ns_per_gb: Option<Sourced<u64>>,
     pub request_ns: Option<Sourced<u64>>,
     pub fetch_request_ns: Option<Sourced<u64>>,
@@ -199,7 +204,22 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
         .iter()
         .filter_map(|(_, report)| report.disk_share())
         .fold(f64::INFINITY, f64::min);
+    let of_copy = |what: &str, unit, of: fn(CopyCost) -> f64| {
+        let what = format!(
+            "{what}, {} a request",
+            notation::bytes(request_bytes as f64)
+        );
+        median_with_zeros(units, &what, unit, |it| it.copy_cost(request_bytes).map(of))
+    };
     let mut measured = Measured {
+        send_ns_per_gb: of_copy("a leader's CPU for each follower", 1e9, |it| {
+            it.send_cpu_s_per_gb
+        }),
+        follow_ns_per_gb: of_copy("a follower's CPU", 1e9, |it| it.follow_cpu_s_per_gb),
+        written_bytes_per_mb: of_copy("bytes written by each copy", 1e6, |it| it.written_per_byte),
+        wire_bytes_per_mb: of_copy("bytes on the wire for each follower", 1e6, |it| {
+            it.wire_per_byte
+        }),
         lead_ns_per_gb: of_segment("bytes produced", produce, |of| of.cpu_s_per_gb),
         fetch_ns_per_gb: of_segment("bytes read at the log's end", fetch, |of| of.cpu_s_per_gb),
         request_ns: of_segment("a Produce request", produce, |of| of.request_cpu_s),

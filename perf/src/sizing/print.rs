@@ -136,6 +136,16 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             &broker.partition_memory_bytes.source,
         ),
         row(
+            "write factor",
+            format!("{:.3}", broker.written_bytes_per_mb.value as f64 / 1e6),
+            &broker.written_bytes_per_mb.source,
+        ),
+        row(
+            "wire factor",
+            format!("{:.3}", broker.wire_bytes_per_mb.value as f64 / 1e6),
+            &broker.wire_bytes_per_mb.source,
+        ),
+        row(
             "c_lead",
             cost(costs.lead_ns_per_gb.value),
             &costs.lead_ns_per_gb.source,

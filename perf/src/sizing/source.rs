@@ -31,7 +31,7 @@ pub struct Reports {
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Flag => f.write_str("flag"),
+            Self::Flag => f.write_str("given by a flag"),
             Self::Default => f.write_str("default, assumed"),
             Self::Derived => f.write_str("from the other inputs"),
             Self::Text => f.write_str("the text"),

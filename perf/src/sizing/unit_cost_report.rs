@@ -4,7 +4,7 @@ use serde::Deserialize;
 
 use super::run_report::Provenance;
 use crate::report::Schema;
-use crate::unit_costs;
+use crate::unit_costs::{self, CopyCost};
 
 pub const SCHEMA: Schema = Schema {
     name: unit_costs::SCHEMA,
@@ -18,6 +18,12 @@ pub struct UnitCostReport {
     pub costs: Costs,
     pub partitions: Partitions,
     reads: Vec<Read>,
+    replication: Option<Replication>,
+}
+
+#[derive(Deserialize)]
+struct Replication {
+    costs: Vec<CopyCost>,
 }
 
 #[derive(Deserialize)]
@@ -57,6 +63,10 @@ struct Read {
 }
 
 impl UnitCostReport {
+    pub fn copy_cost(&self, request_bytes: u64) -> Option<CopyCost> {
+        CopyCost::at(&self.replication.as_ref()?.costs, request_bytes)
+    }
+
     pub fn cold_s_per_gb(&self) -> Option<f64> {
         self.cold().map(|read| read.broker_cpu_s_per_gb)
     }

@@ -34,7 +34,7 @@ pub struct Segment {
 /// What each unit costs, in CPU-seconds; of what goes on all the time, in cores.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Costs {
-    /// Of the broker without a load.
+    /// Of all brokers without a load.
     pub idle_cores: f64,
     pub partition_cores: f64,
     /// Taking what producers send, from large requests to small ones.
@@ -109,8 +109,11 @@ pub struct Check {
 
 impl Check {
     pub fn of(costs: &Costs, load: &Load, measured_cores: f64) -> Self {
-        let parts = costs.parts(load);
-        let predicted_cores = costs.cores(load);
+        Self::of_parts(costs.parts(load), measured_cores)
+    }
+
+    pub fn of_parts(parts: Vec<Part>, measured_cores: f64) -> Self {
+        let predicted_cores: f64 = parts.iter().map(|part| part.cores).sum();
         let difference = measured_cores / predicted_cores - 1.0;
         Self {
             predicted_cores,
@@ -119,6 +122,31 @@ impl Check {
             difference,
             difference_allowed: DIFFERENCE_ALLOWED,
             holds: difference.abs() <= DIFFERENCE_ALLOWED,
+        }
+    }
+}
+
+pub const BYTES_DIFFERENCE_ALLOWED: f64 = 0.03;
+
+/// The same of bytes, for each byte of payload.
+#[derive(Clone, Debug, Serialize)]
+pub struct ByteCheck {
+    pub what: &'static str,
+    pub predicted: f64,
+    pub measured: f64,
+    pub difference: f64,
+    pub holds: bool,
+}
+
+impl ByteCheck {
+    pub fn of(what: &'static str, predicted: f64, measured: f64) -> Self {
+        let difference = measured / predicted - 1.0;
+        Self {
+            what,
+            predicted,
+            measured,
+            difference,
+            holds: difference.abs() <= BYTES_DIFFERENCE_ALLOWED,
         }
     }
 }

@@ -10,12 +10,13 @@ use crate::bootstrap;
 use crate::quantity;
 use crate::report::check_free;
 
-#[derive(Args)]
+#[derive(Args, Clone)]
 pub struct UnitCostsArgs {
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,
-    /// Address of the broker; it should have nothing else to do
+    /// Address of the broker; it should have nothing else to do. With three or more on this machine their CPU is added up, and what copies cost
+    /// is measured too
     #[arg(long, short, default_value_t = bootstrap::unnamed(), value_parser = bootstrap::parse)]
     pub bootstrap: String,
     /// Process of the broker on this machine [default: who listens on the bootstrap port]

@@ -2,14 +2,15 @@
 
 use std::time::Duration;
 
+use super::copies::Copies;
 use super::cost::{Check, Costs, Load, Segment};
 use super::error::UnitCostsError;
 use super::fit::{Fit, Point, fit};
 use super::flags::UnitCostsArgs;
 use super::partitions::Partitions;
 use super::report::{
-    Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, SCHEMA, SCHEMA_VERSION,
-    UnitCostsReport,
+    Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
+    SCHEMA_VERSION, UnitCostsReport,
 };
 use super::stretch::{self, Shape, Stretch};
 use crate::interrupt::Interrupt;
@@ -43,7 +44,7 @@ const COLD_FROM: f64 = 0.9;
 /// Others that used more of the machine may have changed the costs.
 const OTHERS_NOTED: f64 = 0.1;
 
-/// Runs everything: about sixteen times the duration, and a second or two more for each of nine runs.
+/// Runs everything: about sixteen times the duration, and a second or two more for each of nine runs; on a cluster seven runs more.
 pub fn measure(
     flags: &UnitCostsArgs,
     interrupt: &Interrupt,
@@ -67,6 +68,7 @@ pub fn measure(
         partitions: flags.partitions,
         topic: None,
         reads_back: false,
+        copies: 1,
     };
     let run = |shape: &Shape| stretch::run(flags, shape, interrupt);
     let (partitions, written) = Partitions { flags, interrupt }.measure()?;
@@ -87,13 +89,14 @@ pub fn measure(
         .iter()
         .map(|&batch_bytes| Ok(run(&paced(batch_bytes, true))?.0))
         .collect::<Result<Vec<_>, UnitCostsError>>()?;
-    let (mixed, last) = run(&Shape {
+    let of_check = Shape {
         name: format!(
             "check: batches of {}, read by a consumer",
             Bytes(CHECK_BATCH_BYTES)
         ),
         ..paced(CHECK_BATCH_BYTES, true)
-    })?;
+    };
+    let (mixed, last) = run(&of_check)?;
     let (costs, fits) = fitted(&partitions, &produced, &consumed)?;
     let check = Check::of(&costs, &mixed.load(), mixed.broker_cores);
     let at_large_batches = at_large_batches(&costs, &produced[0], &consumed[0]);
@@ -102,6 +105,12 @@ pub fn measure(
     stretches.extend(produced);
     stretches.extend(consumed);
     stretches.push(mixed);
+    let of_copies = BATCH_BYTES.map(|it| paced(it, false));
+    let (replication, more) = Copies::of(flags, interrupt)?
+        .map(|it| it.measure(&of_copies, &of_check, &costs))
+        .transpose()?
+        .unzip();
+    stretches.extend(more.into_iter().flatten());
     Ok(whole(
         flags,
         Parts {
@@ -111,6 +120,7 @@ pub fn measure(
             at_large_batches,
             reads,
             partitions,
+            replication,
             stretches,
         },
         last,
@@ -129,6 +139,7 @@ fn paced_rate(flags: &UnitCostsArgs, interrupt: &Interrupt) -> Result<u64, UnitC
         partitions: flags.partitions,
         topic: None,
         reads_back: false,
+        copies: 1,
     };
     let (probe, _) = stretch::run(flags, &shape, interrupt)?;
     let rate = rate_of(flags.rate, probe.produced_mb_per_s)?;
@@ -167,6 +178,7 @@ struct Parts {
     at_large_batches: AtLargeBatches,
     reads: Vec<ReadCost>,
     partitions: PartitionCosts,
+    replication: Option<ReplicationCosts>,
     stretches: Vec<Stretch>,
 }
 
@@ -267,11 +279,13 @@ fn read_cost(read: &ReadReport) -> Option<ReadCost> {
 
 fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
     let mut absent: Vec<Absent> = ["c_send", "c_follow"]
+        .into_iter()
+        .filter(|_| parts.replication.is_none())
         .map(|cost| Absent {
             cost,
-            reason: "it takes a cluster with copies; this ran on one broker without".to_owned(),
+            reason: "it takes three brokers on this machine, and no --broker-pid".to_owned(),
         })
-        .into();
+        .collect();
     let mut remarks = Vec::new();
     match parts.reads.iter().find(|read| read.what == ReadFrom::Start) {
         None => absent.push(Absent {
@@ -309,6 +323,11 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
             check.difference_allowed * 100.0
         )
     });
+    let missed = parts.replication.as_ref().filter(|it| !it.holds());
+    let reason =
+        reason
+            .or(missed
+                .map(|_| "the mixed load with copies is not what its parts add up to".to_owned()));
     let mut provenance = last.provenance;
     provenance.argv.clone_from(&flags.argv);
     UnitCostsReport {
@@ -323,6 +342,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         at_large_batches: parts.at_large_batches,
         reads: parts.reads,
         partitions: parts.partitions,
+        replication: parts.replication,
         absent,
         fits: parts.fits,
         check: parts.check,

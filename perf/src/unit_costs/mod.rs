@@ -4,6 +4,8 @@
 //! Owns: which loads are run, the model fitted to them, and its check. Must never know: how a run measures. Runs on: the main
 //! thread; the runs' load has its own.
 
+mod copies;
+mod copy_cost;
 mod cost;
 mod error;
 mod fit;
@@ -15,6 +17,7 @@ mod print;
 mod report;
 mod stretch;
 
+pub use self::copy_cost::CopyCost;
 pub use self::flags::UnitCostsArgs;
 pub use self::measure::measure;
 pub use self::page::page;

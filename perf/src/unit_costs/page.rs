@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use super::print::{cost_rows, text, verdict};
+use super::print::{copy_verdicts, cost_rows, text, verdict};
 use super::report::UnitCostsReport;
 use crate::columns::Columns;
 use crate::page::{page as framed, remarks, row};
@@ -23,8 +23,9 @@ pub fn page(report: &UnitCostsReport) -> String {
         h2 { "Costs" }
         @for (name, value, source) in cost_rows(report) { (row(name, &value, &source)) }
         h2 { "Check" }
-        p class=[(!report.check.holds).then_some("bad")] { "A mixed load that is in no fit: " (verdict(report)) "." }
+        p class=[(!report.check.holds).then_some("bad")] { "A mixed load that is in no fit: " (verdict(&report.check)) "." }
         @for part in &report.check.parts { (row(part.what, &format!("{} cores", number(part.cores)), "")) }
+        @for line in report.replication.iter().flat_map(copy_verdicts) { p { (line) "." } }
         (runs(report))
         details { summary { "The report as text" } pre { (text(report, Columns::OF_A_FILE)) } }
         h2 { "Settings" }

@@ -36,6 +36,7 @@ impl Partitions<'_> {
             partitions: self.flags.idle_partitions,
             topic: Some(topic.clone()),
             reads_back: false,
+            copies: 1,
         };
         let arguments = run_arguments(self.flags, &written)?;
         let before = self.window("no load", &arguments, self.flags.duration)?;

@@ -2,7 +2,9 @@
 
 use std::fmt::Write;
 
-use super::report::{ReadFrom, UnitCostsReport};
+use super::copy_cost::CopyCost;
+use super::cost::{BYTES_DIFFERENCE_ALLOWED, Check};
+use super::report::{ReadFrom, ReplicationCosts, UnitCostsReport};
 use crate::columns::{Column, Columns};
 use crate::quantity::Bytes;
 use crate::report::number;
@@ -80,7 +82,11 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
     }
     rows.extend([
         (
-            "idle broker",
+            if report.replication.is_some() {
+                "idle brokers, all"
+            } else {
+                "idle broker"
+            },
             format!("{} cores", number(costs.idle_cores)),
             format!(
                 "{} CPU-s in {} s",
@@ -112,6 +118,7 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
             of_partitions("written to"),
         ),
     ]);
+    rows.extend(copy_rows(report));
     rows.extend(report.absent.iter().map(|absent| {
         (
             absent.cost,
@@ -122,15 +129,60 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
     rows
 }
 
+fn copy_rows(report: &UnitCostsReport) -> Vec<Row> {
+    let rows = |name, unit: &str, whose: &str, figure: fn(&CopyCost) -> f64| {
+        let row = |it| {
+            (
+                name,
+                format!("{:.3} {unit}", figure(it)),
+                format!("{whose}, in batches of {}", Bytes(it.batch_bytes)),
+            )
+        };
+        report
+            .replication
+            .iter()
+            .flat_map(|it| &it.costs)
+            .map(row)
+            .collect::<Vec<_>>()
+    };
+    [
+        rows("c_send", "CPU-s/GB", "to each follower", |it| {
+            it.send_cpu_s_per_gb
+        }),
+        rows("c_follow", "CPU-s/GB", "of each follower", |it| {
+            it.follow_cpu_s_per_gb
+        }),
+        rows("written", "B/B", "by each copy", |it| it.written_per_byte),
+        rows("between brokers", "B/B", "for each follower", |it| {
+            it.wire_per_byte
+        }),
+    ]
+    .concat()
+}
+
+/// The check with copies, a sentence for each figure.
+pub fn copy_verdicts(replication: &ReplicationCosts) -> Vec<String> {
+    let bytes = replication.byte_checks.iter().map(|it| format!("Bytes {} for each of payload: predicted {:.3}, measured {:.3}: {:+.1} %, {} the {:.0} % allowed", it.what, it.predicted, it.measured, it.difference * 100.0, within(it.holds), BYTES_DIFFERENCE_ALLOWED * 100.0));
+    let cpu = format!(
+        "Check with copies on {} brokers: {}",
+        replication.brokers,
+        verdict(&replication.check)
+    );
+    std::iter::once(cpu).chain(bytes).collect()
+}
+
+fn within(holds: bool) -> &'static str {
+    if holds { "within" } else { "NOT within" }
+}
+
 /// Measured against predicted, in one sentence.
-pub fn verdict(report: &UnitCostsReport) -> String {
-    let check = &report.check;
+pub fn verdict(check: &Check) -> String {
     format!(
         "predicted {} cores, measured {}: {:+.1} %, {} the {:.0} % allowed",
         number(check.predicted_cores),
         number(check.measured_cores),
         check.difference * 100.0,
-        if check.holds { "within" } else { "NOT within" },
+        within(check.holds),
         check.difference_allowed * 100.0
     )
 }
@@ -160,9 +212,12 @@ fn write_all(out: &mut String, report: &UnitCostsReport, columns: Columns) -> st
         .chain([Column::Figure; 5])
         .collect();
     write!(out, "{}", columns.table(&laid_out, rows))?;
-    writeln!(out, "\nCheck: {}", verdict(report))?;
+    writeln!(out, "\nCheck: {}", verdict(&report.check))?;
     for part in &report.check.parts {
         writeln!(out, "  {:<26} {:>8} cores", part.what, number(part.cores))?;
+    }
+    for line in report.replication.iter().flat_map(copy_verdicts) {
+        writeln!(out, "{line}")?;
     }
     for remark in &report.remarks {
         writeln!(out, "{remark}")?;

@@ -3,7 +3,8 @@
 
 use serde::Serialize;
 
-use super::cost::{Check, Costs};
+use super::copy_cost::CopyCost;
+use super::cost::{ByteCheck, Check, Costs};
 use super::fit::Fit;
 use super::stretch::Stretch;
 use crate::provenance::Provenance;
@@ -28,6 +29,7 @@ pub struct UnitCostsReport {
     pub at_large_batches: AtLargeBatches,
     pub reads: Vec<ReadCost>,
     pub partitions: PartitionCosts,
+    pub replication: Option<ReplicationCosts>,
     pub absent: Vec<Absent>,
     pub fits: Fits,
     pub check: Check,
@@ -90,6 +92,22 @@ pub struct PartitionCosts {
     /// What one holds in memory that nobody has written to, and that somebody has.
     pub idle_memory_bytes: u64,
     pub written_memory_bytes: u64,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct ReplicationCosts {
+    /// Whose CPU is added up, in all runs of the report.
+    pub brokers: usize,
+    /// From large batches to small ones.
+    pub costs: Vec<CopyCost>,
+    pub check: Check,
+    pub byte_checks: [ByteCheck; 2],
+}
+
+impl ReplicationCosts {
+    pub fn holds(&self) -> bool {
+        self.check.holds && self.byte_checks.iter().all(|it| it.holds)
+    }
 }
 
 /// A cost that was not measured.

@@ -32,6 +32,7 @@ pub struct Shape {
     /// None: a topic of its own.
     pub topic: Option<String>,
     pub reads_back: bool,
+    pub copies: u16,
 }
 
 /// What one run told. The figures are the broker's, over the measured window.
@@ -88,6 +89,10 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     flag("consumers", u32::from(shape.has_consumer).to_string());
     flag("audit", "watermark".to_owned());
     flag("baseline-seconds", "0s".to_owned());
+    if shape.copies > 1 {
+        flag("replication", shape.copies.to_string());
+        flag("acks", "all".to_owned());
+    }
     if !shape.reads_back {
         flag("read-duration", "0s".to_owned());
     }
@@ -209,6 +214,7 @@ mod tests {
             partitions: 4,
             topic: None,
             reads_back: false,
+            copies: 1,
         }
     }
 

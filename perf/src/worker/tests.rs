@@ -47,6 +47,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
     };
     let topic = |(number, leader): (usize, &&str)| Topic {
         name: format!("t{number}"),
+        brokers: Vec::new(),
         leaders: vec![BrokerAddress((*leader).to_owned()); 2],
     };
     LoadOrder {

@@ -202,7 +202,7 @@ impl Member {
                 .into_iter()
                 .map(|plan| {
                     let is_over = || revoked.load(Relaxed);
-                    scope.spawn(move || tail(plan, following, desk, is_over))
+                    scope.spawn(move || tail(plan, following, desk, &is_over))
                 })
                 .collect();
             let end = attendance.attend(coordinator);
@@ -249,6 +249,7 @@ impl Member {
                 plans.push(ReadPlan {
                     topic: topic.name.clone(),
                     leader: leader.clone(),
+                    brokers: topic.brokers.clone(),
                     positions,
                     limits: self.plan.limits,
                 });

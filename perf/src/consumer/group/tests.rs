@@ -56,6 +56,7 @@ fn members(coordinator: &FakeCoordinator, count: u32, settings: GroupSettings) -
         topic_place: 0,
         topic: Topic {
             name: "t".to_owned(),
+            brokers: Vec::new(),
             leaders: vec![address.clone(); PARTITIONS],
         },
         starts: vec![0; PARTITIONS],

@@ -15,20 +15,22 @@ class ApacheKafka:
 
     name = "apache-kafka"
 
-    def __init__(self, libs, folder, settings=()):
+    def __init__(self, libs, folder, settings=(), node=1, ports=None):
+        """`ports`: of a cluster, for clients and for controllers, of each node from 1 on."""
         folder = pathlib.Path(folder)
         self.libs = libs
         self.data_dir = folder / "data"
         self.log_path = folder / "broker.log"
         self.config_path = folder / "server.properties"
-        self.port, controller_port = free_ports(2)
+        self.port, controller_port = ports[node - 1] if ports else free_ports(2)
+        self.voters = ",".join(f"{number}@127.0.0.1:{port}" for number, (_, port) in enumerate(ports or [], 1))
         self.process = None
         self.config_path.write_text(
             "\n".join(
                 [
                     "process.roles=broker,controller",
-                    "node.id=1",
-                    f"controller.quorum.bootstrap.servers=127.0.0.1:{controller_port}",
+                    f"node.id={node}",
+                    f"controller.quorum.voters={self.voters}" if ports else f"controller.quorum.bootstrap.servers=127.0.0.1:{controller_port}",
                     f"listeners=PLAINTEXT://127.0.0.1:{self.port},CONTROLLER://127.0.0.1:{controller_port}",
                     "controller.listener.names=CONTROLLER",
                     f"log.dirs={self.data_dir}",
@@ -52,7 +54,7 @@ class ApacheKafka:
     def spawn(self):
         if not self.data_dir.exists():
             subprocess.run(
-                self.java("kafka.tools.StorageTool", "format", "--standalone", "-t", CLUSTER_ID, "-c", self.config_path),
+                self.java("kafka.tools.StorageTool", "format", *([] if self.voters else ["--standalone"]), "-t", CLUSTER_ID, "-c", self.config_path),
                 check=True,
                 capture_output=True,
                 timeout=60,

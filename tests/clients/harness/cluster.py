@@ -22,6 +22,8 @@ from harness.suite import CACHE
 
 SETTINGS = ["broker.rack=rack-{id}", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=6"]
 SETTINGS += ["metadata.log.max.record.bytes.between.snapshots=20000", "broker.session.timeout.ms=5000"]
+# Copies are the matter of tests/cluster.
+SETTINGS += ["default.replication.factor=1"]
 QUIET = {"log_level": 0}
 
 
@@ -287,20 +289,28 @@ CHECKS = [
 ]
 
 
-def main(description):
+def passes(check, report, cluster, *more):
+    name, stopwatch = check.__name__.replace("_", " "), Stopwatch()
+    try:
+        cluster.await_whole()
+        check(cluster, *more)
+    except Exception:
+        report.fail(name, traceback.format_exc())
+        for node in cluster.pids:
+            report.say(f"node {node}:\n" + cluster.path(node, "broker.log").read_text()[-3000:])
+        return False
+    report.ok(f"{name} ({stopwatch})")
+    return True
+
+
+def binary_asked_for(description):
     parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("--binary", default=CACHE.parent / "target/debug/corelog", type=os.path.abspath)
-    binary, report = parser.parse_args().binary, Report()
+    return parser.parse_args().binary
+
+
+def main(description):
+    binary, report = binary_asked_for(description), Report()
     with tempfile.TemporaryDirectory(dir=CACHE) as folder, LocalCluster(binary, folder, 3, SETTINGS) as cluster:
-        for check in CHECKS:
-            name, stopwatch = check.__name__.replace("_", " "), Stopwatch()
-            try:
-                cluster.await_whole()
-                check(cluster)
-                report.ok(f"{name} ({stopwatch})")
-            except Exception:
-                report.fail(name, traceback.format_exc())
-                for node in cluster.clients:
-                    report.say(f"node {node}:\n" + cluster.path(node, "broker.log").read_text()[-3000:])
-                break
+        all(passes(check, report, cluster) for check in CHECKS)
     sys.exit(report.close())

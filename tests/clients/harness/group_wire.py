@@ -100,9 +100,9 @@ class Reader:
 class Wire:
     """One connection. A request may be sent and its answer taken later."""
 
-    def __init__(self, bootstrap):
+    def __init__(self, bootstrap, timeout_s=TIMEOUT_S):
         host, _, port = bootstrap.rpartition(":")
-        self.socket = socket.create_connection((host, int(port)), timeout=TIMEOUT_S)
+        self.socket = socket.create_connection((host, int(port)), timeout=timeout_s)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         self.file = self.socket.makefile("rb")
         self.sent = 0

@@ -28,12 +28,13 @@ def until(what, holds):
 
 
 class LocalCluster:
-    def __init__(self, binary, folder, count, settings=(), base_port=None):
-        self.binary, self.folder = binary, pathlib.Path(folder)
+    def __init__(self, binary, folder, count, settings=(), base_port=None, controllers=0, racks=0):
+        self.binary, self.folder, self.count = binary, pathlib.Path(folder), count
         self.pids, self.clients, self.admins = {}, {}, {}
         # Below the ports that the kernel hands out.
         self.base_port = base_port or random.randrange(24_000, 32_000, 100)
-        self.script("start", count, "--binary", binary, "--base-port", self.base_port, *(f"--set={it}" for it in settings))
+        layout = ["--base-port", self.base_port, "--controllers", controllers, "--racks", racks]
+        self.script("start", count, "--binary", binary, *layout, *(f"--set={it}" for it in settings))
 
     def __enter__(self):
         return self
@@ -44,7 +45,9 @@ class LocalCluster:
     def script(self, command, *arguments):
         said = run(SCRIPT, command, self.folder, *arguments)
         for node, pid, client, admin in re.findall(r"^node (\d+) pid (\d+) client (\S+) admin (\S+)$", said, re.M):
-            self.pids[int(node)], self.clients[int(node)], self.admins[int(node)] = int(pid), client, admin
+            self.pids[int(node)], self.admins[int(node)] = int(pid), admin
+            if int(node) <= self.count:
+                self.clients[int(node)] = client
 
     @property
     def bootstrap(self):
@@ -63,6 +66,10 @@ class LocalCluster:
     def metric(self, node, name):
         found = re.search(rf"^corelog_{re.escape(name)} (\S+)$", self.page(node, "/metrics"), re.M)
         return found and float(found[1])
+
+    def of_shards(self, node, name):
+        """The sum of a metric that each shard has."""
+        return sum(map(float, re.findall(rf"^corelog_{name}{{shard=\S+ (\S+)$", self.page(node, "/metrics"), re.M)))
 
     def await_whole(self):
         """Gives the controller."""

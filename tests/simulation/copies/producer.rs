@@ -107,7 +107,9 @@ impl Producer {
         let load = self.load.clone();
         while !load.is_over.get() {
             think(200).await;
-            let batch = self.batch(if up_to(5) == 0 { -1 } else { 1 }, BatchBuilder::new());
+            // One of them never waits for followers, and so goes on with a leader that is cut off.
+            let waits = self.topic == Topic::Kept && up_to(5) == 0;
+            let batch = self.batch(if waits { -1 } else { 1 }, BatchBuilder::new());
             let (era, was_calm, fencing_count) =
                 (load.era.get(), load.is_calm.get(), load.fencing_count.get());
             let was_fenced = !load.image().nodes().serves(NodeId(self.way.broker));
@@ -131,7 +133,8 @@ impl Producer {
                 );
             } else if was_calm {
                 sleep(Duration::from_millis(100)).await;
-                if load.is_calm.get() {
+                // Under min.insync a stopped broker stays eligible, and is owed only what is confirmed.
+                if load.is_calm.get() && load.state(self.topic).elr.is_empty() {
                     self.learn(&Batch { after: 0, ..batch }, base);
                 }
             }

@@ -256,8 +256,8 @@ impl Scenario {
         self.stage.counts.link_cuts += 1;
         for (hears, is_heard, time_ms) in [
             (false, true, 250),
-            (false, false, 1_400),
-            (true, false, 20),
+            (false, false, 1_300),
+            (true, false, 120),
             (false, false, 1_000),
         ] {
             self.stage

@@ -1,0 +1,106 @@
+"""Three nodes that are brokers and voters, with their defaults, under real clients."""
+
+import contextlib
+import shutil
+import subprocess
+
+from harness.cluster import corelog
+from harness.local_cluster import WAIT_S, run, until
+from harness.replicated import NOT_ENOUGH_REPLICAS, Replicated, batch, states
+from harness.suite import CACHE
+
+JAVA = ["java", "-Xmx128m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{CACHE}/kafka/libs/*"]
+
+
+def commands(client, bootstrap):
+    """An idempotent producer of the lines that it is given, and a member of a group that prints what it reads. The topic is called like the client."""
+    of_java, kcat = ["--bootstrap-server", bootstrap, "--topic", client], ["kcat", "-qE", "-b", bootstrap]
+    return {
+        "java": (
+            [*JAVA, "org.apache.kafka.tools.ConsoleProducer", *of_java, "--timeout", "5", "--message-send-max-retries", "1000000"],
+            [*JAVA, "org.apache.kafka.tools.consumer.ConsoleConsumer", *of_java, "--group", client, "--from-beginning"],
+        ),
+        "librdkafka": ([*kcat, "-P", "-t", client, "-X", "enable.idempotence=true"], [*kcat, "-u", "-X", "auto.offset.reset=earliest", "-G", client, client]),
+        "franz-go": [[CACHE / "bin/franz-go-lines", role, bootstrap, client] for role in ("produce", "consume")],
+    }[client]
+
+
+class Pair:
+    """The two of one client."""
+
+    def __init__(self, cluster, client, ends):
+        self.client, self.sent, self.printed = client, [], cluster.folder / f"{client}.txt"
+        corelog(cluster, 1, "topic", "create", client, "--partitions", 1)
+        produce, consume = commands(client, cluster.bootstrap)
+        self.producer = subprocess.Popen(produce, stdin=subprocess.PIPE, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, text=True)
+        ends.callback(self.producer.kill)
+        with open(self.printed, "w") as printed:
+            ends.callback(subprocess.Popen(consume, stdout=printed, stderr=subprocess.DEVNULL).kill)
+
+    def send(self):
+        lines = [f"{number:08}" for number in range(len(self.sent), len(self.sent) + 50)]
+        print(*lines, sep="\n", file=self.producer.stdin, flush=True)
+        self.sent += lines
+
+    def has_read(self, count):
+        return set(self.sent[:count]) <= set(self.printed.read_text().split())
+
+
+def is_in_sync(cluster, topics):
+    return all(len(it.isr) == 3 for topic in topics for address in cluster.clients.values() for it in states(address, topic))
+
+
+def java_librdkafka_and_franz_go_lose_and_double_nothing_whichever_brokers_end(cluster):
+    clients = ["java", "librdkafka", "franz-go"]
+    with contextlib.ExitStack() as ends:
+        pairs = [Pair(cluster, client, ends) for client in clients]
+
+        def go_on(*steps):
+            for step in steps:
+                for pair in pairs:
+                    pair.send()
+                cluster.script(*step)
+            count = len(pairs[0].sent) + 1
+            until(f"all clients go on after {steps}", lambda: all([it.send() or it.has_read(count) for it in pairs]))
+
+        go_on()
+        for how in ("kill", "stop"):
+            for node in cluster.clients:
+                until("three copies of everything are in sync", lambda: is_in_sync(cluster, [*clients, "__consumer_offsets"]))
+                go_on((how, node))
+                go_on(("restart", node))
+        go_on(*((how, node) for how in ("kill", "restart") for node in cluster.clients))
+        for pair in pairs:
+            pair.producer.stdin.close()
+            assert pair.producer.wait(WAIT_S) == 0, f"the producer of {pair.client} has failed"
+            until(f"{pair.client} has read everything", lambda: pair.has_read(len(pair.sent)))
+            assert run("kcat", "-Cqe", "-b", cluster.bootstrap, "-t", pair.client).split() == pair.sent, pair.client
+
+
+def the_last_of_three_refuses_writes_although_no_controller_is_left_to_tell_it(cluster):
+    p0 = Replicated(cluster, "alone")
+    p0.confirm(1, "abc")
+    for node in (2, 3):
+        cluster.script("kill", node)
+    until("it refuses", lambda: p0.produce(1, batch("x"), timeout_ms=200)[0] == NOT_ENOUGH_REPLICAS)
+    assert p0.shown(1) == list("abc")
+    for node in (2, 3):
+        cluster.script("restart", node)
+    p0.confirm(p0.await_isr(1, 2, 3), "d")
+
+
+def a_broker_with_a_new_disk_gets_its_copies_back(cluster):
+    p0 = Replicated(cluster, "new-disk")
+    p0.confirm(1, "abc")
+    cluster.script("kill", 1)
+    shutil.rmtree(cluster.path(1, "data"))
+    cluster.script("restart", 1)
+    p0.await_isr(1, 2, 3)
+    assert p0.stored(1) == list("abc")
+
+
+CHECKS = [
+    java_librdkafka_and_franz_go_lose_and_double_nothing_whichever_brokers_end,
+    the_last_of_three_refuses_writes_although_no_controller_is_left_to_tell_it,
+    a_broker_with_a_new_disk_gets_its_copies_back,
+]

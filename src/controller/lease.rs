@@ -62,3 +62,29 @@ impl Lease {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_lease_counts_from_the_sending_and_takes_the_leader_and_a_majority_of_no_later_term() {
+        let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
+        let mut lease = Lease::default();
+        let mut hear = |by, term, last_entry| {
+            let heard = Heard {
+                incarnation: 0,
+                sent_ns: at(100).as_ns(),
+                term,
+                session_timeout_ms: 2000,
+                last_entry,
+                silences_ms: Vec::new(),
+            };
+            lease.on_heard(NodeId(by), &heard, &Nodes::example(), at(900));
+            lease.grant().until
+        };
+        assert_eq!(hear(1, 4, Some(ImageVersion(9))), at(0));
+        assert_eq!(hear(2, 5, None), at(0));
+        assert_eq!(hear(3, 4, None), at(1900));
+    }
+}

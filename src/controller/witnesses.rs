@@ -37,3 +37,20 @@ impl Witnesses {
         silences[(silences.len() - 1) / 2]
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_broker_is_as_silent_as_a_whole_majority_has_found_it() {
+        let mut witnesses = Witnesses::default();
+        let silences_ms = [(1, 900), (2, 300), (3, 700)].map(|(voter, silence_ms)| {
+            witnesses.hear(NodeId(voter), &[(NodeId(9), silence_ms)], Monotonic::ZERO);
+            witnesses
+                .silence_of(NodeId(9), &Nodes::example(), Monotonic::ZERO)
+                .as_millis()
+        });
+        assert_eq!(silences_ms, [0, 300, 700]);
+    }
+}

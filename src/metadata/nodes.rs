@@ -51,6 +51,27 @@ pub enum UnfittingNode {
 }
 
 impl Nodes {
+    /// Voters 1 to 3, each a broker that serves in epoch 1.
+    #[cfg(test)]
+    pub(crate) fn example() -> Self {
+        let mut nodes = Self::default();
+        for node in (1..=3).map(NodeId) {
+            let broker = Registration::example(node, None);
+            nodes.members.insert(
+                node,
+                Member {
+                    node,
+                    directory: broker.directory,
+                    address: broker.listeners[0].1.clone(),
+                    seat: Seat::Voter,
+                    may_vote: true,
+                },
+            );
+            nodes.brokers.insert(node, broker);
+        }
+        nodes
+    }
+
     pub fn feature_level(&self) -> u16 {
         self.feature_level
     }

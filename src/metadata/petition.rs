@@ -105,3 +105,108 @@ impl IsrChange {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{PartitionIndex, TopicId};
+
+    const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    fn petition(from: i32, state: &Partition, wish: Wish) -> Petition {
+        Petition {
+            partition: TopicPartition {
+                topic: TopicId::ZERO,
+                partition: PartitionIndex(0),
+            },
+            from: NodeId(from),
+            broker_epoch: BrokerEpoch(1),
+            leader_epoch: state.leader_epoch,
+            wish,
+        }
+    }
+
+    fn after(from: i32, state: &Partition, wish: Wish) -> Option<Partition> {
+        petition(from, state, wish).grant(state, &Nodes::example())
+    }
+
+    fn change(state: &Partition, joining: &[(NodeId, BrokerEpoch)], leaving: &[NodeId]) -> Wish {
+        Wish::ChangeIsr(IsrChange {
+            partition_epoch: state.partition_epoch,
+            joining: joining.to_vec(),
+            leaving: leaving.to_vec(),
+            min_in_sync_count: 2,
+        })
+    }
+
+    #[test]
+    fn an_isr_changes_only_by_its_leader_and_in_all_three_epochs() {
+        let state = Partition::new(ALL.into());
+        let sound = petition(1, &state, change(&state, &[], &ALL[2..]));
+        let next = sound.grant(&state, &Nodes::example()).unwrap();
+        assert_eq!((&next.isr[..], next.elr.len()), (&ALL[..2], 0));
+        assert_eq!(sound.grant(&next, &Nodes::example()), None);
+        for void in [
+            Petition {
+                from: ALL[1],
+                ..sound.clone()
+            },
+            Petition {
+                broker_epoch: BrokerEpoch(0),
+                ..sound.clone()
+            },
+            Petition {
+                leader_epoch: LeaderEpoch(7),
+                ..sound
+            },
+        ] {
+            assert_eq!(void.grant(&state, &Nodes::example()), None);
+        }
+    }
+
+    #[test]
+    fn copies_stay_eligible_until_enough_have_joined_in_their_present_lives() {
+        let whole = Partition::new(ALL.into());
+        let alone = after(1, &whole, change(&whole, &[], &ALL[1..])).unwrap();
+        let joined_in = |life| {
+            after(
+                1,
+                &alone,
+                change(&alone, &[(ALL[1], BrokerEpoch(life))], &[]),
+            )
+            .unwrap()
+        };
+        assert_eq!(joined_in(0).elr, ALL[1..]);
+        assert_eq!(joined_in(1).elr, []);
+    }
+
+    #[test]
+    fn after_all_have_lost_power_the_greatest_log_leads_once_all_have_told_theirs() {
+        let mut state = Partition::new(ALL.into());
+        ALL.into_iter()
+            .for_each(|it| state.drop_out(it, Loss::Something));
+        for (node, epoch, offset) in [(1, 1, 90), (2, 2, 50), (3, 2, 40)] {
+            assert_eq!(state.leader, None);
+            state = after(
+                node,
+                &state,
+                Wish::Stand(LogEnd {
+                    epoch: LeaderEpoch(epoch),
+                    offset: Offset(offset),
+                }),
+            )
+            .unwrap();
+        }
+        assert_eq!((state.leader, state.isr), (Some(ALL[1]), vec![ALL[1]]));
+    }
+
+    #[test]
+    fn a_damaged_leader_makes_way_unless_it_is_the_last() {
+        let state = after(1, &Partition::new(ALL[..2].into()), Wish::Withdraw).unwrap();
+        assert_eq!(
+            (state.leader, state.is_electable(ALL[0])),
+            (Some(ALL[1]), false)
+        );
+        assert_eq!(after(2, &state, Wish::Withdraw), None);
+    }
+}

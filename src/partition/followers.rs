@@ -265,3 +265,76 @@ impl FollowerProgress {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::Partition;
+
+    const OWN: Offset = Offset(10);
+
+    fn at(seconds: u64) -> Monotonic {
+        Monotonic::ZERO + Duration::from_secs(seconds)
+    }
+
+    /// Of leader 1, with 2 and 3 as far as `durable`.
+    fn followers(isr: &[i32], durable: [i64; 2]) -> Followers {
+        let state = Partition {
+            isr: isr.iter().copied().map(NodeId).collect(),
+            ..Partition::new([1, 2, 3].map(NodeId).into())
+        };
+        let mut followers = Followers::default();
+        followers.renew(
+            Leadership {
+                state: &state,
+                min_in_sync_count: 2,
+                now: at(0),
+            },
+            OWN,
+        );
+        assert_eq!(followers.confirmed_of(OWN), None);
+        for (node, durable) in (2..).zip(durable) {
+            followers.on_report((NodeId(node), BrokerEpoch(1)), Offset(durable), OWN, at(0));
+        }
+        followers
+    }
+
+    fn review(followers: &mut Followers, needed: i64, seconds: u64) -> Option<IsrChange> {
+        followers.review(
+            &Nodes::example(),
+            OWN,
+            Offset(needed),
+            Duration::from_secs(30),
+            at(seconds),
+        )
+    }
+
+    #[test]
+    fn the_high_watermark_is_the_least_durable_end_in_sync_and_stands_still_with_too_few() {
+        assert_eq!(
+            followers(&[1, 2, 3], [8, 5]).confirmed_of(OWN),
+            Some(Offset(5))
+        );
+        assert_eq!(followers(&[1, 2], [12, 5]).confirmed_of(OWN), Some(OWN));
+        assert_eq!(followers(&[1], [10, 10]).confirmed_of(OWN), None);
+    }
+
+    #[test]
+    fn a_follower_that_lags_is_waited_for_until_the_controller_has_put_it_out() {
+        let mut followers = followers(&[1, 2, 3], [10, 5]);
+        assert_eq!(review(&mut followers, 5, 30), None);
+        assert_eq!(review(&mut followers, 5, 31).unwrap().leaving, [NodeId(3)]);
+        assert_eq!(followers.confirmed_of(OWN), Some(Offset(5)));
+    }
+
+    #[test]
+    fn a_follower_that_joins_is_waited_for_from_the_proposal_on() {
+        let mut followers = followers(&[1, 2], [10, 5]);
+        assert_eq!(review(&mut followers, 6, 1), None);
+        assert_eq!(
+            review(&mut followers, 5, 1).unwrap().joining,
+            [(NodeId(3), BrokerEpoch(1))]
+        );
+        assert_eq!(followers.confirmed_of(OWN), Some(Offset(5)));
+    }
+}

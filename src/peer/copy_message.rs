@@ -66,3 +66,16 @@ pub enum Cut {
     /// The leader's log does not reach back to the follower's, and begins here.
     StartOver(Offset),
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::peer::frame::PIECE_BYTES;
+
+    #[test]
+    fn the_largest_messages_fit_a_frame() {
+        let item_bytes = size_of::<rkyv::Archived<(Ticket, FromFollower)>>()
+            .max(size_of::<rkyv::Archived<(Ticket, FromLeader)>>());
+        assert!(ITEMS_PER_MESSAGE_MAX * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES);
+    }
+}

@@ -66,3 +66,74 @@ pub fn cut_at(epochs: &LeaderEpochs, log: Range<Offset>, common: LogEnd) -> Opti
     let own = epochs.end_offset_for(common.epoch, log.end).end_offset;
     Some(own.min(common.offset)).filter(|it| log.contains(it))
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::LeaderEpoch;
+
+    fn epochs(starts: &[(i32, i64)]) -> LeaderEpochs {
+        let mut epochs = LeaderEpochs::default();
+        for &(epoch, start) in starts {
+            epochs.assign(LeaderEpoch(epoch), Offset(start));
+        }
+        epochs
+    }
+
+    fn end(epoch: i32, offset: i64) -> LogEnd {
+        LogEnd {
+            epoch: LeaderEpoch(epoch),
+            offset: Offset(offset),
+        }
+    }
+
+    fn verdict(end: LogEnd, high_watermark: i64, is_electable: bool) -> Verdict {
+        judge(
+            &epochs(&[(1, 5), (3, 20)]),
+            Offset(5)..Offset(30),
+            Position {
+                end,
+                high_watermark: Offset(high_watermark),
+            },
+            is_electable,
+        )
+    }
+
+    #[test]
+    fn follower_truncates_to_leader_epoch_end_or_to_its_own_if_that_is_earlier() {
+        assert_eq!(verdict(end(1, 20), 0, true), Verdict::Prefix);
+        for (own, last, cut) in [
+            (&[(1, 5)][..], end(1, 25), 20),
+            (&[(1, 5), (2, 12)], end(2, 15), 12),
+        ] {
+            assert_eq!(
+                verdict(last, 8, true),
+                Verdict::Cut(Cut::Diverged(end(1, 20)))
+            );
+            assert_eq!(
+                cut_at(&epochs(own), Offset(5)..last.offset, end(1, 20)),
+                Some(Offset(cut))
+            );
+        }
+    }
+
+    #[test]
+    fn a_follower_that_retention_has_left_behind_starts_over() {
+        assert_eq!(
+            verdict(end(1, 4), 4, false),
+            Verdict::Cut(Cut::StartOver(Offset(5)))
+        );
+    }
+
+    #[test]
+    fn a_leader_that_lacks_confirmed_records_truncates_no_electable_copy() {
+        assert_eq!(
+            verdict(end(3, 40), 35, true),
+            Verdict::LeaderLacks(Offset(30))
+        );
+        assert_eq!(
+            verdict(end(3, 40), 35, false),
+            Verdict::Cut(Cut::Diverged(end(3, 30)))
+        );
+    }
+}

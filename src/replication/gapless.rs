@@ -84,3 +84,41 @@ impl Gapless {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::LeaderEpoch;
+    use crate::replication::run_check::tests::{check, run};
+
+    fn gapless(batches: &[(i64, i32)]) -> Option<Gapless> {
+        let (mut epochs, mut read) = (
+            LeaderEpochs::default(),
+            ByteRun::starting_at(FilePosition::ZERO),
+        );
+        epochs.assign(LeaderEpoch(2), Offset(0));
+        epochs.assign(LeaderEpoch(4), Offset(12));
+        read.push(run(batches).into());
+        Gapless::of(&read, Offset(7), Offset(20), &epochs)
+    }
+
+    #[test]
+    fn what_compaction_has_removed_is_sent_as_an_empty_batch_for_each_epoch() {
+        let taken = check(&gapless(&[(9, 2), (15, 4)]).unwrap().run.to_vec(), 99).unwrap();
+        let taken: Vec<_> = taken
+            .iter()
+            .map(|it| (it.base_offset.0, it.leader_epoch.0, it.record_count))
+            .collect();
+        assert_eq!(
+            taken,
+            [(7, 2, 0), (9, 2, 1), (10, 2, 0), (12, 4, 0), (15, 4, 1)]
+        );
+    }
+
+    #[test]
+    fn damage_that_no_checksum_covers_is_not_sent() {
+        for second in [(8, 3), (7, 2), (20, 4)] {
+            assert!(gapless(&[(7, 2), second]).is_none(), "{second:?}");
+        }
+    }
+}

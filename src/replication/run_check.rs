@@ -124,3 +124,60 @@ impl RunCheck {
         Ok(())
     }
 }
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+    use crate::model::TimestampMs;
+    use crate::record::encode::BatchBuilder;
+
+    /// A batch of one record at each offset, in its epoch.
+    pub fn run(batches: &[(i64, i32)]) -> Vec<u8> {
+        let batch = |&(offset, epoch)| {
+            BatchBuilder::new()
+                .base_offset(Offset(offset))
+                .leader_epoch(LeaderEpoch(epoch))
+                .record(TimestampMs(1), None, Some(b"value"))
+                .build()
+        };
+        batches.iter().flat_map(batch).collect()
+    }
+
+    /// From offset 7 on, in epochs 2 to 4.
+    pub fn check(bytes: &[u8], piece_bytes: usize) -> Result<Vec<RecordBatchHeader>, BadRun> {
+        let mut check = RunCheck::new(Offset(7), LeaderEpoch(2)..=LeaderEpoch(4));
+        for piece in bytes.chunks(piece_bytes) {
+            check.add(piece);
+        }
+        check.finish()
+    }
+
+    #[test]
+    fn a_run_is_taken_however_it_is_cut_and_refused_with_any_byte_changed_or_missing() {
+        let sound = run(&[(7, 2), (8, 4)]);
+        for at in 0..sound.len() {
+            assert_eq!(check(&sound, at + 1).unwrap().len(), 2);
+            assert_eq!(check(&sound[..at], 9).is_ok(), 2 * at == sound.len());
+            let mut changed = sound.clone();
+            changed[at] ^= 0x10;
+            assert!(check(&changed, 9).is_err(), "byte {at}");
+        }
+    }
+
+    #[test]
+    fn gaps_and_epochs_that_go_back_or_beyond_the_subscription_are_refused() {
+        assert_eq!(
+            check(&run(&[(7, 2), (9, 2)]), 9),
+            Err(BadRun::Offset {
+                expected: Offset(8),
+                found: Offset(9)
+            })
+        );
+        for epoch in [2, 5] {
+            assert_eq!(
+                check(&run(&[(7, 3), (8, epoch)]), 9),
+                Err(BadRun::Epoch(Offset(8), LeaderEpoch(epoch)))
+            );
+        }
+    }
+}

@@ -80,3 +80,24 @@ impl Drop for InFlight {
         self.on_acknowledged(Offset(i64::MAX));
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_backlog_leaves_live_batches_their_credit_and_gives_its_own_back_when_acknowledged_or_ended()
+     {
+        let window = Rc::new(Window::default());
+        window.grant(usize::MAX);
+        let mut sent = InFlight::new(&window);
+        sent.on_sent(Offset(5), Lane::Backlog, WINDOW_BYTES_MAX);
+        sent.on_acknowledged(Offset(4));
+        assert!(window.is_open(Lane::Live) && !window.is_open(Lane::Backlog));
+        sent.on_sent(Offset(9), Lane::Live, WINDOW_BYTES_MAX);
+        sent.on_acknowledged(Offset(5));
+        assert!(!window.is_open(Lane::Live) && window.is_open(Lane::Backlog));
+        drop(sent);
+        assert!(window.is_open(Lane::Live));
+    }
+}

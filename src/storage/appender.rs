@@ -548,4 +548,25 @@ mod tests {
             assert!(disk.0[..sent.len()] == sent[..]);
         }
     }
+
+    #[test]
+    fn a_received_chunk_is_written_where_it_lies_if_it_begins_a_page_and_else_copied() {
+        for head_bytes in [PAGE_BYTES, 100] {
+            let (mut appender, mut disk, pool) = (appender(), Disk(Vec::new()), ChunkPool::new(0));
+            let mut chunk = pool.take(70_000);
+            chunk.append(&[2; 70_000]);
+            let (place, mut is_in_place) = (chunk.bytes().as_ptr(), false);
+            appender.adopt(&vec![1; head_bytes], vec![chunk], Offset(1), drop);
+            while let Some(write) = appender.next_write(drop) {
+                is_in_place |= write.chunk.bytes().as_ptr() == place;
+                disk.apply(&write);
+                appender.on_written(write.id);
+            }
+            assert_eq!(is_in_place, head_bytes == PAGE_BYTES);
+            assert!(
+                disk.0
+                    .starts_with(&[vec![1; head_bytes], vec![2; 70_000]].concat())
+            );
+        }
+    }
 }

@@ -66,8 +66,12 @@ fn tell_a_leader(messages: Vec<PeerMessage>) -> Option<()> {
     // Two at a time, so that one meets what the other has left unsaved.
     for some in messages.chunks(2) {
         for message in some {
+            let mut message = message.clone();
+            if let PeerMessage::HeartbeatAnswer(_, Some(heard)) = &mut message {
+                heard.incarnation = controller.identity().incarnation;
+            }
             controller
-                .on_peer(PeerEvent::Message(&sender, message.clone()), now)
+                .on_peer(PeerEvent::Message(&sender, message), now)
                 .ok()?;
         }
         now = now + controller.tick(now);

@@ -9,8 +9,8 @@ use corelog::metadata::{
 use corelog::model::{BrokerEpoch, NodeId};
 use corelog::peer::frame::{FrameKind, header_of};
 use corelog::peer::{
-    Entry, Heartbeat, Hello, Identity, PeerMessage, Proposal, RaftKind, RaftMessage, Snapshot,
-    Target,
+    Entry, Heard, Heartbeat, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal, RaftKind,
+    RaftMessage, Snapshot, Target,
 };
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -76,7 +76,21 @@ fn message(rng: &mut StdRng, number_max: u64) -> PeerMessage {
         term: log_term,
         change: change(&[MetadataRecord::ClusterFormed { cluster_id: 1 }, own, other]),
     };
-    let kind = match rng.random_range(0..19) {
+    let kind = match rng.random_range(0..20) {
+        19 => {
+            let heard = Heard {
+                incarnation: 0,
+                sent_ns: rng.random(),
+                term,
+                session_timeout_ms: rng.random(),
+                last_entry: Some(ImageVersion(index)),
+                silences_ms: vec![(NodeId(1), rng.random())],
+            };
+            return PeerMessage::HeartbeatAnswer(
+                HeartbeatAnswer::Follower { leader: None },
+                Some(heard),
+            );
+        }
         0..2 => return PeerMessage::Heartbeat(Heartbeat::default()),
         2..5 => {
             return PeerMessage::Propose(Proposal {

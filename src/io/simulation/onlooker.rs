@@ -37,12 +37,7 @@ impl<'a> Files<'a> {
         let byte = self.read(path, position, 1).expect("it is there")[0] ^ 1;
         let file = self.0.find(path).expect("it was read");
         self.0
-            .write(
-                file,
-                position,
-                [byte].as_slice().into(),
-                self.0.stat(file).modified_ms,
-            )
+            .write(file, position, &[byte], self.0.stat(file).modified_ms)
             .expect("it has its space");
         self.0.sync_file(file, self.0.mark(file));
     }

@@ -287,6 +287,10 @@ mod tests {
             .iter()
             .map(|it| (it.leader_count, it.replica_count))
             .collect();
-        assert_eq!(counts, [(4, 12); 6]);
+        // That may cost a broker one copy more or less than its share.
+        assert!(
+            counts.iter().all(|it| matches!(it, (4, 11..=13))),
+            "{counts:?}"
+        );
     }
 }

@@ -125,13 +125,7 @@ fn describe(index: i32, partition: &Partition) -> DescribeTopicPartitionsRespons
         .with_replica_nodes(nodes(&partition.replicas))
         .with_isr_nodes(nodes(&partition.isr))
         .with_eligible_leader_replicas(Some(nodes(&partition.elr)))
-        .with_last_known_elr(Some(
-            partition
-                .last_known
-                .iter()
-                .map(|it| it.node.0.into())
-                .collect(),
-        ));
+        .with_last_known_elr(Some(nodes(&partition.last_known)));
     match partition.leader {
         Some(_) => response,
         None => response.with_error_code(ResponseError::LeaderNotAvailable.code()),

@@ -276,6 +276,7 @@ impl MetadataImage {
                 CopiesRecord {
                     elr: it.elr,
                     last_known: it.last_known,
+                    candidates: it.candidates,
                     successor: it.successor,
                     log_start: it.log_start,
                 } = copies.as_ref().clone();

@@ -24,7 +24,9 @@ pub struct Partition {
     /// Replicas outside the ISR that have all that was confirmed.
     pub elr: Vec<NodeId>,
     /// Where nobody else is left, the one of these with the greatest log leads, once all have told theirs.
-    pub last_known: Vec<Candidate>,
+    pub last_known: Vec<NodeId>,
+    /// While nobody leads: the copies that have told how far their logs reach.
+    pub candidates: Vec<Candidate>,
     /// `None` while nobody can lead.
     pub leader: Option<NodeId>,
     /// To whom the leader is asked to hand over.
@@ -40,8 +42,7 @@ pub struct Partition {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Candidate {
     pub node: NodeId,
-    /// `None` until it has told.
-    pub end: Option<LogEnd>,
+    pub end: LogEnd,
 }
 
 /// The epoch of a log's last batch, and the offset after it.
@@ -77,6 +78,7 @@ impl Partition {
             isr: replicas.clone(),
             elr: Vec::new(),
             last_known: Vec::new(),
+            candidates: Vec::new(),
             leader: replicas.first().copied(),
             successor: None,
             replicas,
@@ -95,8 +97,8 @@ impl Partition {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
 
-    pub fn candidate(&self, node: NodeId) -> Option<&Candidate> {
-        self.last_known.iter().find(|it| it.node == node)
+    pub fn told_end(&self, node: NodeId) -> Option<LogEnd> {
+        Some(self.candidates.iter().find(|it| it.node == node)?.end)
     }
 
     /// Whether another copy than that of `node` leads, or could now.
@@ -121,17 +123,19 @@ impl Partition {
     pub fn set_leader(&mut self, leader: Option<NodeId>) {
         (self.leader, self.successor) = (leader, None);
         self.leader_epoch = LeaderEpoch(self.leader_epoch.0.saturating_add(1));
-        self.last_known.iter_mut().for_each(|it| it.end = None);
+        self.candidates.clear();
         if let Some(leader) = leader {
             self.admit(leader);
         }
     }
 
-    /// The log of `node`, which reaches `end` at the least, becomes the truth, whatever it lacks.
-    pub fn set_unclean_leader(&mut self, node: NodeId, end: Offset) {
-        (self.isr, self.elr, self.last_known) = Default::default();
-        self.log_start = self.log_start.min(end);
-        self.set_leader(Some(node));
+    /// The greatest log of the brokers that serve becomes the truth, whatever it lacks. `None`: no such broker has a copy.
+    pub fn after_unclean_election(&self, nodes: &Nodes) -> Option<Self> {
+        let leader = self.greatest(|it| nodes.serves(it))?;
+        Some(self.changed(|it| {
+            (it.isr, it.elr, it.last_known) = Default::default();
+            it.lead_with_what_is_left(leader);
+        }))
     }
 
     pub(super) fn admit(&mut self, node: NodeId) {
@@ -143,7 +147,7 @@ impl Partition {
 
     /// The copy of `node` takes no part for now. [`Self::elect`] is to follow.
     pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
-        let (was_electable, was_known) = (self.is_electable(node), self.candidate(node).is_some());
+        let (was_electable, was_known) = (self.is_electable(node), self.last_known.contains(&node));
         if self.leader == Some(node) {
             self.leader = None;
         } else if loss == Loss::Nothing && Planted::FencedReplicaCounted.is_here() {
@@ -156,7 +160,7 @@ impl Partition {
         match loss {
             Loss::Nothing if was_electable => self.elr.push(node),
             Loss::Nothing | Loss::Something if was_electable || was_known => {
-                self.last_known.push(Candidate { node, end: None })
+                self.last_known.push(node)
             }
             _ => {}
         }
@@ -180,26 +184,28 @@ impl Partition {
         {
             return self.set_leader(Some(leader));
         }
-        if !self.isr.is_empty() || !self.elr.is_empty() {
-            return;
-        }
-        if self.last_known.is_empty() {
-            // Every disk that had all of it is gone: the greatest of the other logs is better than an empty one.
-            let left = self
-                .replicas
+        let is_time = self.isr.is_empty()
+            && self.elr.is_empty()
+            && self
+                .last_known
                 .iter()
-                .filter(|it| nodes.broker(**it).is_some());
-            self.last_known = left.map(|&node| Candidate { node, end: None }).collect();
+                .all(|it| self.told_end(*it).is_some());
+        if is_time && let Some(leader) = self.greatest(|it| self.last_known.contains(&it)) {
+            self.lead_with_what_is_left(leader);
         }
-        let told: Option<Vec<_>> = self
-            .last_known
-            .iter()
-            .map(|it| Some((it.end?, it.node == self.replicas[0], it.node)))
-            .collect();
-        if let Some((end, _, leader)) = told.into_iter().flatten().max() {
-            self.log_start = self.log_start.min(end.offset);
-            self.set_leader(Some(leader));
-        }
+    }
+
+    /// By what they have told; of equals the first.
+    fn greatest(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
+        let copies = self.replicas.iter().copied().filter(|it| counts(*it));
+        copies.rev().max_by_key(|it| self.told_end(*it))
+    }
+
+    fn lead_with_what_is_left(&mut self, leader: NodeId) {
+        self.log_start = self
+            .told_end(leader)
+            .map_or(Offset::ZERO, |it| it.offset.min(self.log_start));
+        self.set_leader(Some(leader));
     }
 
     /// The partition once `broker` has begun or ceased to serve; `None` if that changes nothing.
@@ -227,6 +233,7 @@ impl Partition {
     fn forget(&mut self, node: NodeId) {
         self.isr.retain(|it| *it != node);
         self.elr.retain(|it| *it != node);
-        self.last_known.retain(|it| it.node != node);
+        self.last_known.retain(|it| *it != node);
+        self.candidates.retain(|it| it.node != node);
     }
 }

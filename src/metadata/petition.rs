@@ -1,7 +1,7 @@
 //! What a copy asks of the controller about its partition, and what comes of it. The answer is the next image.
 
 use super::nodes::Nodes;
-use super::partition::{LogEnd, Loss, Partition};
+use super::partition::{Candidate, LogEnd, Loss, Partition};
 use crate::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,10 +22,10 @@ pub enum Wish {
     RaiseStart(Offset),
     /// Of the leader, which takes no more batches. Its epoch ends even if the successor has dropped out.
     HandOver(NodeId),
-    /// Of a last known copy, while nobody leads.
+    /// Of any copy while nobody leads.
     Stand(LogEnd),
-    /// Of any copy while nobody leads, by `unclean.leader.election.enable`.
-    TakeOver(LogEnd),
+    /// The same, by `unclean.leader.election.enable`.
+    ElectUnclean,
     /// Of a copy that is damaged or cannot be written. It begins a new epoch, so that the leader forgets what the copy has acknowledged.
     Withdraw,
 }
@@ -68,16 +68,12 @@ impl Petition {
             }
             Wish::HandOver(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
-            Wish::Stand(end) if is_vacant => {
-                let at = before.last_known.iter().position(|it| it.node == from)?;
-                before.changed(|it| {
-                    it.last_known[at].end = Some(end);
-                    it.elect(nodes, |_| 0);
-                })
-            }
-            Wish::TakeOver(end) if is_vacant => {
-                before.changed(|it| it.set_unclean_leader(from, end.offset))
-            }
+            Wish::Stand(end) if is_vacant => before.changed(|it| {
+                it.candidates.retain(|it| it.node != from);
+                it.candidates.push(Candidate { node: from, end });
+                it.elect(nodes, |_| 0);
+            }),
+            Wish::ElectUnclean if is_vacant => before.after_unclean_election(nodes)?,
             Wish::Withdraw if before.can_do_without(from, nodes) => before.changed(|it| {
                 it.drop_out(from, Loss::Something);
                 match it.leader {
@@ -208,5 +204,25 @@ mod tests {
             (Some(ALL[1]), false)
         );
         assert_eq!(after(2, &state, Wish::Withdraw), None);
+    }
+
+    #[test]
+    fn where_every_disk_in_sync_is_gone_only_an_unclean_election_helps_and_takes_the_greatest_log()
+    {
+        let mut state = Partition::new(ALL.into());
+        state.isr.truncate(1);
+        state.drop_out(ALL[0], Loss::Everything);
+        for (node, offset) in [(1, 0), (2, 50), (3, 40)] {
+            let end = LogEnd {
+                epoch: LeaderEpoch::FIRST,
+                offset: Offset(offset),
+            };
+            state = after(node, &state, Wish::Stand(end)).unwrap();
+            assert_eq!(state.leader, None);
+        }
+        assert_eq!(
+            after(3, &state, Wish::ElectUnclean).unwrap().leader,
+            Some(ALL[1])
+        );
     }
 }

@@ -77,7 +77,8 @@ pub struct PartitionRecord {
 )]
 pub struct CopiesRecord {
     pub elr: Vec<NodeId>,
-    pub last_known: Vec<Candidate>,
+    pub last_known: Vec<NodeId>,
+    pub candidates: Vec<Candidate>,
     pub successor: Option<NodeId>,
     pub log_start: Offset,
 }
@@ -100,6 +101,7 @@ impl MetadataRecord {
         let copies = CopiesRecord {
             elr: partition.elr.clone(),
             last_known: partition.last_known.clone(),
+            candidates: partition.candidates.clone(),
             successor: partition.successor,
             log_start: partition.log_start,
         };

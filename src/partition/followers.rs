@@ -90,7 +90,7 @@ impl Followers {
             it.standing = match it.node {
                 node if state.isr.contains(&node) => Standing::InSync,
                 node if state.elr.contains(&node) => Standing::Eligible,
-                node if state.candidate(node).is_some() => Standing::LastKnown,
+                node if state.last_known.contains(&node) => Standing::LastKnown,
                 _ => Standing::Out,
             };
         }
@@ -123,6 +123,12 @@ impl Followers {
 
     pub fn all_in_sync_have(&self, end: Offset) -> bool {
         self.in_sync().all(|it| it.durable >= Some(end))
+    }
+
+    /// The one in sync that has most of the log, and how much; of equals `preferred`.
+    pub fn foremost(&self, preferred: NodeId) -> Option<(NodeId, Offset)> {
+        let reported = self.in_sync().filter_map(|it| Some((it.node, it.durable?)));
+        reported.max_by_key(|(node, durable)| (*durable, *node == preferred))
     }
 
     /// Whether the controller may take that copy for one that has all that was confirmed.

@@ -33,6 +33,8 @@ pub struct Report {
 pub enum FromFollower {
     /// In the place of any earlier one for the partition.
     Subscribe(Position),
+    /// The same of a damaged log. It would drop this much, and does so when the leader has read all of that in its own.
+    AskRefill(Span),
     /// The log is durable up to here.
     Acknowledge(Offset),
     Cancel,
@@ -43,6 +45,12 @@ pub enum FromFollower {
 pub struct Position {
     pub end: LogEnd,
     pub high_watermark: Offset,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct Span {
+    pub from: Offset,
+    pub end: Offset,
 }
 
 pub type Delivery = Vec<(Ticket, FromLeader)>;
@@ -65,6 +73,8 @@ pub enum Cut {
     Diverged(LogEnd),
     /// The leader's log does not reach back to the follower's, and begins here.
     StartOver(Offset),
+    /// The leader can give back what the follower has from here on.
+    Refill(Offset),
 }
 
 #[cfg(test)]

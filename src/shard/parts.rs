@@ -98,9 +98,7 @@ impl Parts {
         let cutter = Cutter::new(&context, &table, &hosting, &truncator);
         let feeds = Feeds::new(&context, &table, &syncer);
         let sources = Sources::new(&context, &table, &intake, &cutter, &feeds);
-        let review = Review::new(
-            &context, &table, &replies, &syncer, &retention, &cutter, &feeds,
-        );
+        let review = Review::new(&context, &table, &replies, &syncer, &retention, &feeds);
         Rc::new(Self {
             context,
             table,

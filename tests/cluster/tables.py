@@ -131,17 +131,19 @@ def a_copy_that_lacks_records_leads_only_where_the_operator_says_so(cluster, _re
         expect_row(p0, "abce", "abce", "abce")
 
 
-def a_damaged_copy_is_filled_again_and_costs_the_others_nothing(cluster, _relay):
-    p0 = with_abc(cluster, "damaged")
-    cluster.script("stop", 1)
-    with open(p0.segment(1), "r+b") as file:
-        file.seek(2 * len(batch("a")) - 2)
-        file.write(b"X")
-    expect_row(p0, "aXc", "abc", "abc")
-    cluster.script("restart", 1)
-    expect_row(p0, "abc", "abc", "abc")
-    until("it leads again", lambda: elect_preferred(cluster.clients[2]) or p0.state(1).leader == 1)
-    expect_consumed(p0, 1, "abc")
+def a_leader_stays_where_its_successor_lacks_what_acks_1_has_confirmed(cluster, relay):
+    p0 = Replicated(cluster, "lagging", replicas=(2, 1))
+    cluster.script("stop", 2)
+    cluster.script("restart", 2)
+    assert p0.await_isr(1, 2) == 1
+    epoch, relay.deaf = p0.state(1).epoch, {2}
+    p0.confirm(1, "a", acks=1)
+    elect_preferred(cluster.clients[3])
+    until("the hand-over ends", lambda: p0.state(1).epoch > epoch)
+    assert p0.state(1).leader == 1
+    relay.deaf = set()
+    until("it hands over", lambda: elect_preferred(cluster.clients[3]) or p0.state(2).leader == 2)
+    expect_consumed(p0, 2, "a")
 
 
 def who_pretends_on_the_client_port_to_be_a_replica_or_a_controller_moves_nothing(cluster, relay):
@@ -164,6 +166,6 @@ CHECKS = [
     writes_are_refused_with_two_of_three_down,
     a_silent_leader_is_replaced_step_by_step,
     a_copy_that_lacks_records_leads_only_where_the_operator_says_so,
-    a_damaged_copy_is_filled_again_and_costs_the_others_nothing,
+    a_leader_stays_where_its_successor_lacks_what_acks_1_has_confirmed,
     who_pretends_on_the_client_port_to_be_a_replica_or_a_controller_moves_nothing,
 ]

@@ -27,6 +27,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (2752, "a deleted directory lost its id before its name"),
     (3012, "the same as 1224"),
     (1_009_812_499, "a roll by age named a segment too early"),
+    (1_403_247_863, "a read outlasted its leader"),
 ];
 
 /// The same of `--cluster`.
@@ -37,7 +38,14 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
 ];
 
 /// The same of `--copies`.
-pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[];
+pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
+    (56, "the checker judged by an old image"),
+    (209, "the scenario harmed the only copy in sync"),
+    (525, "the same as 209"),
+    (1135, "a coordinator that had withdrawn told old offsets"),
+    (1394, "the same as 1135"),
+    (1504, "the same as 1135"),
+];
 
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];

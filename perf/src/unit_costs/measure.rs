@@ -41,6 +41,8 @@ const FILL_DURATIONS: u32 = 2;
 /// A read of which less came from the disk tells little of reading cold.
 const COLD_FROM: f64 = 0.9;
 
+/// The kernel tells CPU time in such steps. What is lost in the noise of a run is taken to cost one; the check says whether that will do.
+const CPU_SEEN_S_MIN: f64 = 0.01;
 /// Others that used more of the machine may have changed the costs.
 const OTHERS_NOTED: f64 = 0.1;
 
@@ -235,7 +237,8 @@ fn fit_over(
         .iter()
         .map(|stretch| Point {
             amounts: amounts(&stretch.load()),
-            cost: stretch.broker_cores - known.cores(&stretch.load()),
+            cost: (stretch.broker_cores - known.cores(&stretch.load()))
+                .max(CPU_SEEN_S_MIN / stretch.seconds),
         })
         .collect();
     fit(&points).ok_or_else(|| UnitCostsError::NotValid {

@@ -1,7 +1,7 @@
 use crate::controller::command::Election;
 use crate::controller::error::ElectionError;
 use crate::metadata::{MetadataImage, Partition};
-use crate::model::{Offset, TopicPartition};
+use crate::model::TopicPartition;
 
 /// What the partition becomes.
 pub(super) fn plan(
@@ -21,20 +21,9 @@ pub(super) fn plan(
             _ => Err(ElectionError::PreferredNotInSync),
         },
         (Election::Unclean, Some(_)) => Err(ElectionError::NotNeeded),
-        (Election::Unclean, None) => {
-            let serving = before
-                .replicas
-                .iter()
-                .rev()
-                .filter(|it| image.nodes().serves(**it));
-            let told = serving.map(|it| (before.candidate(*it).and_then(|it| it.end), *it));
-            let (end, leader) = told
-                .max_by_key(|(end, _)| *end)
-                .ok_or(ElectionError::NoCandidate)?;
-            Ok(before.changed(|it| {
-                it.set_unclean_leader(leader, end.map_or(Offset::ZERO, |it| it.offset))
-            }))
-        }
+        (Election::Unclean, None) => before
+            .after_unclean_election(image.nodes())
+            .ok_or(ElectionError::NoCandidate),
         (Election::Next, Some(leader)) => {
             let after = before.isr.iter().skip_while(|it| **it != leader).nth(1);
             Ok(before.changed(|it| it.set_leader(after.or(before.isr.first()).copied())))

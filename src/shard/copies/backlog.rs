@@ -2,16 +2,28 @@
 //! pushes no tail out of the cache.
 
 use crate::io::blocking;
-use crate::model::Offset;
-use crate::model::limits::READ_BLOCK_BYTES;
+use crate::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use crate::model::{FilePosition, Offset};
+use crate::record::RecordBatchHeader;
 use crate::replication::gapless::Gapless;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::storage::cleaner;
 use crate::storage::log::ReadPlan;
 use crate::storage::reading::batch_selection::Wanted;
+use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
-use crate::storage::reading::reader::{ReadError, read_batches};
+use crate::storage::reading::reader::read_batches;
+
+/// Where a new copy begins: with a batch, at the log's start or before it.
+pub fn first_offset(partition: &HostedPartition) -> Offset {
+    partition
+        .replica
+        .borrow()
+        .log()
+        .base()
+        .max(partition.health.readable_from())
+}
 
 /// About a block of batches from `from` on, which lies in what is written. `None`: not now; damage has been reported.
 pub async fn read(
@@ -19,6 +31,52 @@ pub async fn read(
     partition: &HostedPartition,
     from: Offset,
 ) -> Option<Gapless> {
+    let (run, end) = read_stored(context, partition, from).await?;
+    let made = Gapless::of(&run, from, end, partition.replica.borrow().log().epochs());
+    if let Some(made) = made
+        && (!made.had_gap || was_compacted(partition).await?)
+    {
+        return Some(made);
+    }
+    let start = partition.replica.borrow().log().start();
+    if from >= start {
+        partition.report_damage(from, context);
+    } else {
+        partition
+            .health
+            .set_readable_from(batch_of(context, partition, start).await?);
+    }
+    None
+}
+
+/// Where the batch begins that holds `offset`; `offset` where none does, or none reads.
+pub async fn batch_of(
+    context: &ShardContext,
+    partition: &HostedPartition,
+    offset: Offset,
+) -> Option<Offset> {
+    if offset == partition.replica.borrow().log().written().offset {
+        return Some(offset);
+    }
+    let (run, _) = read_stored(context, partition, offset).await?;
+    let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+    let header = run
+        .cursor()
+        .copy_at(run.start(), &mut bytes)
+        .then(|| RecordBatchHeader::from_array(&bytes));
+    Some(
+        header
+            .and_then(Result::ok)
+            .map_or(offset, |it| it.base_offset.min(offset)),
+    )
+}
+
+/// With the end of their segment. There are none where the log is damaged.
+async fn read_stored(
+    context: &ShardContext,
+    partition: &HostedPartition,
+    from: Offset,
+) -> Option<(ByteRun, Offset)> {
     let (plan, end) = {
         let replica = partition.replica.borrow();
         let (log, written) = (replica.log(), replica.log().written().offset);
@@ -38,6 +96,7 @@ pub async fn read(
                 .map_or(written, |it| it.next_offset()),
         )
     };
+
     let run = match plan {
         ReadPlan::Memory { run, .. } => Some(run),
         ReadPlan::Nothing | ReadPlan::Corrupt { .. } => None,
@@ -46,23 +105,17 @@ pub async fn read(
             match read_batches(read, context.read_ahead()).await {
                 _ if context.files().is_retired(key) => return None,
                 Ok(run) => Some(run),
-                Err(ReadError::Corrupt { .. }) => None,
+                Err(error) if error.shortage().is_some() => return None,
                 Err(error) => {
-                    tracing::debug!(%error, "batches for a copy were not read");
-                    return None;
+                    if partition.health.damage().is_none() {
+                        tracing::warn!(%error, "batches for a copy were not read");
+                    }
+                    None
                 }
             }
         }
     };
-    let made =
-        run.and_then(|it| Gapless::of(&it, from, end, partition.replica.borrow().log().epochs()));
-    if let Some(made) = made
-        && (!made.had_gap || was_compacted(partition).await?)
-    {
-        return Some(made);
-    }
-    partition.report_damage(from, context);
-    None
+    Some((run.unwrap_or(ByteRun::starting_at(FilePosition::ZERO)), end))
 }
 
 async fn was_compacted(partition: &HostedPartition) -> Option<bool> {

@@ -8,7 +8,7 @@ use crate::io::event::Signal;
 use crate::io::executor;
 use crate::io::turns::Turn;
 use crate::model::{LeaderEpoch, Offset};
-use crate::peer::copy_message::Cut;
+use crate::peer::copy_message::{Cut, Span};
 use crate::replication::divergence;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -71,27 +71,22 @@ impl Cutter {
                     divergence::cut_at(log.epochs(), log.start()..log.end().offset, common)
                         .map_or(Left::NothingAt(Offset::ZERO), Left::Below)
                 }
+                Cut::Refill(from) if from > log.start() => Left::Below(from),
+                Cut::Refill(_) => Left::NothingAt(Offset::ZERO),
                 Cut::StartOver(at) => Left::NothingAt(at.max(Offset::ZERO)),
             },
         );
     }
 
-    /// The segment that holds `from` goes, with all after it. Nobody may count on the copy.
-    pub fn cut_damage(&self, partition: &Rc<HostedPartition>, from: Offset) {
+    /// What has to go for damage at `offset`: its segment, with all after it.
+    pub fn span_of_damage(partition: &HostedPartition, offset: Offset) -> Span {
         let replica = partition.replica.borrow();
-        let (log, from) = (replica.log(), from.min(replica.log().end().offset.plus(-1)));
-        let segment = log
-            .sealed()
-            .find(from)
-            .map_or(log.active().base_offset(), |it| it.base_offset());
-        self.order(
-            partition,
-            if segment > log.start() {
-                Left::Below(segment)
-            } else {
-                Left::NothingAt(Offset::ZERO)
-            },
-        );
+        let (log, end) = (replica.log(), replica.log().end().offset);
+        let segment = log.sealed().find(offset.min(end.plus(-1)));
+        Span {
+            from: segment.map_or(log.active().base_offset(), |it| it.base_offset()),
+            end,
+        }
     }
 
     fn order(&self, partition: &Rc<HostedPartition>, left: Left) {
@@ -166,7 +161,8 @@ impl Cutter {
                 .on_setback(false, self.context.clock().monotonic());
             if matches!(why, NotTruncated::Failed(why) if !matches!(why, TruncationError::File(_)))
             {
-                open.report_damage(Offset::ZERO, &self.context);
+                let start = open.replica.borrow().log().start();
+                open.report_damage(start, &self.context);
             }
         }
         if let Some(damage) = before.health.damage()

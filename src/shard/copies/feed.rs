@@ -21,6 +21,7 @@ use crate::shard::attention::Attention;
 use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
 use crate::shard::copies::outbox::Outbox;
+use crate::shard::copies::refills::{Checked, Refills};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::write::syncer::Syncer;
@@ -38,6 +39,7 @@ pub struct Feed {
     /// Asked for in an epoch, or by a life of the follower, of which this shard does not know yet.
     early: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
     subscriptions: RefCell<FxHashMap<TopicPartition, Subscription>>,
+    refills: Refills,
     window: Rc<Window>,
     outbox: RefCell<Outbox>,
     live: Rc<Attention>,
@@ -76,6 +78,7 @@ impl Feed {
             follower,
             early: RefCell::default(),
             subscriptions: RefCell::default(),
+            refills: Refills::default(),
             window: Rc::default(),
             outbox: RefCell::default(),
             live: Rc::default(),
@@ -120,7 +123,7 @@ impl Feed {
             for (ticket, item) in report.items {
                 self.take(ticket, item)?;
             }
-            if self.early.borrow().len() > PARTITIONS_PER_CLUSTER_MAX
+            if self.early.borrow().len() + self.refills.count() > PARTITIONS_PER_CLUSTER_MAX
                 || self.outbox.borrow().overflows()
             {
                 return Err(Refusal::body("more subscriptions than there are partitions").into());
@@ -142,6 +145,11 @@ impl Feed {
                 self.cancel(id);
                 self.early.borrow_mut().insert(id, (ticket, position));
                 self.judge(id);
+            }
+            FromFollower::AskRefill(span) => {
+                self.cancel(id);
+                self.refills.ask(ticket, span);
+                self.behind.call(id);
             }
             FromFollower::Acknowledge(durable) => {
                 if let Some(it) = self
@@ -189,14 +197,15 @@ impl Feed {
         let log = replica.log();
         let verdict = divergence::judge(
             log.epochs(),
-            log.base()..log.end().offset,
+            backlog::first_offset(&partition)..log.end().offset,
             position,
             leader.followers().may_be_elected(node),
         );
         drop(replica);
         match verdict {
             Verdict::LeaderLacks(from) => {
-                partition.report_damage(from, &self.context);
+                let start = partition.replica.borrow().log().start();
+                partition.report_damage(from.max(start), &self.context);
                 return;
             }
             Verdict::Cut(cut) => self.outbox.borrow_mut().push_cut(ticket, cut),
@@ -235,6 +244,7 @@ impl Feed {
     }
 
     fn cancel(&self, id: TopicPartition) {
+        self.refills.cancel(id);
         self.early.borrow_mut().remove(&id);
         if let Some(it) = self.subscriptions.borrow_mut().remove(&id) {
             self.end(it);
@@ -312,6 +322,7 @@ impl Feed {
                 .then(|| self.behind.take())
                 .flatten()
             {
+                Some(id) if self.refills.has(id) => self.check_refill(id).await,
                 Some(id) => {
                     let is_sent = self.send_backlog(id).await.is_some();
                     if !is_sent {
@@ -327,6 +338,23 @@ impl Feed {
         }
     }
 
+    async fn check_refill(&self, id: TopicPartition) {
+        let checked = async {
+            self.refills
+                .check(&self.context, &*self.table.get(id)?)
+                .await
+        };
+        match checked.await {
+            None => drop(self.deferred.borrow_mut().insert(id)),
+            Some(Checked::InPart) => self.behind.call(id),
+            Some(Checked::Wholly(ticket, cut)) => {
+                self.outbox.borrow_mut().push_cut(ticket, cut);
+                self.live.wake();
+            }
+        }
+        executor::yield_if_needed().await;
+    }
+
     async fn send_backlog(&self, id: TopicPartition) -> Option<()> {
         let (ticket, partition, from) = {
             let mut subscriptions = self.subscriptions.borrow_mut();
@@ -338,7 +366,7 @@ impl Feed {
             }
             (it.ticket, it.partition.clone(), it.next)
         };
-        let base = partition.replica.borrow().log().base();
+        let base = backlog::first_offset(&partition);
         if from < base {
             self.cancel(id);
             self.outbox
@@ -384,6 +412,7 @@ impl Feed {
             {
                 Some(it) if it.lane == Lane::Backlog => self.behind.call(id),
                 Some(it) => self.tell(it, None),
+                None if self.refills.has(id) => self.behind.call(id),
                 None => {}
             }
         }

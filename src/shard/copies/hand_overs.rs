@@ -19,7 +19,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 
-/// How long a leader waits for its followers to have everything. After that it hands over all the same.
+/// How long a leader waits for its followers to have everything. After that it stays, unless its successor has or its broker stops.
 const DRAIN_MAX: Duration = Duration::from_secs(1);
 
 /// How long a broker that stops waits for its successors.
@@ -109,10 +109,36 @@ impl HandOvers {
         if state.successor.is_some() || self.is_leaving.get() {
             self.begin(partition, state.successor);
         }
-        let hand_over = partition.replica.borrow().leader().ok()?.hand_over()?;
-        let is_time = is_drained(partition)
-            || self.context.clock().monotonic().since(hand_over.since) >= DRAIN_MAX;
-        is_time.then_some(Wish::HandOver(hand_over.to?))
+        let replica = partition.replica.borrow();
+        let leader = replica.leader().ok()?;
+        let hand_over = leader.hand_over()?;
+
+        let to = hand_over.to.filter(|_| self.is_time(partition))?;
+        Some(Wish::HandOver(match leader.followers().foremost(to) {
+            foremost if self.is_leaving.get() => foremost.map_or(to, |(node, _)| node),
+            foremost if foremost == Some((to, replica.log().end().offset)) => to,
+            _ => self.context.me(),
+        }))
+    }
+
+    /// A leader hands over first, since it may be the last to learn that it has withdrawn. If it does not after all, it succeeds itself.
+    pub fn may_withdraw(&self, partition: &Rc<HostedPartition>) -> bool {
+        self.begin(partition, Some(self.context.me()));
+        partition.leader_epoch().is_err()
+            || partition.check_usable().is_err()
+            || self.is_time(partition)
+    }
+
+    fn is_time(&self, partition: &HostedPartition) -> bool {
+        let begun = partition
+            .replica
+            .borrow()
+            .leader()
+            .ok()
+            .and_then(|it| it.hand_over());
+        begun.is_some_and(|it| {
+            is_drained(partition) || self.context.clock().monotonic().since(it.since) >= DRAIN_MAX
+        })
     }
 
     /// Does nothing unless the copy leads, and has not begun already.

@@ -4,13 +4,15 @@
 //! sources        which leading shards this one follows, and a connection to each
 //!   source         one of them: subscribes, appends what arrives, acknowledges what is durable
 //!     arrivals       batches off the socket, large ones in place
-//!   cutter         truncates where the leader says so, or the log is damaged
+//!   cutter         truncates where the leader says so
 //! feeds          the connections of followers
 //!   feed           one of them: sends the chunks that are being written, and counts acknowledgements
 //!     backlog        what memory no longer holds
+//!     refills        whether a damaged follower can have back what it would drop
 //!     outbox         what waits for the socket
 //! review         who is in sync, who waits in vain, what is to be asked of the controller
 //!   hand_overs     leaders that make way
+//!   vacancies      partitions that nobody leads
 //!   petitions      asks it
 //! scrubber       looks for damage in what a start has found
 //! ```
@@ -26,7 +28,9 @@ pub(super) mod feeds;
 pub(super) mod hand_overs;
 mod outbox;
 mod petitions;
+mod refills;
 pub(super) mod review;
 pub(super) mod scrubber;
 mod source;
 pub(super) mod sources;
+mod vacancies;

@@ -10,10 +10,10 @@ use crate::model::TopicPartition;
 use crate::partition::leader::Acks;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::cutter::Cutter;
 use crate::shard::copies::feeds::Feeds;
 use crate::shard::copies::hand_overs::HandOvers;
 use crate::shard::copies::petitions::Petitions;
+use crate::shard::copies::vacancies::Vacancies;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
@@ -28,7 +28,7 @@ pub struct Review {
     replies: Rc<Replies>,
     syncer: Rc<Syncer>,
     retention: Rc<Retention>,
-    cutter: Rc<Cutter>,
+    vacancies: Vacancies,
     feeds: Rc<Feeds>,
     petitions: Rc<Petitions>,
     hand_overs: Rc<HandOvers>,
@@ -41,7 +41,6 @@ impl Review {
         replies: &Rc<Replies>,
         syncer: &Rc<Syncer>,
         retention: &Rc<Retention>,
-        cutter: &Rc<Cutter>,
         feeds: &Rc<Feeds>,
     ) -> Rc<Self> {
         Rc::new(Self {
@@ -50,7 +49,7 @@ impl Review {
             replies: replies.clone(),
             syncer: syncer.clone(),
             retention: retention.clone(),
-            cutter: cutter.clone(),
+            vacancies: Vacancies::new(context.me()),
             feeds: feeds.clone(),
             petitions: Petitions::new(context),
             hand_overs: HandOvers::new(context, table),
@@ -79,6 +78,7 @@ impl Review {
 
             self.context.renew_lease();
             self.hand_overs.balance();
+            self.vacancies.forget_filled(&self.context.newest_image());
             let mut replicated = self.table.all();
             replicated.retain(|it| it.is_replicated.get());
 
@@ -103,57 +103,50 @@ impl Review {
             return;
         };
         let (nodes, me) = (image.nodes(), self.context.me());
+        let is_dispensable = state.can_do_without(me, nodes);
         let (wish, withdraws) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
+                partition
+                    .health
+                    .forget_damage_below(partition.replica.borrow().log().start());
                 let wish = match state.leader {
-                    None => self.candidacy(&partition, state),
+                    None => self.vacancies.wish(
+                        &partition,
+                        state,
+                        nodes,
+                        self.context.clock().monotonic(),
+                    ),
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,
                 };
-                (wish, self.withdraws(&partition, state))
+                let withdraws = self.withdraws(&partition, state)
+                    && is_dispensable
+                    && self.hand_overs.may_withdraw(&partition);
+                (wish, withdraws)
             }
             None => (
                 None,
-                state.is_electable(me)
+                is_dispensable
+                    && state.is_electable(me)
                     && !matches!(self.table.led(id), Err(PartitionError::NotLeader)),
             ),
         };
-        let withdrawal = (withdraws && state.can_do_without(me, nodes)).then_some(Wish::Withdraw);
+        let withdrawal = withdraws.then_some(Wish::Withdraw);
         self.petitions.set(id, state, nodes, withdrawal.or(wish));
     }
 
-    /// Whether somebody counts on the copy who should not. A damaged one on which nobody does is cut.
+    /// Whether somebody counts on the copy who should not.
     fn withdraws(&self, partition: &Rc<HostedPartition>, state: &Partition) -> bool {
         let is_electable = state.is_electable(self.context.me());
         match partition.health.damage() {
-            Some(damage) if is_electable || state.leader_epoch <= damage.found_in => true,
-            Some(damage) => {
-                self.cutter.cut_damage(partition, damage.from);
-                false
-            }
+            Some(damage) => damage.is_counted_on(state, self.context.me()),
             None if partition.check_usable().is_err() => {
                 partition.streams.call();
                 is_electable
             }
             None => is_electable && partition.health.is_full(self.context.clock().monotonic()),
         }
-    }
-
-    fn candidacy(&self, partition: &HostedPartition, state: &Partition) -> Option<Wish> {
-        let replica = partition.replica.borrow();
-        // Writes may be under way; on a disk that has failed they never end, and what it holds is known after a restart.
-        partition
-            .check_usable()
-            .ok()
-            .filter(|()| replica.durable_end() == replica.log().end().offset)?;
-        let damage = partition.health.damage();
-        let end = damage.map_or(replica.log_end(), |it| replica.end_before(it.from));
-        if partition.config.get().unclean_leader_election && damage.is_none() {
-            return Some(Wish::TakeOver(end));
-        }
-        let is_asked = state.elr.is_empty() && state.candidate(self.context.me())?.end.is_none();
-        is_asked.then_some(Wish::Stand(end))
     }
 
     fn lead(
@@ -192,6 +185,9 @@ impl Review {
         let Ok(leader) = replica.leader_mut() else {
             return;
         };
+        for held in leader.take_acks(Acks::Leader, |it| !it.is_appended() && it.is_late(now)) {
+            self.replies.refuse(held, PartitionError::NotLeader);
+        }
         let (tokens, why) = match partition.check_lease(&self.context) {
             Err(why) => (
                 [Acks::Leader, Acks::All]

@@ -7,11 +7,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
-use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::model::{Offset, TopicPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
 use crate::shard::hosted::table::PartitionTable;
+
+/// The pause when no log can be read: each is not open, or damaged where it is to go on.
+const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
 
 pub struct Scrubber {
     context: Rc<ShardContext>,
@@ -35,40 +37,47 @@ impl Scrubber {
     pub async fn run(mut self) {
         let bytes_per_second = self.context.config().replication.scrub_bytes_per_second as f64
             / f64::from(self.context.router().shard_count());
+        let mut put_off_count = 0;
         while bytes_per_second > 0.0
             && !self.context.is_stopping()
-            && let Some((id, rest)) = self.logs.pop_front()
+            && let Some((id, mut rest)) = self.logs.pop_front()
         {
-            let Some(partition) = self.table.get(id) else {
-                if self.context.image().partition(id).is_some() {
-                    self.put_off(id, rest).await;
-                }
-                continue;
-            };
-            let from = rest.start.max(partition.replica.borrow().log().base());
-            if from >= rest.end.min(partition.replica.borrow().durable_end())
-                || partition.health.damage().is_some_and(|it| it.from <= from)
-            {
-                continue;
+            let read_bytes = self.read(id, &mut rest).await;
+            if !rest.is_empty() && self.context.image().partition(id).is_some() {
+                self.logs.push_back((id, rest));
             }
-            match backlog::read(&self.context, &partition, from)
-                .await
-                .map(|it| (it.next, it.run.len()))
-            {
-                Some((next, size_bytes)) => {
-                    self.logs.push_back((id, next..rest.end));
-                    executor::sleep(Duration::from_secs_f64(
-                        size_bytes as f64 / bytes_per_second,
-                    ))
-                    .await;
+            match read_bytes {
+                Some(bytes) => {
+                    put_off_count = 0;
+                    executor::sleep(Duration::from_secs_f64(bytes as f64 / bytes_per_second)).await;
                 }
-                None => self.put_off(id, rest).await,
+                None if put_off_count < self.logs.len() => {
+                    put_off_count += 1;
+                    executor::yield_if_needed().await;
+                }
+                None => {
+                    put_off_count = 0;
+                    executor::sleep(ALL_PUT_OFF_FOR).await;
+                }
             }
         }
     }
 
-    async fn put_off(&mut self, id: TopicPartition, rest: Range<Offset>) {
-        self.logs.push_back((id, rest));
-        executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+    /// Takes a block off `rest`, and says how many bytes. `None`: not now.
+    async fn read(&self, id: TopicPartition, rest: &mut Range<Offset>) -> Option<usize> {
+        let partition = self.table.get(id)?;
+        *rest = rest.start.max(backlog::first_offset(&partition))
+            ..rest.end.min(partition.replica.borrow().durable_end());
+        if rest.start >= rest.end
+            || partition
+                .health
+                .damage()
+                .is_some_and(|it| it.from <= rest.start)
+        {
+            return None;
+        }
+        let read = backlog::read(&self.context, &partition, rest.start).await?;
+        rest.start = read.next;
+        Some(read.run.len())
     }
 }

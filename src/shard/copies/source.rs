@@ -60,6 +60,7 @@ struct Subscription {
     partition: Rc<HostedPartition>,
     /// The partition's, when it subscribed.
     setback_count: u64,
+    damaged_at: Option<Offset>,
     received: LogEnd,
     acknowledged: Offset,
 }
@@ -208,23 +209,28 @@ impl Source {
         };
         let high_watermark = partition.replica.borrow().high_watermark();
         let it = subscription.insert(self.subscribe(partition)?);
-        Some((
-            it.ticket,
-            FromFollower::Subscribe(Position {
+        let asked = match it.damaged_at {
+            None => FromFollower::Subscribe(Position {
                 end: it.received,
                 high_watermark,
             }),
-        ))
+            Some(offset) => FromFollower::AskRefill(Cutter::span_of_damage(&it.partition, offset)),
+        };
+        Some((it.ticket, asked))
     }
 
     /// Only when all that it was sent before is durable: so no stalling disk is sent one window after the other.
     fn subscribe(&self, partition: Rc<HostedPartition>) -> Option<Subscription> {
         let replica = partition.replica.borrow();
         let (role, end, health) = (replica.follower()?, replica.log_end(), &partition.health);
-        let is_sound = health.is_ready(self.context.clock().monotonic())
-            && health.damage().is_none()
+        let image = self.context.newest_image();
+        let state = image.partition(partition.partition)?;
+        let is_ready = health.is_ready(self.context.clock().monotonic())
+            && !health
+                .damage()
+                .is_some_and(|it| it.is_counted_on(state, self.context.me()))
             && partition.check_usable().is_ok();
-        if !is_sound
+        if !is_ready
             || replica.durable_end() < end.offset
             || partition.parked.first_extent().is_some()
         {
@@ -248,6 +254,7 @@ impl Source {
                 number,
             },
             setback_count: health.setback_count(),
+            damaged_at: health.damage().map(|it| it.from),
             received: end,
             acknowledged: end.offset,
             partition: partition.clone(),
@@ -347,7 +354,7 @@ impl Subscription {
             .follower()
             .is_some_and(|it| it.epoch() == self.ticket.leader_epoch)
             && health.setback_count() == self.setback_count
-            && health.damage().is_none()
+            && health.damage().map(|it| it.from) == self.damaged_at
             && self.partition.check_usable().is_ok()
     }
 }

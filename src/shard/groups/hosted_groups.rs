@@ -161,7 +161,7 @@ impl HostedGroups {
     pub fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
         match self.phase.get() {
             // Another coordinator may have taken later commits.
-            Phase::Serving if self.partition.check_lease(&self.context).is_err() => self
+            Phase::Serving if self.partition.may_be_replaced(&self.context) => self
                 .context
                 .router()
                 .fill(slot, Err(GroupError::NotCoordinator)),

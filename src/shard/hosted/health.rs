@@ -4,7 +4,8 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use crate::io::clock::Monotonic;
-use crate::model::{LeaderEpoch, Offset};
+use crate::metadata::Partition;
+use crate::model::{LeaderEpoch, NodeId, Offset};
 
 /// After a setback a copy subscribes again no sooner.
 const REST: Duration = Duration::from_millis(500);
@@ -12,6 +13,7 @@ const REST: Duration = Duration::from_millis(500);
 #[derive(Debug, Default)]
 pub struct Health {
     damage: Cell<Option<Damage>>,
+    readable_from: Cell<Offset>,
     setback_count: Cell<u64>,
     rests_until: Cell<Monotonic>,
     is_full: Cell<bool>,
@@ -23,6 +25,13 @@ pub struct Damage {
     pub from: Offset,
     /// Up to this one a leader may count on what the copy has acknowledged.
     pub found_in: LeaderEpoch,
+}
+
+impl Damage {
+    /// Whether the controller or a leader still takes the copy of `me` for sound.
+    pub fn is_counted_on(self, state: &Partition, me: NodeId) -> bool {
+        state.is_electable(me) || state.leader_epoch <= self.found_in
+    }
 }
 
 impl Health {
@@ -38,6 +47,21 @@ impl Health {
             ..it
         })));
         before.is_none()
+    }
+
+    /// What is deleted does no harm. Damage further on is found again.
+    pub fn forget_damage_below(&self, log_start: Offset) {
+        self.damage
+            .update(|it| it.filter(|it| it.from >= log_start));
+    }
+
+    /// Deleted records before this batch, which a segment still holds, do not read.
+    pub fn set_readable_from(&self, batch: Offset) {
+        self.readable_from.set(batch);
+    }
+
+    pub fn readable_from(&self) -> Offset {
+        self.readable_from.get()
     }
 
     /// Batches that it was sent were dropped, which ends its subscription.

@@ -162,6 +162,17 @@ impl HostedPartition {
             .ok_or(PartitionError::NotLeader)
     }
 
+    /// Whether another broker may lead it by now: for this one's silence, or at its own wish.
+    pub fn may_be_replaced(&self, context: &ShardContext) -> bool {
+        self.check_lease(context).is_err()
+            || self.is_replicated.get()
+                && self
+                    .replica
+                    .borrow()
+                    .leader()
+                    .is_ok_and(|it| it.hand_over().is_some())
+    }
+
     /// Its log is not what was written, at the offset `from`. Says whether another copy will serve in its place and refill it.
     pub fn report_damage(&self, from: Offset, context: &ShardContext) -> bool {
         let image = context.newest_image();
@@ -176,7 +187,7 @@ impl HostedPartition {
             found_in: state.leader_epoch,
         }) {
             context.metrics().count(Counter::DamagedCopies, 1);
-            tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "a copy is damaged: it is refilled once another one leads");
+            tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "a copy is damaged: it is refilled once a sound one leads");
             context.reviews().call(self.partition);
             self.streams.call();
         }

@@ -355,12 +355,17 @@ impl Reader {
                 .record_stage(FETCH, Stage::Disk, read_ns);
         }
         match end {
+            // Only a leader can tell a high watermark with them.
+            Ok(()) if partition.leader_epoch().is_err() => {
+                progress.add(Err(PartitionError::NotLeader))
+            }
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
                 progress.add(Ok(done(&partition.replica.borrow(), got)));
             }
-            Err(ReadError::Corrupt { .. })
-                if partition.report_damage(wanted.offset, &self.context) =>
+            Err(error)
+                if error.shortage().is_none()
+                    && partition.report_damage(wanted.offset, &self.context) =>
             {
                 progress.add(Err(PartitionError::NotLeader))
             }
@@ -551,6 +556,17 @@ mod tests {
             };
             let (read, ()) = future::zip(shard.offsets(&partition, 0), swap_fails).await;
             assert!(matches!(read, Err(PartitionError::LogDirOffline(_))));
+        });
+    }
+
+    #[test]
+    fn a_read_that_outlasts_its_leader_is_sent_to_the_next() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 6).await;
+            let resigns = async { drop(partition.replica.borrow_mut().resign()) };
+            let (read, ()) = future::zip(shard.offsets(&partition, 0), resigns).await;
+            assert!(matches!(read, Err(PartitionError::NotLeader)));
         });
     }
 }

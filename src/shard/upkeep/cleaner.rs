@@ -286,7 +286,7 @@ impl Cleaner {
                 files: self.context.files(),
                 pool: self.context.pool(),
                 index_interval_bytes: config.index_interval_bytes,
-                judging: self.context.judging_time(),
+                judging: self.time_for_tombstones(partition),
                 stamping: self.context.stamping_time(),
                 delete_retention_ms: config.delete_retention_ms,
                 bounds: self.context.inflate_bounds().kept_in(CLEANED_BATCH_WINDOWS),
@@ -324,6 +324,14 @@ impl Cleaner {
             self.note_cleaned(partition, first_dirty).await?;
         }
         Ok(())
+    }
+
+    /// None is due while a copy is away: it may have the value, and would never learn that it was deleted.
+    fn time_for_tombstones(&self, partition: &HostedPartition) -> TimestampMs {
+        match self.context.newest_image().partition(partition.partition) {
+            Some(state) if state.isr.len() < state.replicas.len() => TimestampMs::NONE,
+            _ => self.context.judging_time(),
+        }
     }
 
     /// Counts what a cleaning did, keeps it waiting, and ends it where it may not go on.
@@ -375,6 +383,7 @@ impl Cleaner {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::model::NodeId;
     use crate::shard::test_shard::TestShard;
 
     const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact")];
@@ -412,6 +421,19 @@ mod tests {
             shard.pass(20).await;
             shard.parts.cleaner.round().await;
             assert_eq!(shard.figures.counter(Counter::CleanerRuns), 1);
+        });
+    }
+
+    #[test]
+    fn no_tombstone_is_due_while_a_copy_is_away() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", COMPACT).await;
+            let time = || shard.parts.cleaner.time_for_tombstones(&partition);
+            assert_eq!(time(), shard.parts.context.judging_time());
+            shard
+                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
+                .await;
+            assert_eq!(time(), TimestampMs::NONE);
         });
     }
 }

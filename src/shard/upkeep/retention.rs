@@ -122,9 +122,14 @@ impl Retention {
         }
         let start = {
             let replica = partition.replica.borrow();
-            let end = replica
-                .settled_high_watermark()
-                .ok_or(PartitionError::OffsetNotAvailable)?;
+            let end = match before {
+                DeleteBefore::Offset(offset) if offset <= replica.high_watermark() => {
+                    replica.high_watermark()
+                }
+                _ => replica
+                    .settled_high_watermark()
+                    .ok_or(PartitionError::OffsetNotAvailable)?,
+            };
             let start = replica.log().start();
             let offset = match before {
                 DeleteBefore::Offset(offset) => offset,

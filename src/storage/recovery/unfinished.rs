@@ -8,38 +8,82 @@ use crate::io::fs::File;
 use crate::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES};
 use crate::record::RecordBatchHeader;
 
-/// Whether the scan of a file of `size_bytes` has ended at damage. Writes are of whole pages into prepared space, so an unfinished batch
-/// has a page that is zeros from where the batch reaches it.
+/// How much is looked at of what should be unwritten.
+const ZEROS_CHECKED_BYTES: u64 = 16 * PAGE_BYTES as u64;
+
+/// Whether the scan of a file of `size_bytes` may have ended at damage. Writes are of whole pages into prepared space: so it has not
+/// where there are only zeros from the last page of the next batch on. Zeros before that may be a record's own.
 pub(super) fn ends_at_damage(
     path: &Path,
     size_bytes: u64,
     end: &ScanEnd,
 ) -> Result<bool, FileError> {
-    let ScanStop::BadBatch(bad) = end.stop else {
+    if matches!(end.stop, ScanStop::EndOfFile | ScanStop::SegmentEnd) {
         return Ok(false);
-    };
+    }
     let file = File::open(path).map_err(FileError::of("open", path))?;
-    let read = |out: &mut [u8], at| {
-        file.read_exact_at(out, at)
+    let read = |at: u64, most_bytes: u64| {
+        let mut bytes = vec![0; most_bytes.min(size_bytes.saturating_sub(at)) as usize];
+        file.read_exact_at(&mut bytes, at)
+            .map(|()| bytes)
             .map_err(FileError::of("read", path))
     };
-    let (mut at, mut page) = (end.position.0, [0; PAGE_BYTES]);
-    let mut batch_bytes = RECORD_BATCH_HEADER_BYTES;
-    if let BadBatch::Crc { .. } = bad {
-        read(&mut page[..batch_bytes], at)?;
-        batch_bytes = RecordBatchHeader::parse(&page).map_or(batch_bytes, |it| it.size_bytes());
-    }
-    while at < size_bytes.min(end.position.0 + batch_bytes as u64) {
-        let page_end = (at + 1).next_multiple_of(PAGE_BYTES as u64);
-        if page_end > size_bytes {
-            break;
+    let at = end.position.0;
+    let batch_bytes = match end.stop {
+        ScanStop::ZeroTail => 1,
+        ScanStop::BadBatch(BadBatch::Crc { .. }) => {
+            RecordBatchHeader::parse(&read(at, RECORD_BATCH_HEADER_BYTES as u64)?)
+                .map_or(RECORD_BATCH_HEADER_BYTES, |it| it.size_bytes())
         }
-        let rest = &mut page[..(page_end - at) as usize];
-        read(rest, at)?;
-        if rest.iter().all(|it| *it == 0) {
-            return Ok(false);
-        }
-        at = page_end;
+        _ => RECORD_BATCH_HEADER_BYTES,
+    };
+    let page_end = (at + batch_bytes as u64).next_multiple_of(PAGE_BYTES as u64);
+    if end.stop != ScanStop::ZeroTail && page_end > size_bytes {
+        return Ok(true);
     }
-    Ok(true)
+    let rest = read(at.max(page_end - PAGE_BYTES as u64), ZEROS_CHECKED_BYTES)?;
+    Ok(rest.iter().any(|it| *it != 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{LeaderEpoch, Offset, TimestampMs};
+    use crate::record::encode::BatchBuilder;
+    use crate::storage::recovery::scan::{ScanStart, scan_file};
+
+    /// Of two batches of three pages each in prepared space.
+    fn is_damage(filling: u8, change: impl FnOnce(&mut [u8])) -> bool {
+        let batch = |offset| {
+            BatchBuilder::new()
+                .base_offset(Offset(offset))
+                .record(TimestampMs(1), None, Some(&[filling; 3 * PAGE_BYTES]))
+                .build()
+        };
+        let mut bytes = [batch(0), batch(1)].concat();
+        bytes.resize(10 * PAGE_BYTES, 0);
+        change(&mut bytes);
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, &bytes).unwrap();
+        let start = ScanStart::of_segment(Offset::ZERO, LeaderEpoch::UNKNOWN);
+        let end = scan_file(file.path(), start, None, |_, _| {}).unwrap();
+        ends_at_damage(file.path(), bytes.len() as u64, &end).unwrap()
+    }
+
+    #[test]
+    fn writes_that_end_at_any_page_are_no_damage() {
+        for page in 0..10 {
+            assert!(
+                !is_damage(7, |it| it[page * PAGE_BYTES..].fill(0)),
+                "{page}"
+            );
+        }
+    }
+
+    #[test]
+    fn zeros_excuse_nothing_where_more_was_written() {
+        assert!(is_damage(7, |it| it[5 * PAGE_BYTES] ^= 1));
+        assert!(is_damage(0, |it| it[100] ^= 1));
+        assert!(is_damage(7, |it| it[..PAGE_BYTES].fill(0)));
+    }
 }

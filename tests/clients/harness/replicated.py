@@ -7,7 +7,7 @@ import time
 from .group_wire import FETCH, METADATA, PRODUCE, Wire, array, blob, int16, int32, int64, string
 from .local_cluster import until
 
-CREATE_TOPICS, INIT_PRODUCER_ID, OFFSET_FOR_LEADER_EPOCH, ELECT_LEADERS = 19, 22, 23, 43
+CREATE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, OFFSET_FOR_LEADER_EPOCH, ELECT_LEADERS = 19, 21, 22, 23, 43
 NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH = 6, 7, 19, 74, 75
 ALL = -1
 HEADER_BYTES = 61
@@ -130,13 +130,18 @@ class Replicated:
         _count, error, _index, found, offset = answer.take(">ihiiq")
         return error, found, offset
 
-    def segment(self, node):
-        return self.cluster.path(node, f"data/{self.topic}-0/{0:020}.log")
+    def delete_before(self, node, offset):
+        """Error code."""
+        answer = self.ask(node, DELETE_RECORDS, 1, self.only(int64(offset)) + int32(10_000))
+        answer.take(">ii"), answer.string()
+        return answer.take(">iiqh")[3]
+
+    def segments(self, node):
+        return sorted(self.cluster.path(node, f"data/{self.topic}-0").glob("*.log"))
 
     def stored(self, node):
-        """Of a short log, from its file."""
+        """Of a short log, from its files."""
         try:
-            with open(self.segment(node), "rb") as file:
-                return values_in(file.read(1 << 16))
+            return [value for path in self.segments(node) for value in values_in(path.read_bytes())]
         except FileNotFoundError:
             return []

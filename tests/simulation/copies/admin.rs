@@ -36,7 +36,7 @@ pub async fn create_topics(load: Rc<Load>) {
             -1,
             -1,
             -1,
-            2,
+            if load.may_have_lone_copy { 2 } else { 3 },
             load.image().nodes().brokers().count() as i16,
         ][up_to(5) as usize];
         new_topic(topic.name())
@@ -89,7 +89,11 @@ async fn step(load: &Load) -> Option<i16> {
         2 => {
             let setting = AlterableConfig::default()
                 .with_name(text("min.insync.replicas"))
-                .with_value(Some((1 + up_to(2)).to_string().into()));
+                .with_value(Some(
+                    (3 - up_to(1 + u64::from(load.may_have_lone_copy)))
+                        .to_string()
+                        .into(),
+                ));
             let resource = AlterConfigsResource::default()
                 .with_resource_type(2)
                 .with_resource_name(text(Topic::ALL[up_to(2) as usize].name()))

@@ -49,6 +49,10 @@ pub struct Load {
     pub era: Cell<u64>,
     /// How often a broker has begun or ceased to serve.
     pub fencing_count: Cell<u64>,
+    /// How often the images were looked at.
+    pub look_count: Cell<u64>,
+    /// Whether topics may have a min.insync of 1.
+    pub may_have_lone_copy: bool,
     /// Nothing but planned changes happens, so that acks=1 loses nothing either.
     pub is_calm: Cell<bool>,
     pub is_over: Cell<bool>,
@@ -56,7 +60,12 @@ pub struct Load {
 }
 
 impl Load {
-    pub fn new(brokers: Range<usize>, clock: Clock, image: Arc<MetadataImage>) -> Self {
+    pub fn new(
+        brokers: Range<usize>,
+        clock: Clock,
+        image: Arc<MetadataImage>,
+        may_have_lone_copy: bool,
+    ) -> Self {
         Self {
             brokers,
             clock,
@@ -65,6 +74,8 @@ impl Load {
             commits: RefCell::default(),
             era: Cell::new(0),
             fencing_count: Cell::new(0),
+            look_count: Cell::new(0),
+            may_have_lone_copy,
             is_calm: Cell::new(false),
             is_over: Cell::new(false),
             counts: RefCell::default(),
@@ -88,6 +99,14 @@ impl Load {
             && self.image.replace(image.clone()).nodes() != image.nodes()
         {
             self.fencing_count.update(|it| it + 1);
+        }
+    }
+
+    /// Completes when the images have been seen that the nodes have now.
+    pub async fn next_look(&self) {
+        let before = self.look_count.get();
+        while self.look_count.get() == before {
+            sleep(Duration::from_millis(5)).await;
         }
     }
 

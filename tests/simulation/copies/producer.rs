@@ -124,8 +124,7 @@ impl Producer {
             if batch.request.acks == -1 {
                 self.learn(&batch, base);
             } else if was_fenced {
-                // Until the image that it may have by now has been seen.
-                sleep(Duration::from_millis(10)).await;
+                load.next_look().await;
                 assert!(
                     load.fencing_count.get() != fencing_count,
                     "a broker acknowledges although it is fenced: {}",

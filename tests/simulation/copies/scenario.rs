@@ -76,6 +76,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         stage.first_broker..stage.machines.len(),
         stage.world.clock(stage.client_host),
         view.image.clone(),
+        stage.rng.random_bool(0.5),
     ));
     let mut scenario = Scenario {
         stage,
@@ -138,10 +139,19 @@ impl Scenario {
     fn watch(&mut self) -> Option<()> {
         let (load, disks, harmed) = (self.load.clone(), self.disks.clone(), self.harmed.clone());
         self.stage.on_step = Some(Box::new(move |world, machines| {
+            let before = load.image();
             machines
                 .iter()
                 .filter_map(|it| it.broker.view())
                 .for_each(|it| load.see(&it.image));
+            load.look_count.update(|it| it + 1);
+            for topic in load
+                .image()
+                .topics()
+                .filter(|it| before.topic_by_id(it.id) != Some(it))
+            {
+                world.tell(format_args!("{} is {:?}", topic.name, topic.partitions));
+            }
             disks.borrow_mut().check(world, &load, |node| {
                 harmed.borrow().contains(&(node.0 as usize))
             })
@@ -157,7 +167,7 @@ impl Scenario {
         let at = aimed_at.map_or(stage.rng.random_range(0..stage.machines.len()), |it| {
             it.0 as usize
         });
-        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..32));
+        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..33));
         stage.world.tell(format_args!("strike {kind} at node {at}"));
         match kind {
             0..4 => stage.kill(at),
@@ -233,6 +243,7 @@ impl Scenario {
             25 => self.restart_in_turn()?,
             26 => self.lose_all_power()?,
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
+            28 => self.damage_all_but_one()?,
             _ => self.harm(at)?,
         }
         Some(())
@@ -300,26 +311,57 @@ impl Scenario {
                     .world
                     .set_disk_faults(host, faults::of_broken_disk(&mut stage.rng));
             }
-            2 => {
-                stage.counts.disk_faults += 1;
-                stage.kill(at);
-                stage.world.with_files(host, |mut files| {
-                    if let Some(it) =
-                        disks::batches(&files, Topic::Kept, 0, None).choose(&mut stage.rng)
-                    {
-                        let within = stage
-                            .rng
-                            .random_range(CRC_COVERS_FROM..it.header.size_bytes());
-                        files.flip_bit(
-                            &disks::segment_path(Topic::Kept, it.segment),
-                            it.position + within as u64,
-                        );
-                    }
-                });
-            }
+            2 => self.flip_bit(at),
             _ => stage.lose_power(at),
         }
+        if self.load.may_have_lone_copy {
+            // The next strike could leave this disk with the only copy in sync.
+            self.stage.pause(2_500)?;
+            self.heal()?;
+        }
         Some(())
+    }
+
+    /// Each in a place of its own, and any of them may be the first to come back.
+    fn damage_all_but_one(&mut self) -> Option<()> {
+        self.settle()?;
+        let replicas = self.load.state(Topic::Kept).replicas;
+        let spared = *replicas.choose(&mut self.stage.rng)?;
+        self.stage.kill(spared.0 as usize);
+        for at in replicas
+            .iter()
+            .filter(|it| **it != spared)
+            .map(|it| it.0 as usize)
+        {
+            self.harmed.borrow_mut().insert(at);
+            self.flip_bit(at);
+        }
+        self.heal()
+    }
+
+    /// Kills the node, and damages a batch that was confirmed.
+    fn flip_bit(&mut self, at: usize) {
+        let (stage, end) = (
+            &mut self.stage,
+            self.load.history(Topic::Kept).borrow().end(),
+        );
+        stage.counts.disk_faults += 1;
+        stage.kill(at);
+        stage
+            .world
+            .with_files(stage.machines[at].host, |mut files| {
+                let mut batches = disks::batches(&files, Topic::Kept, 0, None);
+                batches.retain(|it| it.header.base_offset.0 < end);
+                if let Some(it) = batches.choose(&mut stage.rng) {
+                    let within = stage
+                        .rng
+                        .random_range(CRC_COVERS_FROM..it.header.size_bytes());
+                    files.flip_bit(
+                        &disks::segment_path(Topic::Kept, it.segment),
+                        it.position + within as u64,
+                    );
+                }
+            });
     }
 
     fn lose_all_power(&mut self) -> Option<()> {

@@ -1,0 +1,89 @@
+//! What the damaged copies of one follower shard would drop. The leader reads it in its own log first: that may be damaged too, and then
+//! the follower holds the last sound copy of some records.
+
+use std::cell::RefCell;
+
+use rustc_hash::FxHashMap;
+
+use crate::model::{Offset, TopicPartition};
+use crate::peer::copy_message::{Cut, Span, Ticket};
+use crate::shard::context::ShardContext;
+use crate::shard::copies::backlog;
+use crate::shard::hosted::partition::HostedPartition;
+
+#[derive(Default)]
+pub struct Refills {
+    asked: RefCell<FxHashMap<TopicPartition, Asked>>,
+}
+
+#[derive(Clone, Copy)]
+struct Asked {
+    ticket: Ticket,
+    span: Span,
+    sound_to: Offset,
+}
+
+pub enum Checked {
+    InPart,
+    Wholly(Ticket, Cut),
+}
+
+impl Refills {
+    pub fn ask(&self, ticket: Ticket, span: Span) {
+        self.asked.borrow_mut().insert(
+            ticket.partition,
+            Asked {
+                ticket,
+                span,
+                sound_to: span.from,
+            },
+        );
+    }
+
+    pub fn cancel(&self, id: TopicPartition) {
+        self.asked.borrow_mut().remove(&id);
+    }
+
+    pub fn count(&self) -> usize {
+        self.asked.borrow().len()
+    }
+
+    pub fn has(&self, id: TopicPartition) -> bool {
+        self.asked.borrow().contains_key(&id)
+    }
+
+    /// Reads one more block. `None`: not now.
+    pub async fn check(
+        &self,
+        context: &ShardContext,
+        partition: &HostedPartition,
+    ) -> Option<Checked> {
+        let id = partition.partition;
+        let Asked {
+            ticket,
+            span,
+            sound_to,
+        } = *self.asked.borrow().get(&id)?;
+        if partition.leader_epoch() != Ok(ticket.leader_epoch) {
+            return None;
+        }
+        let from = sound_to.max(backlog::first_offset(partition));
+        if from >= span.end.min(partition.replica.borrow().log().end().offset) {
+            self.cancel(id);
+            return Some(Checked::Wholly(ticket, Cut::Refill(span.from)));
+        }
+        // The logs may have parted, so that a batch of the follower's begins within one of the leader's.
+        let from = if from == span.from {
+            backlog::batch_of(context, partition, from).await?
+        } else {
+            from
+        };
+        let read = backlog::read(context, partition, from).await?;
+        self.asked
+            .borrow_mut()
+            .get_mut(&id)
+            .filter(|it| it.ticket == ticket)?
+            .sound_to = read.next;
+        Some(Checked::InPart)
+    }
+}

@@ -1,0 +1,76 @@
+//! Partitions that nobody leads: their copies tell the controller how far they reach, and the operator what is waited for.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+
+use crate::io::clock::Monotonic;
+use crate::metadata::{MetadataImage, Nodes, Partition, Wish};
+use crate::model::{NodeId, TopicPartition};
+use crate::shard::hosted::partition::HostedPartition;
+
+/// How long an unclean election waits for copies that tell nothing, as on a disk that has failed. Then the operator is told, too.
+const OTHERS_AWAITED: Duration = Duration::from_secs(2);
+
+pub struct Vacancies {
+    me: NodeId,
+    /// `None` once that time is over.
+    since: RefCell<FxHashMap<TopicPartition, Option<Monotonic>>>,
+}
+
+impl Vacancies {
+    pub fn new(me: NodeId) -> Self {
+        Self {
+            me,
+            since: RefCell::default(),
+        }
+    }
+
+    pub fn wish(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+        nodes: &Nodes,
+        now: Monotonic,
+    ) -> Option<Wish> {
+        let has_waited = self.has_waited(partition, state, now);
+        let (replica, damage) = (partition.replica.borrow(), partition.health.damage());
+        // Writes may be under way; on a disk that has failed they never end, and what it holds is known after a restart.
+        if partition.check_usable().is_err() || replica.durable_end() < replica.log().end().offset {
+            return None;
+        }
+        let end = damage.map_or(replica.log_end(), |it| replica.end_before(it.from));
+        if state.told_end(self.me) != Some(end) {
+            return Some(Wish::Stand(end));
+        }
+        let all_have_told = state
+            .replicas
+            .iter()
+            .all(|it| !nodes.serves(*it) || state.told_end(*it).is_some());
+        let may = partition.config.get().unclean_leader_election && damage.is_none();
+        (may && (all_have_told || has_waited)).then_some(Wish::ElectUnclean)
+    }
+
+    pub fn forget_filled(&self, image: &MetadataImage) {
+        self.since
+            .borrow_mut()
+            .retain(|id, _| image.partition(*id).is_some_and(|it| it.leader.is_none()));
+    }
+
+    fn has_waited(&self, partition: &HostedPartition, state: &Partition, now: Monotonic) -> bool {
+        let mut all = self.since.borrow_mut();
+        let since = all.entry(partition.partition).or_insert(Some(now));
+        if since
+            .take_if(|it| now.since(*it) >= OTHERS_AWAITED)
+            .is_some()
+        {
+            let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.0).collect::<Vec<_>>();
+            tracing::warn!(
+                topic = %partition.topic, partition = %partition.partition.partition, eligible = ?ids(&state.elr), last_known = ?ids(&state.last_known),
+                "nobody leads: it takes one eligible copy, or where there is none all last known ones, or an unclean election"
+            );
+        }
+        since.is_none()
+    }
+}

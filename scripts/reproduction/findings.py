@@ -27,7 +27,7 @@ FIGURES = {
 }
 STRETCHES = {
     "whole": ("Sections 6 and 9: what each broker does", "A leader takes its partitions from producers and sends them to two followers and a consumer."),
-    "one killed": ("Section 10: a broker is killed", "The next copy of each of its partitions leads. No copy is moved, so nobody writes more."),
+    "one killed": ("Section 10: a broker is killed", "Another copy of each of its partitions leads. No copy is moved, so nobody writes more."),
     "rack lost": ("A rack is lost", "Every partition has lost one of its three copies, and two are enough for acks=all."),
 }
 

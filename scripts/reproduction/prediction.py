@@ -8,6 +8,16 @@ from .plan import BATCH_BYTES, MESSAGE_BYTES
 BATCH_PAYLOAD_BYTES = (BATCH_BYTES - 61) // (MESSAGE_BYTES + 10) * MESSAGE_BYTES
 
 
+def leaders(partitions, down):
+    """Of one topic, once these brokers have gone, one after the other: each time the copy takes over whose broker leads least of the topic."""
+    found = [replicas[0] for replicas in partitions]
+    for node in down:
+        for index, replicas in enumerate(partitions):
+            if found[index] == node:
+                found[index] = min((it for it in replicas if it not in down), key=found.count)
+    return found
+
+
 class Prediction:
     def __init__(self, plan, report, replicas):
         """`replicas`: by the name of a topic, those of each partition."""
@@ -15,15 +25,15 @@ class Prediction:
         self.copy = next(it for it in report["replication"]["costs"] if it["batch_bytes"] == BATCH_BYTES)
 
     def of_brokers(self, down=()):
-        """For each second. The first replica that lives leads; copies are not moved."""
+        """For each second. Copies are not moved."""
         costs, copy = self.report["costs"], self.copy
         framed, wire = copy["framed_per_byte"], copy["wire_per_byte"]
         idle = dict(cpu=costs["idle_cores"] / self.plan.brokers, leaders=0, followers=0, taken_in=0)
         brokers = {node: collections.Counter(idle) for node in range(1, self.plan.brokers + 1) if node not in down}
         for topic in self.plan.topics:
             rate = topic.bytes_per_s / topic.partitions
-            for replicas in self.replicas[topic.name]:
-                leader, *followers = (brokers[it] for it in replicas if it not in down)
+            for replicas, leads in zip(self.replicas[topic.name], leaders(self.replicas[topic.name], down)):
+                leader, followers = brokers[leads], [brokers[it] for it in replicas if it != leads and it not in down]
                 leader.update(leaders=1, taken_in=rate * framed, network_in=rate * framed, network_out=rate * framed)
                 leader.update(cpu=rate / 1e9 * (self.cpu_s_per_gb("produce") + self.cpu_s_per_gb("fetch")))
                 for follower in followers:

@@ -87,6 +87,7 @@ class Story:
         predicted = self.prediction.of_brokers(down)
         for node in down:
             self.cluster.script("kill", node)
+            until(f"broker {node} is replaced", lambda: all(node not in it.isr for it in self.partitions()))
         self.wait(name, self.share() + SETTLING)
         assert self.share() + SETTLING < end, f'the cluster did not keep up: no time was left for "{name}"'
         before, began = Meter(self.cluster, predicted), time.monotonic()

@@ -6,7 +6,7 @@
 use bytes::Bytes;
 
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, Offset};
+use crate::model::{FilePosition, LeaderEpoch, Offset};
 use crate::record::header::RecordBatchHeader;
 use crate::storage::leader_epochs::LeaderEpochs;
 use crate::storage::reading::byte_run::ByteRun;
@@ -23,11 +23,7 @@ impl Gapless {
     /// Of the whole batches in `read`, for a follower at `from`; their segment ends before `end`. `None`: there are none, or what no checksum
     /// covers of them is wrong.
     pub fn of(read: &ByteRun, from: Offset, end: Offset, epochs: &LeaderEpochs) -> Option<Self> {
-        let mut made = Self {
-            run: ByteRun::starting_at(FilePosition::ZERO),
-            next: from,
-            had_gap: false,
-        };
+        let mut made = Self::starting_at(from);
         let (mut cursor, mut bytes) = (read.cursor(), [0; RECORD_BATCH_HEADER_BYTES]);
         let (mut taken_to, mut at) = (read.start(), read.start());
         while cursor.copy_at(at, &mut bytes) {
@@ -43,14 +39,14 @@ impl Gapless {
                 made.run.append(read.clone().cut(taken_to, at));
             }
             if header.base_offset > made.next {
-                made.fill(header.base_offset, &header, epochs);
+                made.fill(header.base_offset, header.leader_epoch, epochs);
                 (taken_to, made.had_gap) = (at, true);
             } else if header.base_offset < made.next {
                 // The follower ends within what this log was itself sent for a gap.
                 if header.record_count > 0 {
                     return None;
                 }
-                made.fill(header.next_offset(), &header, epochs);
+                made.fill(header.next_offset(), header.leader_epoch, epochs);
                 taken_to = batch_end;
             }
             (at, made.next) = (batch_end, header.next_offset());
@@ -59,7 +55,22 @@ impl Gapless {
         (made.next > from).then_some(made)
     }
 
-    fn fill(&mut self, to: Offset, following: &RecordBatchHeader, epochs: &LeaderEpochs) {
+    /// In the place of one record that is lost.
+    pub fn without(offset: Offset, epochs: &LeaderEpochs) -> Option<Self> {
+        let mut made = Self::starting_at(offset);
+        made.fill(offset.plus(1), epochs.latest()?.epoch, epochs);
+        Some(made)
+    }
+
+    fn starting_at(next: Offset) -> Self {
+        Self {
+            run: ByteRun::starting_at(FilePosition::ZERO),
+            next,
+            had_gap: false,
+        }
+    }
+
+    fn fill(&mut self, to: Offset, following: LeaderEpoch, epochs: &LeaderEpochs) {
         while self.next < to {
             let later = epochs
                 .entries()
@@ -71,9 +82,7 @@ impl Gapless {
             let oldest = epochs
                 .entries()
                 .first()
-                .map_or(following.leader_epoch, |it| {
-                    it.epoch.min(following.leader_epoch)
-                });
+                .map_or(following, |it| it.epoch.min(following));
             let filler = RecordBatchHeader::filler(
                 self.next,
                 i32::try_from(end.since(self.next)).unwrap_or(i32::MAX),

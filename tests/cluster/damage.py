@@ -1,4 +1,4 @@
-"""Files that are changed or taken away, on the cluster of `tables`."""
+"""Files that are changed, on the cluster of `tables`."""
 
 import time
 
@@ -45,34 +45,27 @@ def where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_al
     p0.confirm(p0.await_isr(1, 2, 3), "d")
 
 
-def followers_get_past_damage_of_the_last_copy_once_it_is_deleted(cluster, _relay):
-    p0 = Replicated(cluster, "last-copy", settings=["min.insync.replicas=1"])
+def followers_get_past_damage_of_the_last_copy_once_it_is_deleted_or_given_up(cluster, _relay):
+    deleted = Replicated(cluster, "deleted", settings=["min.insync.replicas=1"])
+    given_up = Replicated(cluster, "given-up", settings=["min.insync.replicas=1", "unclean.leader.election.enable=true"])
     for node in (2, 3):
         cluster.script("stop", node)
-    p0.confirm(1, "abc")
+    for p0 in (deleted, given_up):
+        p0.confirm(1, "abc")
     cluster.script("stop", 1)
-    damage(p0, 1, 1)
+    for p0 in (deleted, given_up):
+        damage(p0, 1, 1)
     for node in (1, 2, 3):
         cluster.script("restart", node)
-    await_damage(cluster, 1)
-    assert p0.delete_before(1, 2) == 0
-    assert p0.await_isr(1, 2, 3) == 1
-    expect_row(p0, "aXc", "c", "c")
-
-
-def a_leader_whose_file_has_become_too_short_makes_way(cluster, _relay):
-    p0 = with_abc(cluster, "short")
-    cluster.script("stop", 1)
-    cluster.script("restart", 1)
-    until("it leads again", lambda: elect_preferred(cluster.clients[2]) or p0.state(1).leader == 1)
-    p0.segments(1)[0].write_bytes(b"")
-    until("a read finds it out", lambda: p0.fetch(1) and p0.state(2).leader != 1)
-    expect_row(p0, "abc", "abc", "abc")
+    expect_row(given_up, "ac", "ac", "ac")
+    expect_row(deleted, "aXc", "a", "a")
+    assert deleted.delete_before(1, 2) == 0
+    assert deleted.await_isr(1, 2, 3) == 1
+    expect_row(deleted, "aXc", "c", "c")
 
 
 CHECKS = [
     a_damaged_copy_is_filled_again_and_costs_the_others_nothing,
     where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all,
-    followers_get_past_damage_of_the_last_copy_once_it_is_deleted,
-    a_leader_whose_file_has_become_too_short_makes_way,
+    followers_get_past_damage_of_the_last_copy_once_it_is_deleted_or_given_up,
 ]

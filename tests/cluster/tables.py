@@ -99,10 +99,11 @@ def a_silent_leader_is_replaced_step_by_step(cluster, _relay):
             assert p0.await_isr(2, 3) == 2
             has(run("kcat", "-L", "-b", cluster.clients[3], "-t", p0.topic), "leader 2, replicas: 1,2,3, isrs: 2,3")
             p0.confirm(2, "d")
+            old.send(*p0.fetch_request(4))
             old.send(*p0.produce_request(batch("x"), acks=1))
         finally:
             os.kill(cluster.pids[1], signal.SIGCONT)
-        assert p0.produced(old.receive())[0] == NOT_LEADER_OR_FOLLOWER
+        assert p0.fetched(old.receive())[0] == p0.produced(old.receive())[0] == NOT_LEADER_OR_FOLLOWER
     epoch = p0.state(2).epoch
     assert [p0.fetch(2, epoch=it)[0] for it in (before.epoch, epoch, epoch + 1)] == [FENCED_LEADER_EPOCH, 0, UNKNOWN_LEADER_EPOCH]
     assert p0.await_isr(1, 2, 3) == 2

@@ -43,6 +43,7 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (209, "the scenario harmed the only copy in sync"),
     (525, "the same as 209"),
     (1135, "a coordinator that had withdrawn told old offsets"),
+    (1300, "the checker held a stalling follower to a time"),
     (1394, "the same as 1135"),
     (1504, "the same as 1135"),
 ];

@@ -147,9 +147,7 @@ impl CpuSnapshot {
                     .involuntary_switches
                     .saturating_sub(before.map_or(0, |before| before.involuntary_switches)),
             };
-            if used.user_s + used.system_s > 0.0 {
-                threads.push(used);
-            }
+            threads.push(used);
         }
         threads.sort_by(|a, b| (b.user_s + b.system_s).total_cmp(&(a.user_s + a.system_s)));
         let (user_s, system_s) = (
@@ -172,7 +170,10 @@ impl CpuSnapshot {
             network_sent_bytes: None,
             voluntary_switches: switches(|thread| thread.voluntary_switches),
             involuntary_switches: switches(|thread| thread.involuntary_switches),
-            threads,
+            threads: threads
+                .into_iter()
+                .filter(|it| it.user_s + it.system_s > 0.0)
+                .collect(),
         }
     }
 }

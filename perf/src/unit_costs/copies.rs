@@ -5,6 +5,7 @@ use super::copy_cost::CopyCost;
 use super::cost::{ByteCheck, Check, Costs, Part};
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
+use super::quiet::Quiet;
 use super::report::ReplicationCosts;
 use super::stretch::{self, Shape, Stretch};
 use crate::client::cluster::Cluster;
@@ -18,6 +19,7 @@ pub struct Copies<'a> {
     /// With the leader as the bootstrap, which makes it the first broker of each report.
     flags: UnitCostsArgs,
     interrupt: &'a Interrupt,
+    quiet: &'a Quiet<'a>,
     cluster: Cluster,
     brokers: Vec<i32>,
     stretches: Vec<Stretch>,
@@ -37,6 +39,7 @@ impl<'a> Copies<'a> {
     pub fn of(
         flags: &UnitCostsArgs,
         interrupt: &'a Interrupt,
+        quiet: &'a Quiet<'a>,
     ) -> Result<Option<Self>, UnitCostsError> {
         let cluster = Cluster::connect(&flags.bootstrap)?;
         let (brokers, addresses): (Vec<_>, Vec<_>) = cluster.brokers()?.into_iter().unzip();
@@ -47,6 +50,7 @@ impl<'a> Copies<'a> {
                 ..flags.clone()
             },
             interrupt,
+            quiet,
             cluster,
             brokers,
             stretches: Vec::new(),
@@ -65,6 +69,7 @@ impl<'a> Copies<'a> {
             .map(|it| self.cost_of(it))
             .collect::<Result<Vec<_>, _>>()?;
         let cost = CopyCost::at(&costs, mixed.batch_bytes).expect("several sizes are measured");
+        self.quiet.wait()?;
         let used = self.run(&Shape {
             name: format!("{}, {COPIES} copies", mixed.name),
             copies: COPIES,
@@ -119,6 +124,7 @@ impl<'a> Copies<'a> {
     }
 
     fn run_led_by_one(&mut self, shape: &Shape, copies: u16) -> Result<Used, UnitCostsError> {
+        self.quiet.wait()?;
         let topic = format!("corelog-perf-copies-{:08x}", rand::random::<u32>());
         self.cluster
             .create_topic_on(&topic, shape.partitions, &self.brokers[..copies.into()])?;

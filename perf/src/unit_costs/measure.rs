@@ -8,6 +8,7 @@ use super::error::UnitCostsError;
 use super::fit::{Fit, Point, fit};
 use super::flags::UnitCostsArgs;
 use super::partitions::Partitions;
+use super::quiet::Quiet;
 use super::report::{
     Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
     SCHEMA_VERSION, UnitCostsReport,
@@ -52,7 +53,9 @@ pub fn measure(
     interrupt: &Interrupt,
 ) -> Result<UnitCostsReport, UnitCostsError> {
     flags.check()?;
-    let rate = paced_rate(flags, interrupt)?;
+    let probe = probe(flags);
+    let quiet = Quiet::learn(flags, &probe, interrupt)?;
+    let rate = paced_rate(flags, &probe, interrupt)?;
     let paced = |batch_bytes: u64, has_consumer: bool| Shape {
         name: format!(
             "batches of {}{}",
@@ -72,7 +75,11 @@ pub fn measure(
         reads_back: false,
         copies: 1,
     };
-    let run = |shape: &Shape| stretch::run(flags, shape, interrupt);
+    let run = |shape: &Shape| {
+        quiet.wait()?;
+        stretch::run(flags, shape, interrupt)
+    };
+    quiet.wait()?;
     let (partitions, written) = Partitions { flags, interrupt }.measure()?;
     let (filled, fill) = run(&Shape {
         name: "as fast as it goes, then read back".to_owned(),
@@ -108,11 +115,12 @@ pub fn measure(
     stretches.extend(consumed);
     stretches.push(mixed);
     let of_copies = BATCH_BYTES.map(|it| paced(it, false));
-    let (replication, more) = Copies::of(flags, interrupt)?
+    let (replication, more) = Copies::of(flags, interrupt, &quiet)?
         .map(|it| it.measure(&of_copies, &of_check, &costs))
         .transpose()?
         .unzip();
     stretches.extend(more.into_iter().flatten());
+    quiet.wait()?;
     Ok(whole(
         flags,
         Parts {
@@ -129,10 +137,9 @@ pub fn measure(
     ))
 }
 
-/// The rate of all paced runs. Known before anything is measured, and with it that the broker's CPU can be seen at all.
-fn paced_rate(flags: &UnitCostsArgs, interrupt: &Interrupt) -> Result<u64, UnitCostsError> {
+fn probe(flags: &UnitCostsArgs) -> Shape {
     let [.., smallest] = BATCH_BYTES;
-    let shape = Shape {
+    Shape {
         name: format!("what the broker takes in batches of {}", Bytes(smallest)),
         rate_bytes_per_s: None,
         duration: flags.duration.min(PROBE_DURATION),
@@ -142,8 +149,16 @@ fn paced_rate(flags: &UnitCostsArgs, interrupt: &Interrupt) -> Result<u64, UnitC
         topic: None,
         reads_back: false,
         copies: 1,
-    };
-    let (probe, _) = stretch::run(flags, &shape, interrupt)?;
+    }
+}
+
+/// The rate of all paced runs. Known before anything is measured, and with it that the broker's CPU can be seen at all.
+fn paced_rate(
+    flags: &UnitCostsArgs,
+    shape: &Shape,
+    interrupt: &Interrupt,
+) -> Result<u64, UnitCostsError> {
+    let (probe, _) = stretch::run(flags, shape, interrupt)?;
     let rate = rate_of(flags.rate, probe.produced_mb_per_s)?;
     eprintln!(
         "paced runs at {:.1} MB/s, of {:.1} MB/s that it takes",

@@ -14,6 +14,7 @@ mod measure;
 mod page;
 mod partitions;
 mod print;
+mod quiet;
 mod report;
 mod stretch;
 

@@ -42,9 +42,8 @@ impl SimulatedStream {
                 if is_short {
                     len = ((len as f64 * part) as usize).max(1);
                 }
-                for (to, byte) in out.iter_mut().zip(end.arrived.drain(..len)) {
-                    *to = byte;
-                }
+                io::Read::read_exact(&mut end.arrived, &mut out[..len])
+                    .expect("so much has arrived");
                 let writer = it.ends[1 - self.at].writer.take();
                 (Poll::Ready(Ok(len)), writer)
             } else if end.is_reset {

@@ -26,6 +26,8 @@ pub fn first_offset(partition: &HostedPartition) -> Offset {
 }
 
 /// About a block of batches from `from` on, which lies in what is written. `None`: not now; damage has been reported.
+///
+/// With `unclean.leader.election.enable`, what is damaged in the last electable copy is given up, record by record.
 pub async fn read(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -39,12 +41,14 @@ pub async fn read(
         return Some(made);
     }
     let start = partition.replica.borrow().log().start();
-    if from >= start {
-        partition.report_damage(from, context);
-    } else {
+    if from < start {
         partition
             .health
             .set_readable_from(batch_of(context, partition, start).await?);
+    } else if !partition.report_damage(from, context)
+        && partition.config.get().unclean_leader_election
+    {
+        return Gapless::without(from, partition.replica.borrow().log().epochs());
     }
     None
 }
@@ -129,4 +133,36 @@ async fn was_compacted(partition: &HostedPartition) -> Option<bool> {
             .ok()?
             .is_some(),
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::fs;
+    use crate::model::NodeId;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_segment_that_is_gone_is_damage_whoever_reads_it() {
+        TestShard::run(async |shard| {
+            let written = shard.create("t", &[]).await;
+            shard.fill_segments(&written, 3).await;
+            let shard = shard.restart().await;
+            let partition = shard.parts.table.get(written.partition).unwrap();
+            shard
+                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
+                .await;
+            for segment in [Offset(0), Offset(1)] {
+                fs::remove_file(&partition.replica.borrow().log().segment_path(segment)).unwrap();
+            }
+            assert!(
+                read(&shard.parts.context, &partition, Offset(1))
+                    .await
+                    .is_none()
+            );
+            assert_eq!(partition.health.damage().unwrap().from, Offset(1));
+            assert!(shard.offsets(&partition, 0).await.is_err());
+            assert_eq!(partition.health.damage().unwrap().from, Offset(0));
+        });
+    }
 }

@@ -11,6 +11,7 @@ use crate::model::{Offset, TopicPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
 use crate::shard::hosted::table::PartitionTable;
+use crate::storage::log::LogId;
 
 /// The pause when no log can be read: each is not open, or damaged where it is to go on.
 const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
@@ -18,14 +19,24 @@ const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
 pub struct Scrubber {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    /// How far each is read, and is to be.
-    logs: VecDeque<(TopicPartition, Range<Offset>)>,
+    logs: VecDeque<Unread>,
+}
+
+struct Unread {
+    id: TopicPartition,
+    /// In another one, after a truncation, no batch may begin where `rest` does.
+    log: LogId,
+    rest: Range<Offset>,
 }
 
 impl Scrubber {
     pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Self {
         let replicated = table.all().into_iter().filter(|it| it.is_replicated.get());
-        let logs = replicated.map(|it| (it.partition, Offset::ZERO..it.checkpoints.last().offset));
+        let logs = replicated.map(|it| Unread {
+            id: it.partition,
+            log: it.log_id(),
+            rest: Offset::ZERO..it.checkpoints.last().offset,
+        });
         Self {
             context: context.clone(),
             table: table.clone(),
@@ -40,11 +51,11 @@ impl Scrubber {
         let mut put_off_count = 0;
         while bytes_per_second > 0.0
             && !self.context.is_stopping()
-            && let Some((id, mut rest)) = self.logs.pop_front()
+            && let Some(mut unread) = self.logs.pop_front()
         {
-            let read_bytes = self.read(id, &mut rest).await;
-            if !rest.is_empty() && self.context.image().partition(id).is_some() {
-                self.logs.push_back((id, rest));
+            let read_bytes = self.read(&mut unread).await;
+            if !unread.rest.is_empty() && self.context.image().partition(unread.id).is_some() {
+                self.logs.push_back(unread);
             }
             match read_bytes {
                 Some(bytes) => {
@@ -64,8 +75,8 @@ impl Scrubber {
     }
 
     /// Takes a block off `rest`, and says how many bytes. `None`: not now.
-    async fn read(&self, id: TopicPartition, rest: &mut Range<Offset>) -> Option<usize> {
-        let partition = self.table.get(id)?;
+    async fn read(&self, Unread { id, log, rest }: &mut Unread) -> Option<usize> {
+        let partition = self.table.get(*id)?;
         *rest = rest.start.max(backlog::first_offset(&partition))
             ..rest.end.min(partition.replica.borrow().durable_end());
         if rest.start >= rest.end
@@ -75,6 +86,10 @@ impl Scrubber {
                 .is_some_and(|it| it.from <= rest.start)
         {
             return None;
+        }
+        if *log != partition.log_id() {
+            rest.start = backlog::batch_of(&self.context, &partition, rest.start).await?;
+            *log = partition.log_id();
         }
         let read = backlog::read(&self.context, &partition, rest.start).await?;
         rest.start = read.next;

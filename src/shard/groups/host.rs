@@ -173,9 +173,11 @@ mod tests {
         CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupId,
         GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
     };
+    use crate::io::fs::File;
     use crate::io::random;
+    use crate::metadata::Partition;
     use crate::metrics::Counter;
-    use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
+    use crate::model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName};
     use crate::shard::test_shard::TestShard;
     use bytes::Bytes;
 
@@ -353,5 +355,35 @@ mod tests {
                 Ok(commit(7).refused(GroupError::NotCoordinator))
             );
         });
+    }
+
+    #[test]
+    fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting() {
+        for keeps_length in [true, false] {
+            TestShard::run(async move |shard| {
+                let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
+                ask(&shard, &offsets, commit(7)).await.unwrap();
+                shard.produce(&offsets, 10_000).await.unwrap();
+                shard
+                    .change_partition(&offsets, |it| {
+                        *it = Partition::new(vec![TestShard::NODE, NodeId(2)]);
+                        it.set_leader(None);
+                    })
+                    .await;
+                let shard = shard.restart().await;
+                let offsets = shard.parts.table.get(offsets.partition).unwrap();
+                let file = File::create(&offsets.replica.borrow().log().segment_path(Offset::ZERO));
+                file.unwrap()
+                    .set_len(u64::from(keeps_length) << 20)
+                    .unwrap();
+                shard.elect(&offsets, Some(TestShard::NODE)).await;
+                assert_eq!(
+                    committed(&shard, &offsets).await,
+                    Err(GroupError::CoordinatorLoading)
+                );
+                assert!(offsets.health.damage().is_some());
+                drop(shard.parts.groups.loads.take().await);
+            });
+        }
     }
 }

@@ -125,17 +125,19 @@ impl HostedGroups {
         // The coordinator before may have appended what is not confirmed yet, and will be.
         let end = self.partition.replica.borrow().log().end().offset;
         let is_confirmed = |it: &HostedPartition| it.replica.borrow().high_watermark() >= end;
-        drop(
-            self.partition
-                .until(|it| is_confirmed(it) || !self.is_loading())
-                .await,
-        );
-        let _turn = loads.take().await;
+        let waited = self
+            .partition
+            .until(|it| is_confirmed(it) || !self.is_loading())
+            .await;
+        if waited.is_err() && self.partition.is_replicated.get() {
+            return self.resign();
+        }
+        let turn = loads.take().await;
         let clock = self.context.clock();
         let started = clock.monotonic();
         let is_wanted = || self.is_loading() && !self.context.is_stopping();
-        Loader::new(&self.context, &self.partition, &self.coordinator)
-            .replay_log(is_wanted)
+        let _turn = Loader::new(&self.context, &self.partition, &self.coordinator)
+            .replay_log(loads, turn, is_wanted)
             .await;
         if !is_wanted() {
             return;

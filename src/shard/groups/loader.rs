@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use crate::group::{Coordinator, Replayed};
 use crate::io::executor;
+use crate::io::turns::{Turn, Turns};
 use crate::metrics::Counter;
 use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{FilePosition, Offset};
@@ -41,8 +42,19 @@ impl<'a, T> Loader<'a, T> {
         }
     }
 
-    /// Hands every record of the log to the coordinator. What is damaged is skipped, counted, and named in the broker's log.
-    pub async fn replay_log(&self, is_wanted: impl Fn() -> bool) {
+    /// Hands every record of the log to the coordinator. What is damaged, and no other copy has, is skipped, counted, and named in the
+    /// broker's log. While it waits others have its `turn` of `loads`.
+    pub async fn replay_log(
+        &self,
+        loads: &Turns,
+        mut turn: Option<Turn>,
+        is_wanted: impl Fn() -> bool,
+    ) -> Option<Turn> {
+        let pause = async |turn| {
+            drop(turn);
+            executor::sleep(Duration::from_millis(GROUP_LOAD_RETRY_MS)).await;
+            loads.take().await
+        };
         let (mut offset, end) = {
             let replica = self.partition.replica.borrow();
             (replica.log().start(), replica.high_watermark())
@@ -50,12 +62,11 @@ impl<'a, T> Loader<'a, T> {
         let mut damaged_since: Option<Offset> = None;
         while offset < end && is_wanted() {
             let read = self.read_for_load(offset, end).await;
-            let is_damaged = read.as_ref().map_or_else(
-                |it| matches!(it, ReadError::Corrupt { .. }),
-                ByteRun::is_empty,
-            );
+            let is_damaged = read
+                .as_ref()
+                .map_or_else(|it| it.shortage().is_none(), ByteRun::is_empty);
             if is_damaged && self.partition.report_damage(offset, self.context) {
-                executor::sleep(Duration::from_millis(GROUP_LOAD_RETRY_MS)).await;
+                turn = pause(turn).await;
                 continue;
             }
             let run = match read {
@@ -63,7 +74,7 @@ impl<'a, T> Loader<'a, T> {
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // Not what the log holds but the disk: without the rest, groups would seem to have committed less.
                     tracing::error!(partition = %self.partition.partition.partition, %error, "groups are not loaded yet; tried again");
-                    executor::sleep(Duration::from_millis(GROUP_LOAD_RETRY_MS)).await;
+                    turn = pause(turn).await;
                     continue;
                 }
                 Err(error @ ReadError::Corrupt { .. }) => {
@@ -93,6 +104,7 @@ impl<'a, T> Loader<'a, T> {
                 rest = behind;
             }
         }
+        turn
     }
 
     async fn replay_batch(&self, batch: &[u8]) {

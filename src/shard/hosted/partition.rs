@@ -173,7 +173,14 @@ impl HostedPartition {
                     .is_ok_and(|it| it.hand_over().is_some())
     }
 
-    /// Its log is not what was written, at the offset `from`. Says whether another copy will serve in its place and refill it.
+    /// Whether clients may be told where its log ends. Without a controller nobody else has taken it further.
+    pub fn check_knows_end(&self, context: &ShardContext) -> Result<(), PartitionError> {
+        (!self.may_be_replaced(context) || context.is_deserted())
+            .then_some(())
+            .ok_or(PartitionError::NotLeader)
+    }
+
+    /// Its log is not what was written, at the offset `from`. Says whether another copy has all that was confirmed.
     pub fn report_damage(&self, from: Offset, context: &ShardContext) -> bool {
         let image = context.newest_image();
         let Some(state) = image
@@ -191,7 +198,10 @@ impl HostedPartition {
             context.reviews().call(self.partition);
             self.streams.call();
         }
-        state.can_do_without(context.me(), image.nodes())
+        state
+            .replicas
+            .iter()
+            .any(|it| *it != context.me() && state.is_electable(*it))
     }
 
     /// Completes when `is_so`, which is looked at after each of its `changes`; an error where that may never come.

@@ -77,6 +77,7 @@ impl Lookups {
             .borrow()
             .settled_high_watermark()
             .ok_or(PartitionError::OffsetNotAvailable);
+        let settled = partition.check_knows_end(&self.context).and(settled);
         let found = match item.at {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
@@ -190,12 +191,18 @@ impl Lookups {
         error: ReadError,
     ) -> LookUpError {
         if let Some(key) = keys
-            .into_iter()
+            .iter()
+            .copied()
             .find(|key| self.context.files().is_retired(*key))
         {
             return LookUpError::SegmentReplaced(key);
         }
         tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "lookup by time failed");
+        let start = partition.replica.borrow().log().start();
+        let from = keys.first().map_or(start, |it| it.segment.max(start));
+        if error.shortage().is_none() && partition.report_damage(from, &self.context) {
+            return LookUpError::Refused(PartitionError::NotLeader);
+        }
         LookUpError::Refused(PartitionError::Read(Arc::new(error)))
     }
 
@@ -204,6 +211,7 @@ impl Lookups {
         let partition = self.table.led(item.partition)?;
         let current = partition.leader_epoch()?;
         check_epoch(current, item.current_epoch)?;
+        partition.check_knows_end(&self.context)?;
         if item.epoch > current || !item.epoch.is_known() {
             return Ok((LeaderEpoch::UNKNOWN, Offset::UNKNOWN));
         }

@@ -15,7 +15,7 @@ use crate::shard::command::{
     PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
 };
 use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::{HostedPartition, HostedReplica};
+use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::read::count::{Count, counted_bytes};
 use crate::storage::log::{Ahead, ReadPlace, ReadPlan};
@@ -176,7 +176,7 @@ impl Reader {
             return;
         };
         let replica = partition.replica.borrow();
-        if check_read(&replica, item).is_err() {
+        if check_read(&partition, item, &self.context).is_err() {
             count.add_refusal();
             return;
         }
@@ -193,7 +193,7 @@ impl Reader {
     fn offer(&self, item: &ReadItem) -> ReadReply {
         let partition = self.table.led(item.partition)?;
         let replica = partition.replica.borrow();
-        check_read(&replica, item)?;
+        check_read(&partition, item, &self.context)?;
         let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
         let first_batch = match bytes {
             0 => None,
@@ -213,7 +213,7 @@ impl Reader {
         };
         Ok(ReadDone {
             unread,
-            ..done(&replica, nothing())
+            ..done(&partition, nothing(), &self.context)
         })
     }
 
@@ -231,7 +231,7 @@ impl Reader {
             }
         };
         let replica = partition.replica.borrow();
-        if let Err(error) = check_read(&replica, &item) {
+        if let Err(error) = check_read(&partition, &item, &self.context) {
             progress.add(Err(error));
             return None;
         }
@@ -267,7 +267,7 @@ impl Reader {
                 }));
             }
         };
-        progress.add(Ok(done(&replica, run)));
+        progress.add(Ok(done(&partition, run, &self.context)));
         None
     }
 
@@ -361,7 +361,7 @@ impl Reader {
             }
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
-                progress.add(Ok(done(&partition.replica.borrow(), got)));
+                progress.add(Ok(done(&partition, got, &self.context)));
             }
             Err(error)
                 if error.shortage().is_none()
@@ -412,9 +412,13 @@ fn nothing() -> ByteRun {
     ByteRun::starting_at(FilePosition::ZERO)
 }
 
-fn done(replica: &HostedReplica, run: ByteRun) -> ReadDone {
+fn done(partition: &HostedPartition, run: ByteRun, context: &ShardContext) -> ReadDone {
+    let replica = partition.replica.borrow();
+    let known = partition.check_knows_end(context).ok();
     ReadDone {
-        high_watermark: replica.settled_high_watermark().unwrap_or(Offset::UNKNOWN),
+        high_watermark: known
+            .and(replica.settled_high_watermark())
+            .unwrap_or(Offset::UNKNOWN),
         log_start: replica.log().start(),
         records_bytes: run.len(),
         records: if run.is_empty() {
@@ -484,11 +488,17 @@ impl ReadProgress {
     }
 }
 
-fn check_read(replica: &HostedReplica, item: &ReadItem) -> Result<(), PartitionError> {
+fn check_read(
+    partition: &HostedPartition,
+    item: &ReadItem,
+    context: &ShardContext,
+) -> Result<(), PartitionError> {
+    let replica = partition.replica.borrow();
     check_epoch(replica.leader()?.epoch(), item.current_epoch)?;
     // What is not confirmed yet is not shown, but there; a reader of it waits, as in Kafka.
     let (start, end) = (replica.log().start(), replica.log().end().offset);
     if item.offset < start || item.offset > end {
+        partition.check_knows_end(context)?;
         return Err(PartitionError::OffsetOutOfRange {
             offset: item.offset,
             start,

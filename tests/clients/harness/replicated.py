@@ -109,10 +109,16 @@ class Replicated:
         for value in values:
             until(f"{value} is confirmed", lambda: self.produce(node, batch(value), acks=acks)[0] == 0)
 
-    def fetch(self, node, offset=0, replica=-1, epoch=-1):
-        """Error code, high watermark and values."""
+    def fetch(self, node, *where, **how):
+        return self.fetched(self.ask(node, *self.fetch_request(*where, **how)))
+
+    def fetch_request(self, offset=0, replica=-1, epoch=-1):
         asked = self.only(struct.pack(">iqqi", epoch, offset, -1, 1 << 20))
-        answer = self.ask(node, FETCH, 9, struct.pack(">iiiibii", replica, 0, 0, 1 << 20, 0, 0, -1) + asked + array([]))
+        return FETCH, 9, struct.pack(">iiiibii", replica, 0, 0, 1 << 20, 0, 0, -1) + asked + array([])
+
+    @staticmethod
+    def fetched(answer):
+        """Error code, high watermark and values."""
         answer.take(">ihii"), answer.string()
         error, high_watermark = answer.take(">iihqqqi")[2:4]
         return error, high_watermark, values_in(answer.blob() or b"")

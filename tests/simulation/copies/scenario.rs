@@ -53,6 +53,8 @@ struct Scenario {
     harmed: Rc<RefCell<BTreeSet<usize>>>,
     /// Its disk fails, and stays offline until it is repaired.
     broken: Option<usize>,
+    /// An operation may still take so long after the faults have ended.
+    stall_max: Duration,
 }
 
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
@@ -85,6 +87,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         is_synced,
         harmed: Rc::default(),
         broken: None,
+        stall_max: Duration::ZERO,
     };
     let played = scenario.play();
     scenario
@@ -211,6 +214,7 @@ impl Scenario {
                 let stall = Duration::from_millis(
                     stage.rng.random_range(1..2_500) / [1, 20][stage.rng.random_range(0..2)],
                 );
+                self.stall_max = self.stall_max.max(stall);
                 stage.world.set_disk_faults(
                     host,
                     DiskFaults {
@@ -412,7 +416,8 @@ impl Scenario {
     /// Heals, and lets pass what is still on its way: a change of an ISR, the end of a session, a stall.
     fn settle(&mut self) -> Option<()> {
         self.heal()?;
-        self.stage.run_for(300)?;
+        self.stage
+            .run_for(300 + std::mem::take(&mut self.stall_max).as_millis() as u64)?;
         self.heal()
     }
 

@@ -186,3 +186,43 @@ fn a_report_that_is_not_valid_or_of_another_version_is_refused() {
     assert!(refused_with("/complete", json!(false)).contains("ended early"));
     assert!(refused_with("/costs", json!("none")).contains("not JSON of a report"));
 }
+
+#[test]
+fn what_copies_cost_is_measured_given_or_assumed() {
+    let directory = tempfile::tempdir().unwrap();
+    let at = |batch_bytes: u64, times: f64| {
+        json!({
+            "batch_bytes": batch_bytes, "send_cpu_s_per_gb": 0.25 * times, "follow_cpu_s_per_gb": times,
+            "written_per_byte": 1.125, "wire_per_byte": 1.0625, "framed_per_byte": 1.01
+        })
+    };
+    let mut report = report();
+    report["replication"] = json!({"costs": [at(1_000_000, 1.0), at(100_000, 2.0)]});
+    let path = write(directory.path(), "report.json", &report);
+    let sized = estimate(&with(&[
+        "--from",
+        path.to_str().unwrap(),
+        "--request-size",
+        "100KB",
+        "--c-follow",
+        "3s/GB",
+    ]));
+    let cost = &sized.broker.cost;
+    assert_eq!(cost.send_ns_per_gb.value, 500_000_000);
+    assert!(matches!(cost.send_ns_per_gb.source, Source::Report(_)));
+    assert_eq!(cost.follow_ns_per_gb.source, Source::Flag);
+    let needs = |resource| {
+        sized
+            .constraints
+            .iter()
+            .find(|it| it.resource == resource)
+            .unwrap()
+            .cluster_needs
+    };
+    assert_eq!(needs(Resource::DiskBandwidth), 3.375e9);
+    assert_eq!(needs(Resource::NetworkIn), 3.125e9);
+    assert_eq!(
+        estimate(&LOAD).broker.cost.follow_ns_per_gb.source,
+        Source::Default
+    );
+}

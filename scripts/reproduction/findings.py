@@ -136,7 +136,7 @@ class Findings:
         names = {"framed": "sent by a producer, and kept", "written": "written by each copy", "wire": "on the wire for each follower"}
         rows += [[f"bytes {name}, for each of payload", f"{costs[f'{it}_per_byte']:.3f}"] for it, name in names.items()]
         if costs["doubt"]:
-            self.doubts.append(f"The unit costs failed their own check, so no cluster is sized from them: {costs['doubt']}.")
+            self.doubts.append(f"The unit costs failed their own check, so what is sized from them is uncertain: {costs['doubt']}.")
         says = "By corelog-perf unit-costs, before the load and on other topics. Every prediction is made of these, the rates, and where the copies lie."
         self.sections.append(Section("The unit costs", says, rows))
 
@@ -169,5 +169,5 @@ class Findings:
         row = [amount(refill["bytes"], "bytes"), amount(refill["predicted"], "bytes_per_s"), measured, f"{refill['in_sync_after_s']:.1f} s"]
         if refill["measured"] and refill["measured"] < REFILL_MIN * refill["predicted"]:
             self.doubts.append(f"The refill went at {measured}, less than {REFILL_MIN} of the predicted {row[1]}.")
-        says = "Predicted from how fast brokers wrote and read this disk, which here does both, beside the others' writes."
+        says = "Predicted from how fast brokers wrote this disk minutes before, less what the others write to it meanwhile."
         self.sections.append(Section("It returns and refills", says, [["missed", "predicted", "measured", "from its start until in sync"], row]))

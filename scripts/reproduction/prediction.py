@@ -52,7 +52,5 @@ class Prediction:
         return 1e6 * max(it["produced_mb_per_s"] for it in self.report["stretches"])
 
     def refill_bytes_per_s(self, node):
-        """Here all brokers share one disk: it reads each byte and writes it, in the time that the others' writes leave."""
-        read = 1e6 * next(it["mb_per_s"] for it in self.report["reads"] if it["what"] == "start")
-        left = 1 - sum(it["disk_writes"] for it in self.of_brokers([node]).values()) / self.disk_bytes_per_s()
-        return max(left, 0) / (1 / self.disk_bytes_per_s() + 1 / read)
+        """Here all brokers share one disk."""
+        return max(0, self.disk_bytes_per_s() - sum(it["disk_writes"] for it in self.of_brokers([node]).values()))

@@ -24,6 +24,15 @@ SETTLING = 0.06
 # damage is no part of the steady load that is predicted.
 SETTINGS = [f"cores={min(os.sched_getaffinity(0))}", "auto.leader.rebalance.enable=false", "replica.scrub.bytes.per.second=0"]
 BAR_WIDTH = 30
+# Those that are named on the way.
+COST_RUNS = 18
+
+
+def as_flags(costs):
+    """`size` refuses a report whose check has failed."""
+    names = {"produce": "lead", "fetch": "fetch", "send": "send", "follow": "follow"}
+    cpu = [f"--c-{name}={max(0.001, costs[f'{it}_cpu_s_per_gb']):.3f}s/GB" for it, name in names.items()]
+    return [*cpu, f"--write-factor={max(1, costs['written_per_byte'])}", f"--wire-factor={max(1, costs['wire_per_byte'])}"]
 
 
 class Story:
@@ -56,12 +65,13 @@ class Story:
             self.facts["loads"][name] = {"audit": report["audit"], **{it: step[it] for it in told}}
 
     def measure_costs(self):
-        run_ms = round(1000 * min(10, self.plan.seconds / 20))
+        run_ms = round(1000 * min(10, self.plan.seconds / 25))
         flags = f"--rate {self.plan.bytes_per_s:.0f}B/s --duration {run_ms}ms --warmup {run_ms // 4}ms --fill-duration 2s --idle-partitions 100"
         costs = self.start("unit-costs", "unit-costs", *flags.split(), "--partitions", LEADERS_EACH * self.plan.brokers)
         while costs.poll() is None:
             runs = [it for it in self.said_by("unit-costs").splitlines() if it.startswith(("batches of", "check:", "as fast"))]
-            self.show(f"unit costs: {runs[-1][:60] if runs else 'idle brokers'}" if len(runs) <= 15 else self.shown)
+            if len(runs) <= COST_RUNS:
+                self.show(f"unit costs {len(runs)}/{COST_RUNS}: {runs[-1][:60] if runs else 'idle brokers'}")
             time.sleep(0.5)
         return self.report_of("unit-costs")
 
@@ -72,10 +82,10 @@ class Story:
         self.prediction = prediction = Prediction(self.plan, costs, replicas)
         of_leader = {f"{it}_cpu_s_per_gb": prediction.cpu_s_per_gb(it) for it in ("produce", "fetch")}
         self.facts |= {"replicas": replicas, "costs": {**of_leader, **prediction.copy, "doubt": costs["reason"]}}
-        if costs["valid"]:
-            load = f"--ingest 1Mmsg/s --message-size 1KB --disk-space 350TB --cores 16 --memory 64GB --request-size {BATCH_BYTES}B".split()
-            for name, disk in (("the text's disk", 500e6), ("this machine's disk", prediction.disk_bytes_per_s())):
-                self.facts["sizings"][name] = self.size(*load, "--disk-rate", f"{disk:.0f}B/s", "--from", self.folder / "unit-costs.json")
+        load = f"--ingest 1Mmsg/s --message-size 1KB --disk-space 350TB --cores 16 --memory 64GB --request-size {BATCH_BYTES}B".split()
+        load += ["--from", self.folder / "unit-costs.json"] if costs["valid"] else as_flags(self.facts["costs"])
+        for name, disk in (("the text's disk", 500e6), ("this machine's disk", prediction.disk_bytes_per_s())):
+            self.facts["sizings"][name] = self.size(*load, "--disk-rate", f"{disk:.0f}B/s")
 
     def start_load(self, topic):
         flags = f"--topic {topic.name} --partitions {topic.partitions} --replication {COPIES} --acks all --idempotence --consumers 1"

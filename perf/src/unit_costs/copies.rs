@@ -1,5 +1,6 @@
-//! What replication costs. One broker leads all partitions of a topic, first alone and then with two followers: what it uses more is c_send, and
-//! what the others use more is c_follow. The check is a topic as the cluster places it, where every broker does both.
+//! What replication costs. What a topic of three copies costs more than one of one, both as the cluster places them, is c_send and c_follow
+//! together. To part them one broker leads all partitions, alone and then with two followers; these are busier than a cluster's brokers
+//! at that rate, and pay less for a byte, so only the proportion is taken.
 
 use super::copy_cost::CopyCost;
 use super::cost::{ByteCheck, Check, Costs, Part};
@@ -57,7 +58,7 @@ impl<'a> Copies<'a> {
         }))
     }
 
-    /// Two runs for each of `fitted`, from large batches to small ones, and one of `mixed`. `known`: what a load without copies costs.
+    /// Three runs for each of `fitted`, from large batches to small ones, and one of `mixed`. `known`: what a load without copies costs.
     pub fn measure(
         mut self,
         fitted: &[Shape],
@@ -66,16 +67,10 @@ impl<'a> Copies<'a> {
     ) -> Result<(ReplicationCosts, Vec<Stretch>), UnitCostsError> {
         let costs = fitted
             .iter()
-            .map(|it| self.cost_of(it))
+            .map(|it| self.cost_of(it, known))
             .collect::<Result<Vec<_>, _>>()?;
         let cost = CopyCost::at(&costs, mixed.batch_bytes).expect("several sizes are measured");
-        self.quiet.wait()?;
-        let used = self.run(&Shape {
-            name: format!("{}, {COPIES} copies", mixed.name),
-            copies: COPIES,
-            ..mixed.clone()
-        })?;
-        let stretch = self.stretches.last().expect("it has run");
+        let (used, stretch) = self.run_spread(mixed)?;
         let mut parts = known.parts(&stretch.load());
         let copied_gb_per_s = FOLLOWERS * stretch.load().produced_gb_per_s;
         parts.extend(
@@ -108,19 +103,34 @@ impl<'a> Copies<'a> {
         Ok((replication, self.stretches))
     }
 
-    fn cost_of(&mut self, shape: &Shape) -> Result<CopyCost, UnitCostsError> {
+    fn cost_of(&mut self, shape: &Shape, known: &Costs) -> Result<CopyCost, UnitCostsError> {
         let (alone, followed) = (
             self.run_led_by_one(shape, 1)?,
             self.run_led_by_one(shape, COPIES)?,
         );
+        let send = (followed.first_cpu_s - alone.first_cpu_s).max(0.0);
+        let follow = (followed.others_cpu_s - alone.others_cpu_s).max(f64::MIN_POSITIVE);
+        let (spread, stretch) = self.run_spread(shape)?;
+        let more_cores = (stretch.broker_cores - known.cores(&stretch.load())).max(0.0);
+        let both = more_cores / stretch.load().produced_gb_per_s / FOLLOWERS;
         Ok(CopyCost {
             batch_bytes: shape.batch_bytes,
-            send_cpu_s_per_gb: (followed.first_cpu_s - alone.first_cpu_s).max(0.0) / FOLLOWERS,
-            follow_cpu_s_per_gb: (followed.others_cpu_s - alone.others_cpu_s).max(0.0) / FOLLOWERS,
-            written_per_byte: followed.written_gb / f64::from(COPIES),
-            wire_per_byte: followed.between_brokers_gb / FOLLOWERS,
-            framed_per_byte: followed.framed_gb,
+            send_cpu_s_per_gb: both * (send / (send + follow)),
+            follow_cpu_s_per_gb: both * (follow / (send + follow)),
+            written_per_byte: spread.written_gb / f64::from(COPIES),
+            wire_per_byte: spread.between_brokers_gb / FOLLOWERS,
+            framed_per_byte: spread.framed_gb,
         })
+    }
+
+    fn run_spread(&mut self, shape: &Shape) -> Result<(Used, &Stretch), UnitCostsError> {
+        self.quiet.wait()?;
+        let used = self.run(&Shape {
+            name: format!("{}, {COPIES} copies", shape.name),
+            copies: COPIES,
+            ..shape.clone()
+        })?;
+        Ok((used, self.stretches.last().expect("it has run")))
     }
 
     fn run_led_by_one(&mut self, shape: &Shape, copies: u16) -> Result<Used, UnitCostsError> {

@@ -47,7 +47,7 @@ const CPU_SEEN_S_MIN: f64 = 0.01;
 /// Others that used more of the machine may have changed the costs.
 const OTHERS_NOTED: f64 = 0.1;
 
-/// Runs everything: about sixteen times the duration, and a second or two more for each of nine runs; on a cluster seven runs more.
+/// Runs everything: about sixteen times the duration, and a second or two more for each of nine runs; on a cluster ten runs more.
 pub fn measure(
     flags: &UnitCostsArgs,
     interrupt: &Interrupt,

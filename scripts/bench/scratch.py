@@ -1,5 +1,6 @@
 """A directory that goes when the script ends, however it ends, with every process that was started to work in it."""
 
+import argparse
 import contextlib
 import os
 import pathlib
@@ -9,6 +10,13 @@ import tempfile
 import time
 
 ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+
+
+def parent(text):
+    """The type of a --data."""
+    if not (os.path.isdir(text) and os.access(text, os.W_OK)):
+        raise argparse.ArgumentTypeError(f"{text} is no directory that can be written to")
+    return pathlib.Path(text)
 
 
 def heed(handler):
@@ -22,10 +30,10 @@ def interrupt(*_):
 
 
 @contextlib.contextmanager
-def directory(parent, name):
+def directory(within, name):
     """Within it SIGTERM and SIGHUP act as Ctrl-C does. From its end on none of the three does anything: a report may still have to be written."""
     heed(interrupt)
-    path = pathlib.Path(tempfile.mkdtemp(prefix=f"{name}.", dir=parent)).resolve()
+    path = pathlib.Path(tempfile.mkdtemp(prefix=f"{name}.", dir=within)).resolve()
     # Whatever is started from here on inherits the mark, also a broker that was started by a script that is gone.
     os.environ["BENCH_SCRATCH"] = str(path)
     try:

@@ -11,6 +11,8 @@ BYTES_ALLOWED, CPU_ALLOWED = 0.05, 0.15
 REFILL_MIN = 0.7
 # Of the offered rate.
 KEPT_UP = 0.98
+# A stall that is caught up with later does not show in a rate.
+WAIT_MS_MAX = 8000
 DAY_S, DAYS, TEXT_BROKERS, TEXT_DISK_BYTES_PER_S, DATABASE_WRITES_PER_S = 100_000, 7, 6, 500e6, 5000
 MISSED = " MISSED"
 
@@ -99,6 +101,8 @@ class Findings:
                 self.failures.append(f"The audit of {name} {'FOUND A LOSS' if audit['outcome'] == 'failed' else 'did not end'}: see {name}.json.")
             if failed or min(rates) < KEPT_UP * rates[0]:
                 self.failures.append(f"The cluster DID NOT KEEP UP with {name}: {amount(min(rates))} of {amount(rates[0])} MB/s, {failed} records failed.")
+            if (wait_ms := load["publish_latency"]["max_ms"]) > WAIT_MS_MAX:
+                self.failures.append(f"The cluster DID NOT KEEP UP with {name}: a record waited {amount(wait_ms)} ms for its ack.")
         says = "One load ran through all that follows. At its end, with the rack still lost, every record was read back and compared with its ack."
         self.sections.append(Section("Was anything lost?", says, rows))
 
@@ -161,7 +165,10 @@ class Findings:
             was, now = ({node: it["taken_in"] for node, it in stretch[kind].items()} for stretch in (before, after))
             mean = sum(now.values()) / len(now) / (sum(was.values()) / len(was))
             rows.append([kind, *(f"{now[it] / was[it]:.2f}" for it in nodes), f"{mean:.3f}"])
-        says = f"What each takes from producers, against before: {count}/{count - 1} = {count / (count - 1):.3f} in the mean. A broker in the rack of the killed one shares no partition with it."
+        says = (
+            f"What each takes from producers, against before. {count}/{count - 1} = {count / (count - 1):.3f} is only the mean, and the most is "
+            f"{max(now[it] / was[it] for it in nodes):.2f}: a few partitions move whole, each to one of its two other copies, none within a rack."
+        )
         self.sections.append(Section("The others' shares", says, rows))
 
     def tell_refill(self, refill):

@@ -78,6 +78,7 @@ class Story:
     def predict(self, costs):
         for topic in self.plan.topics:
             run(self.cluster.binary, "topic", "create", topic.name, "-p", topic.partitions, "-r", COPIES, "-b", self.bootstrap)
+            until("every broker knows the topic", lambda: all(states(it, topic.name) for it in self.cluster.clients.values()))
         replicas = {topic.name: [it.replicas for it in states(self.bootstrap, topic.name)] for topic in self.plan.topics}
         self.prediction = prediction = Prediction(self.plan, costs, replicas)
         of_leader = {f"{it}_cpu_s_per_gb": prediction.cpu_s_per_gb(it) for it in ("produce", "fetch")}

@@ -30,7 +30,7 @@ def a_damaged_copy_is_filled_again_and_costs_the_others_nothing(cluster, _relay)
 
 
 def where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all(cluster, _relay):
-    p0 = with_abc(cluster, "all-damaged")
+    p0 = with_abc(cluster, "all-damaged", ["unclean.leader.election.enable=true"])
     for node in (1, 2, 3):
         cluster.script("stop", node)
         damage(p0, node, node - 1)

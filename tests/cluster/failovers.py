@@ -1,7 +1,10 @@
 """Three nodes that are brokers and voters, with their defaults, under real clients."""
 
 import contextlib
+import json
+import os
 import shutil
+import signal
 import subprocess
 
 from harness.cluster import corelog
@@ -99,7 +102,23 @@ def a_broker_with_a_new_disk_gets_its_copies_back(cluster):
     assert p0.stored(1) == list("abc")
 
 
+def the_load_generator_leaves_a_silent_leader(cluster):
+    p0, report = Replicated(cluster, "load"), cluster.folder / "load.json"
+    flags = "--topic load --partitions 1 --replication 3 --acks all --idempotence --rate 1MB/s --duration 9s --warmup 0s --consumers 0"
+    command = [f"{cluster.binary}-perf", "run", *flags.split(), "--read-duration=0s", "--baseline-seconds=0s", "-b", cluster.clients[2], "--json", report]
+    with subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL):
+        until("the load has begun", lambda: p0.segments(2))
+        os.kill(cluster.pids[1], signal.SIGSTOP)
+        try:
+            leader = p0.await_isr(2, 3)
+            until("it goes on with the next leader", lambda: cluster.of_shards(leader, "records_appended_total") > 3000)
+        finally:
+            os.kill(cluster.pids[1], signal.SIGCONT)
+    assert json.loads(report.read_text())["audit"]["outcome"] == "passed"
+
+
 CHECKS = [
+    the_load_generator_leaves_a_silent_leader,
     java_librdkafka_and_franz_go_lose_and_double_nothing_whichever_brokers_end,
     the_last_of_three_refuses_writes_although_no_controller_is_left_to_tell_it,
     a_broker_with_a_new_disk_gets_its_copies_back,

@@ -262,18 +262,30 @@ impl Producer {
         Next::At(now_ns + RESEND_DELAY_NS)
     }
 
-    /// Asks who leads, if a leader is away or has refused something.
+    /// Asks who leads, if a leader is away or silent, or has refused something.
     fn follow_leaders(&mut self, now_ns: u64) {
+        if now_ns < self.next_look_up_ns {
+            return;
+        }
         let is_missed = |(broker, path)| {
             matches!(path, &Path::Down { .. }) && self.routes.led_count(broker) > 0
         };
-        if now_ns < self.next_look_up_ns
-            || !(self.outcomes.take_was_refused() || self.paths.iter().enumerate().any(is_missed))
-        {
+        let is_sure =
+            self.outcomes.take_was_refused() || self.paths.iter().enumerate().any(is_missed);
+        let silent: Vec<_> = (0..self.paths.len())
+            .filter(|it| self.paths[*it].is_silent(now_ns))
+            .collect();
+        if !is_sure && silent.is_empty() {
             return;
         }
         let topic = &self.plan.topic;
-        if let Some(now) = Topic::look_up(&topic.name, &topic.brokers)
+        let mut others = topic.brokers.clone();
+        others.retain(|it| {
+            silent
+                .iter()
+                .all(|broker| self.routes.addresses()[*broker] != *it)
+        });
+        if let Some(now) = Topic::look_up(&topic.name, &others)
             && let Some(leaders) = now.leaders.get(..topic.leaders.len())
         {
             self.routes.follow(leaders);
@@ -282,7 +294,17 @@ impl Producer {
                     retry_ns: now_ns,
                 });
         }
-        self.next_look_up_ns = self.clock.now_ns() + RESEND_DELAY_NS;
+        for broker in silent {
+            if self.routes.led_count(broker) == 0 {
+                self.broke(broker, "the broker fell silent and was replaced");
+            }
+        }
+        self.next_look_up_ns = self.clock.now_ns()
+            + if is_sure {
+                RESEND_DELAY_NS
+            } else {
+                path::SILENCE_NS / 4
+            };
     }
 
     fn reconnect(&mut self, now_ns: u64) {

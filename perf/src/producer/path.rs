@@ -4,6 +4,9 @@ use rustix::event::{PollFd, PollFlags};
 
 use super::link::Link;
 
+/// A broker that has made no room for a request in this time may have been replaced.
+pub const SILENCE_NS: u64 = 1_000_000_000;
+
 /// The connection to one broker, or when to try again.
 pub enum Path {
     Up { link: Box<Link>, free_since_ns: u64 },
@@ -24,6 +27,11 @@ impl Path {
             Self::Up { link, .. } => Some(PollFd::from_borrowed_fd(link.fd(), PollFlags::IN)),
             Self::Down { .. } => None,
         }
+    }
+
+    pub fn is_silent(&self, now_ns: u64) -> bool {
+        !self.is_idle()
+            && matches!(self, Self::Up { free_since_ns, .. } if now_ns > free_since_ns + SILENCE_NS)
     }
 
     pub fn is_idle(&self) -> bool {

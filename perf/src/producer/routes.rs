@@ -11,14 +11,19 @@ pub struct Routes {
     leaders: Vec<usize>,
     /// By broker, the next in turn first.
     led: Vec<VecDeque<usize>>,
-    /// The leader of this partition gets the next request.
-    turn: usize,
+    /// By partition: `turn_count` at its last batch.
+    last_turns: Vec<usize>,
+    turn_count: usize,
 }
 
 impl Routes {
     pub fn new(leaders: &[BrokerAddress], first_partition: usize) -> Self {
+        let count = leaders.len();
         let mut routes = Self {
-            turn: first_partition,
+            last_turns: (0..count)
+                .map(|it| (it + count - first_partition % count) % count)
+                .collect(),
+            turn_count: count,
             ..Self::default()
         };
         routes.follow(leaders);
@@ -37,7 +42,9 @@ impl Routes {
         };
         self.leaders = leaders.iter().map(number).collect();
         self.led = vec![VecDeque::new(); self.addresses.len()];
-        for partition in self.in_turn() {
+        let mut in_turn: Vec<_> = (0..leaders.len()).collect();
+        in_turn.sort_by_key(|it| self.last_turns[*it]);
+        for partition in in_turn {
             self.led[self.leaders[partition]].push_back(partition);
         }
     }
@@ -54,32 +61,19 @@ impl Routes {
         self.led[broker].len()
     }
 
-    /// The next broker in turn that can take a request. Each has as many turns as it leads partitions.
+    /// Of the brokers that can take a request, the one whose partition has waited longest.
     pub fn next_broker(&self, is_ready: impl Fn(usize) -> bool) -> Option<usize> {
-        (0..self.led.len()).find(|it| self.led_count(*it) > 0 && is_ready(*it))?;
-        self.in_turn()
-            .map(|it| self.leaders[it])
-            .find(|it| is_ready(*it))
-    }
-
-    /// It has had a request.
-    pub fn pass_turn(&mut self, broker: usize) {
-        self.turn = 1 + self
-            .in_turn()
-            .find(|it| self.leaders[*it] == broker)
-            .expect("it leads");
+        let ready = (0..self.led.len()).filter(|it| self.led_count(*it) > 0 && is_ready(*it));
+        ready.min_by_key(|it| self.last_turns[self.led[*it][0]])
     }
 
     /// The one of that broker's that has waited longest.
     pub fn take_partition(&mut self, broker: usize) -> usize {
         let partition = self.led[broker][0];
         self.led[broker].rotate_left(1);
+        self.turn_count += 1;
+        self.last_turns[partition] = self.turn_count;
         partition
-    }
-
-    fn in_turn(&self) -> impl Iterator<Item = usize> + use<> {
-        let count = self.leaders.len();
-        (self.turn..self.turn + count).map(move |it| it % count)
     }
 }
 
@@ -93,7 +87,7 @@ mod tests {
 
     fn request<const BATCHES: usize>(routes: &mut Routes) -> [usize; BATCHES] {
         let broker = routes.next_broker(|_| true).unwrap();
-        routes.pass_turn(broker);
+
         [(); BATCHES].map(|()| routes.take_partition(broker))
     }
 
@@ -124,5 +118,13 @@ mod tests {
             (routes.next_broker(|it| it == 0), routes.leader_of(0)),
             (None, 2)
         );
+    }
+
+    #[test]
+    fn a_request_for_two_partitions_takes_the_turns_of_both() {
+        let mut routes = Routes::new(&leaders("aba"), 0);
+        for _ in 0..3 {
+            assert_eq!((request(&mut routes), request(&mut routes)), ([0, 2], [1]));
+        }
     }
 }

@@ -73,7 +73,7 @@ impl Producer {
             });
             self.next_record += u64::from(record_count);
         }
-        self.routes.pass_turn(broker);
+
         spans
     }
 }

@@ -330,7 +330,7 @@ impl Run<'_> {
                 return Err(loss.map_or(error.into(), |loss: Loss| loss.worker.into()));
             }
         };
-        let stretches: Vec<_> = self
+        let mut stretches: Vec<_> = self
             .topics
             .iter()
             .zip(starts.into_iter().zip(ends))
@@ -342,6 +342,7 @@ impl Run<'_> {
                 ledgers,
             })
             .collect();
+        self.await_followers(&mut stretches);
         if !self.arguments.read_duration.is_zero() && loss.is_none() {
             measured.reads = self.reads(&stretches);
         }

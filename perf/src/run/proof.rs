@@ -71,12 +71,7 @@ impl Loss {
 impl Run<'_> {
     /// With a loss, what is known is audited all the same; but it does not pass.
     pub(super) fn prove(&mut self, stretches: &[Stretch], loss: Option<&Loss>) -> AuditReport {
-        let records_acked: u64 = stretches
-            .iter()
-            .flat_map(|stretch| &stretch.ledgers)
-            .flat_map(|ledger| &ledger.streams)
-            .map(|stream| stream.acked_count())
-            .sum();
+        let records_acked: u64 = stretches.iter().map(Stretch::acked_count).sum();
         let advanced: i64 = stretches.iter().map(Stretch::offsets_advanced).sum();
         let mut report = AuditReport {
             records_acked,

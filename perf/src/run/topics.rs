@@ -16,6 +16,9 @@ const COME_BACK_TIMEOUT: Duration = Duration::from_secs(60);
 
 const COME_BACK_POLL: Duration = Duration::from_millis(500);
 
+/// A high watermark that stands still for so long is not going to reach what was acknowledged.
+const FOLLOWERS_AWAITED: Duration = Duration::from_secs(3);
+
 /// What this run put into one topic.
 pub struct Stretch {
     pub topic: Arc<Topic>,
@@ -33,6 +36,14 @@ impl Stretch {
             .copied()
             .zip(self.ends.iter().copied())
             .collect()
+    }
+
+    pub fn acked_count(&self) -> u64 {
+        self.ledgers
+            .iter()
+            .flat_map(|it| &it.streams)
+            .map(|it| it.acked_count())
+            .sum()
     }
 
     pub fn offsets_advanced(&self) -> i64 {
@@ -108,6 +119,24 @@ impl Run<'_> {
                 ends => {
                     self.follow_leaders();
                     return ends;
+                }
+            }
+        }
+    }
+
+    /// What acks=1 has confirmed is shown only when the followers have it too.
+    pub(super) fn await_followers(&self, stretches: &mut [Stretch]) {
+        for it in stretches.iter_mut().filter(|it| it.topic.brokers.len() > 1) {
+            let mut moved = Instant::now();
+            while it.offsets_advanced() < it.acked_count() as i64
+                && moved.elapsed() < FOLLOWERS_AWAITED
+                && !self.interrupt.is_asked()
+            {
+                sleep(COME_BACK_POLL);
+                if let Ok(ends) = self.cluster.end_offsets(&it.topic)
+                    && ends != it.ends
+                {
+                    (it.ends, moved) = (ends, Instant::now());
                 }
             }
         }

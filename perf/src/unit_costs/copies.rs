@@ -123,14 +123,14 @@ impl<'a> Copies<'a> {
         })
     }
 
-    fn run_spread(&mut self, shape: &Shape) -> Result<(Used, &Stretch), UnitCostsError> {
+    fn run_spread(&mut self, shape: &Shape) -> Result<(Used, Stretch), UnitCostsError> {
         self.quiet.wait()?;
         let used = self.run(&Shape {
             name: format!("{}, {COPIES} copies", shape.name),
             copies: COPIES,
             ..shape.clone()
         })?;
-        Ok((used, self.stretches.last().expect("it has run")))
+        Ok((used, self.stretches.last().expect("it has run").clone()))
     }
 
     fn run_led_by_one(&mut self, shape: &Shape, copies: u16) -> Result<Used, UnitCostsError> {

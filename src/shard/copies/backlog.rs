@@ -26,8 +26,6 @@ pub fn first_offset(partition: &HostedPartition) -> Offset {
 }
 
 /// About a block of batches from `from` on, which lies in what is written. `None`: not now; damage has been reported.
-///
-/// With `unclean.leader.election.enable`, what is damaged in the last electable copy is given up, record by record.
 pub async fn read(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -45,12 +43,30 @@ pub async fn read(
         partition
             .health
             .set_readable_from(batch_of(context, partition, start).await?);
-    } else if !partition.report_damage(from, context)
-        && partition.config.get().unclean_leader_election
-    {
-        return Gapless::without(from, partition.replica.borrow().log().epochs());
+    } else {
+        partition.report_damage(from, context);
     }
     None
+}
+
+/// The same for a follower that lacks them. With `unclean.leader.election.enable` it goes without a record that the last electable copy
+/// has failed to read twice.
+pub async fn read_or_give_up(
+    context: &ShardContext,
+    partition: &HostedPartition,
+    from: Offset,
+) -> Option<Gapless> {
+    let sound = read(context, partition, from).await;
+    if sound.is_some() || !partition.config.get().unclean_leader_election {
+        return sound;
+    }
+    let (again, end) = read_stored(context, partition, from).await?;
+    let replica = partition.replica.borrow();
+    let (start, epochs) = (replica.log().start(), replica.log().epochs());
+    let is_lost = from >= start
+        && Gapless::of(&again, from, end, epochs).is_none()
+        && !partition.report_damage(from, context);
+    Gapless::without(from, epochs).filter(|_| is_lost)
 }
 
 /// Where the batch begins that holds `offset`; `offset` where none does, or none reads.
@@ -153,7 +169,7 @@ mod tests {
                 .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
                 .await;
             for segment in [Offset(0), Offset(1)] {
-                fs::remove_file(&partition.replica.borrow().log().segment_path(segment)).unwrap();
+                fs::remove_file(partition.replica.borrow().log().segment_path(segment)).unwrap();
             }
             assert!(
                 read(&shard.parts.context, &partition, Offset(1))

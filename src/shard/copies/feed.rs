@@ -375,7 +375,7 @@ impl Feed {
             self.live.wake();
             return None;
         }
-        let read = backlog::read(&self.context, &partition, from).await?;
+        let read = backlog::read_or_give_up(&self.context, &partition, from).await?;
         let mut subscriptions = self.subscriptions.borrow_mut();
         let it = subscriptions
             .get_mut(&id)

@@ -372,7 +372,7 @@ mod tests {
                     .await;
                 let shard = shard.restart().await;
                 let offsets = shard.parts.table.get(offsets.partition).unwrap();
-                let file = File::create(&offsets.replica.borrow().log().segment_path(Offset::ZERO));
+                let file = File::create(offsets.replica.borrow().log().segment_path(Offset::ZERO));
                 file.unwrap()
                     .set_len(u64::from(keeps_length) << 20)
                     .unwrap();

@@ -14,8 +14,10 @@ pub const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// A small run counts as so much: it holds a page.
 const RUN_COST_BYTES_MIN: usize = 4096;
 
-/// What catches up has this part of the window, so that batches which producers wait for do not queue behind much of it.
+/// What catches up has at most this part of the window.
 const BACKLOG_PART: usize = 4;
+/// Batches that producers wait for queue behind it, on the wire and at the disk: beside them it is halved so often, once in each period.
+const HALVINGS_MAX: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
@@ -27,6 +29,9 @@ pub enum Lane {
 pub struct Window {
     granted_bytes: Cell<usize>,
     used_bytes: [Cell<usize>; 2],
+    halving_count: Cell<u32>,
+    /// In this period.
+    had_producers: Cell<bool>,
 }
 
 /// What one subscription has on its way; given back when it is dropped.
@@ -47,8 +52,32 @@ impl Window {
         self.used_bytes[lane as usize].get()
             < match lane {
                 Lane::Live => self.granted_bytes.get() - backlog_bytes,
-                Lane::Backlog => backlog_bytes,
+                Lane::Backlog => self.backlog_bytes(),
             }
+    }
+
+    pub fn backlog_bytes(&self) -> usize {
+        (self.granted_bytes.get() / BACKLOG_PART)
+            .min((WINDOW_BYTES_MAX / BACKLOG_PART) >> self.halving_count.get())
+    }
+
+    pub fn end_period(&self) {
+        match self.had_producers.take() {
+            true => self.halving_count.update(|it| HALVINGS_MAX.min(it + 1)),
+            false => self.widen_backlog(),
+        }
+    }
+
+    /// A log has grown by `grown_count` offsets while its backlog got on by `sent_count`. To catch up goes before anybody's latency.
+    pub fn keep_ahead(&self, sent_count: i64, grown_count: i64) {
+        self.had_producers.update(|it| it || grown_count > 0);
+        if sent_count / 2 < grown_count {
+            self.widen_backlog();
+        }
+    }
+
+    fn widen_backlog(&self) {
+        self.halving_count.update(|it| it.saturating_sub(1));
     }
 }
 
@@ -64,6 +93,9 @@ impl InFlight {
     pub fn on_sent(&mut self, end: Offset, lane: Lane, size_bytes: usize) {
         let cost_bytes = size_bytes.max(RUN_COST_BYTES_MIN);
         self.window.used_bytes[lane as usize].update(|it| it + cost_bytes);
+        self.window
+            .had_producers
+            .update(|it| it || lane == Lane::Live);
         self.runs.push_back((end, lane, cost_bytes));
     }
 
@@ -99,5 +131,22 @@ mod tests {
         assert!(!window.is_open(Lane::Live) && window.is_open(Lane::Backlog));
         drop(sent);
         assert!(window.is_open(Lane::Live));
+    }
+
+    #[test]
+    fn a_backlog_makes_way_for_live_batches_as_long_as_it_gains_on_its_log() {
+        let window = Rc::new(Window::default());
+        window.grant(usize::MAX);
+        let whole_bytes = window.backlog_bytes();
+        for _ in 0..10 {
+            InFlight::new(&window).on_sent(Offset(1), Lane::Live, 1);
+            window.end_period();
+            window.keep_ahead(100, 0);
+        }
+        assert_eq!(window.backlog_bytes(), whole_bytes / 8);
+        window.keep_ahead(100, 51);
+        assert_eq!(window.backlog_bytes(), whole_bytes / 4);
+        (0..10).for_each(|_| window.end_period());
+        assert_eq!(window.backlog_bytes(), whole_bytes);
     }
 }

@@ -2,7 +2,7 @@
 //! pushes no tail out of the cache.
 
 use crate::io::blocking;
-use crate::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{FilePosition, Offset};
 use crate::record::RecordBatchHeader;
 use crate::replication::gapless::Gapless;
@@ -25,13 +25,14 @@ pub fn first_offset(partition: &HostedPartition) -> Offset {
         .max(partition.health.readable_from())
 }
 
-/// About a block of batches from `from` on, which lies in what is written. `None`: not now; damage has been reported.
+/// At least one batch from `from` on, which lies in what is written. `None`: not now; damage has been reported.
 pub async fn read(
     context: &ShardContext,
     partition: &HostedPartition,
     from: Offset,
+    max_bytes: usize,
 ) -> Option<Gapless> {
-    let (run, end) = read_stored(context, partition, from).await?;
+    let (run, end) = read_stored(context, partition, from, max_bytes).await?;
     let made = Gapless::of(&run, from, end, partition.replica.borrow().log().epochs());
     if let Some(made) = made
         && (!made.had_gap || was_compacted(partition).await?)
@@ -55,12 +56,13 @@ pub async fn read_or_give_up(
     context: &ShardContext,
     partition: &HostedPartition,
     from: Offset,
+    max_bytes: usize,
 ) -> Option<Gapless> {
-    let sound = read(context, partition, from).await;
+    let sound = read(context, partition, from, max_bytes).await;
     if sound.is_some() || !partition.config.get().unclean_leader_election {
         return sound;
     }
-    let (again, end) = read_stored(context, partition, from).await?;
+    let (again, end) = read_stored(context, partition, from, max_bytes).await?;
     let replica = partition.replica.borrow();
     let (start, epochs) = (replica.log().start(), replica.log().epochs());
     let is_lost = from >= start
@@ -78,7 +80,7 @@ pub async fn batch_of(
     if offset == partition.replica.borrow().log().written().offset {
         return Some(offset);
     }
-    let (run, _) = read_stored(context, partition, offset).await?;
+    let (run, _) = read_stored(context, partition, offset, 1).await?;
     let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
     let header = run
         .cursor()
@@ -96,6 +98,7 @@ async fn read_stored(
     context: &ShardContext,
     partition: &HostedPartition,
     from: Offset,
+    max_bytes: usize,
 ) -> Option<(ByteRun, Offset)> {
     let (plan, end) = {
         let replica = partition.replica.borrow();
@@ -105,7 +108,7 @@ async fn read_stored(
         }
         let wanted = Wanted {
             offset: from,
-            max_bytes: READ_BLOCK_BYTES,
+            max_bytes,
             first_whole: true,
             below: written,
         };
@@ -172,7 +175,7 @@ mod tests {
                 fs::remove_file(partition.replica.borrow().log().segment_path(segment)).unwrap();
             }
             assert!(
-                read(&shard.parts.context, &partition, Offset(1))
+                read(&shard.parts.context, &partition, Offset(1), 1)
                     .await
                     .is_none()
             );

@@ -3,6 +3,7 @@
 //! Three tasks share it: one takes reports, one sends, and one in the background reads for subscriptions that are behind.
 
 use std::cell::{Cell, RefCell};
+use std::ops::Range;
 use std::rc::Rc;
 
 use rustc_hash::{FxHashMap, FxHashSet};
@@ -58,6 +59,8 @@ struct Subscription {
     /// What is sent next, and where that lies in memory.
     next: Offset,
     place: Option<ReadPlace>,
+    /// From `next` to the log's end, when batches were last sent.
+    unsent: Range<Offset>,
     in_flight: InFlight,
     told_high_watermark: Offset,
     /// Which task sends next.
@@ -217,6 +220,7 @@ impl Feed {
                     partition,
                     next: position.end.offset,
                     place: None,
+                    unsent: position.end.offset..position.end.offset,
                     in_flight: InFlight::new(&self.window),
                     told_high_watermark: Offset::UNKNOWN,
                     lane: Lane::Live,
@@ -301,13 +305,11 @@ impl Feed {
     }
 
     fn send_from_memory(&self, it: &mut Subscription) -> bool {
-        let Some((run, place)) =
-            it.partition
-                .replica
-                .borrow()
-                .log()
-                .read_tail(it.next, RUN_BYTES_MAX, it.place)
-        else {
+        let Some((run, place)) = it.partition.replica.borrow().log().read_tail(
+            it.next,
+            self.run_bytes(it.lane),
+            it.place,
+        ) else {
             return false;
         };
         (it.next, it.place) = (place.offset, Some(place));
@@ -375,7 +377,13 @@ impl Feed {
             self.live.wake();
             return None;
         }
-        let read = backlog::read_or_give_up(&self.context, &partition, from).await?;
+        let read = backlog::read_or_give_up(
+            &self.context,
+            &partition,
+            from,
+            self.run_bytes(Lane::Backlog),
+        )
+        .await?;
         let mut subscriptions = self.subscriptions.borrow_mut();
         let it = subscriptions
             .get_mut(&id)
@@ -389,6 +397,12 @@ impl Feed {
     fn tell(&self, it: &mut Subscription, run: Option<ByteRun>) {
         if let Some(run) = &run {
             it.in_flight.on_sent(it.next, it.lane, run.len());
+            let end = it.partition.replica.borrow().log().end().offset;
+            let before = std::mem::replace(&mut it.unsent, it.next..end);
+            if it.lane == Lane::Backlog {
+                self.window
+                    .keep_ahead(it.next.since(before.start), end.since(before.end));
+            }
         }
         it.told_high_watermark = it.partition.replica.borrow().high_watermark();
         self.outbox
@@ -396,11 +410,19 @@ impl Feed {
             .push_batches(it.ticket, run, it.told_high_watermark);
     }
 
+    fn run_bytes(&self, lane: Lane) -> usize {
+        match lane {
+            Lane::Live => RUN_BYTES_MAX,
+            Lane::Backlog => RUN_BYTES_MAX.min(self.window.backlog_bytes() / 2),
+        }
+    }
+
     fn has_room(&self, lane: Lane) -> bool {
         self.window.is_open(lane) && self.outbox.borrow().has_room()
     }
 
     fn pulse(&self) {
+        self.window.end_period();
         let early: Vec<_> = self.early.borrow().keys().copied().collect();
         early.into_iter().for_each(|id| self.judge(id));
         for id in self.deferred.take() {

@@ -5,6 +5,7 @@ use std::cell::RefCell;
 
 use rustc_hash::FxHashMap;
 
+use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{Offset, TopicPartition};
 use crate::peer::copy_message::{Cut, Span, Ticket};
 use crate::shard::context::ShardContext;
@@ -78,7 +79,7 @@ impl Refills {
         } else {
             from
         };
-        let read = backlog::read(context, partition, from).await?;
+        let read = backlog::read(context, partition, from, READ_BLOCK_BYTES).await?;
         self.asked
             .borrow_mut()
             .get_mut(&id)

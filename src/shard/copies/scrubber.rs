@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
+use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{Offset, TopicPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
@@ -91,7 +92,7 @@ impl Scrubber {
             rest.start = backlog::batch_of(&self.context, &partition, rest.start).await?;
             *log = partition.log_id();
         }
-        let read = backlog::read(&self.context, &partition, rest.start).await?;
+        let read = backlog::read(&self.context, &partition, rest.start, READ_BLOCK_BYTES).await?;
         rest.start = read.next;
         Some(read.run.len())
     }

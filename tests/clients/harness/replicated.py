@@ -61,11 +61,11 @@ def elect_preferred(address):
 
 
 class Replicated:
-    """A new topic of one partition."""
+    """The first partition of a new topic."""
 
-    def __init__(self, cluster, topic, replicas=(1, 2, 3), settings=()):
+    def __init__(self, cluster, topic, replicas=(1, 2, 3), settings=(), partitions=1):
         self.cluster, self.topic = cluster, topic
-        layout = int32(-1) + int16(-1) + array([int32(0) + array(map(int32, replicas))])
+        layout = int32(-1) + int16(-1) + array([int32(it) + array(map(int32, replicas)) for it in range(partitions)])
         asked = string(topic) + layout + array(b"".join(map(string, it.split("="))) for it in settings)
         answer = self.ask(replicas[0], CREATE_TOPICS, 4, array([asked]) + int32(30_000) + b"\0")
         answer.take(">ii"), answer.string()

@@ -46,6 +46,7 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (1300, "the checker held a stalling follower to a time"),
     (1394, "the same as 1135"),
     (1504, "the same as 1135"),
+    (3992, "the same as 1300"),
 ];
 
 /// Records that were confirmed are gone, or do not read.

@@ -55,6 +55,8 @@ struct Scenario {
     broken: Option<usize>,
     /// An operation may still take so long after the faults have ended.
     stall_max: Duration,
+    /// The stalls within one blocking call add up.
+    may_stall_until: Duration,
 }
 
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
@@ -88,6 +90,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         harmed: Rc::default(),
         broken: None,
         stall_max: Duration::ZERO,
+        may_stall_until: Duration::ZERO,
     };
     let played = scenario.play();
     scenario
@@ -284,7 +287,9 @@ impl Scenario {
 
     fn restart_in_turn(&mut self) -> Option<()> {
         self.settle()?;
-        self.load.is_calm.set(true);
+        self.load
+            .is_calm
+            .set(self.stage.world.now() >= self.may_stall_until);
         for at in 0..self.stage.machines.len() {
             self.stage.counts.stops += 1;
             self.stage.machines[at].begin_stop(&self.stage.world);
@@ -416,6 +421,9 @@ impl Scenario {
     /// Heals, and lets pass what is still on its way: a change of an ISR, the end of a session, a stall.
     fn settle(&mut self) -> Option<()> {
         self.heal()?;
+        self.may_stall_until = self
+            .may_stall_until
+            .max(self.stage.world.now() + 8 * self.stall_max);
         self.stage
             .run_for(300 + std::mem::take(&mut self.stall_max).as_millis() as u64)?;
         self.heal()

@@ -35,6 +35,10 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
     (2, "a disk that was swapped registered as merely killed"),
     (5, "the same as 2"),
     (222, "the checker let no node end for a failed snapshot"),
+    (
+        576_881_089,
+        "the checker waited for a copy whose disk is gone",
+    ),
 ];
 
 /// The same of `--copies`.

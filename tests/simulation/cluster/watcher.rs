@@ -136,7 +136,12 @@ fn check_copies(
         (
             !is_next_image
                 || is.leader.is_none_or(|it| {
-                    was.is_electable(it) || was.elr.is_empty() && was.last_known.contains(&it)
+                    was.is_electable(it)
+                        || was
+                            .elr
+                            .iter()
+                            .all(|it| has_just_lost(*it) && !is.last_known.contains(it))
+                            && was.last_known.contains(&it)
                 }),
             "a leader comes from outside ISR and ELR",
         ),

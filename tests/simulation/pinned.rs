@@ -28,6 +28,7 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (3012, "the same as 1224"),
     (1_009_812_499, "a roll by age named a segment too early"),
     (1_403_247_863, "a read outlasted its leader"),
+    (751_499_149, "a half emptied metadata log passed for damage"),
     (3_394_829_167, "a failing disk took the metadata's reserve"),
 ];
 

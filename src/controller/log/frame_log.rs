@@ -314,6 +314,14 @@ fn replay(
         let rest = &bytes[position..];
         let next = match decode_in_order(rest, previous, snapshot_sequence) {
             Ok(next) => next,
+            // The power went while the log was emptied: the snapshot has all that was promised, and these are remains.
+            Err(_)
+                if promised <= snapshot_sequence
+                    && previous.is_some_and(|it| it < snapshot_sequence) =>
+            {
+                (position, unpromised_from) = (0, 0);
+                break;
+            }
             Err(defect) => {
                 let number = previous.unwrap_or(sequence) + 1;
                 check_unfinished(path, rest, position as u64, number, promised, defect)?;

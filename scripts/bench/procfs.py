@@ -21,17 +21,17 @@ def rss_bytes(pid):
     raise RuntimeError(f"/proc/{pid}/status has no VmRSS")
 
 
-def written_bytes(pid):
-    """To disks."""
-    return int(pathlib.Path(f"/proc/{pid}/io").read_text().split("\nwrite_bytes:")[1].split()[0])
+def disk_bytes(pid, way):
+    """`way` is read or write."""
+    return int(pathlib.Path(f"/proc/{pid}/io").read_text().split(f"\n{way}_bytes:")[1].split()[0])
 
 
 def write_rate(pid, amount_bytes, timeout_s):
     """Bytes a second while a new process writes the rest of its first `amount_bytes`. None: it has done so already, or does not in time."""
-    first, began = written_bytes(pid), time.monotonic()
+    first, began = disk_bytes(pid, "write"), time.monotonic()
     while first < amount_bytes and time.monotonic() < began + timeout_s:
         time.sleep(0.01)
-        if (now := written_bytes(pid)) >= amount_bytes:
+        if (now := disk_bytes(pid, "write")) >= amount_bytes:
             return (now - first) / (time.monotonic() - began)
     return None
 

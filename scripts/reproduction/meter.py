@@ -27,7 +27,7 @@ class Meter:
             pid = cluster.pids[node]
             self.note(node, "storage", log_bytes(cluster.clients[node]))
             self.note(node, "cpu", procfs.cpu_seconds(pid))
-            self.note(node, "disk_writes", procfs.written_bytes(pid))
+            self.note(node, "disk_writes", procfs.disk_bytes(pid, "write"))
             for line in (it for it in sockets if f"pid={pid}," in it):
                 ends, told = tuple(line.split()[3:5]), collections.Counter({k: int(v) for k, v in re.findall(r"bytes_(\w+):(\d+)", line)})
                 self.note(node, "network_in", told["received"], ends, listed)

@@ -54,6 +54,11 @@ const OF_CLUSTER: &[Figure<OfCluster>] = &[
         },
     ),
     (
+        "corelog_offline_partitions",
+        "Partitions of the whole cluster that nobody leads",
+        |it| it.image.leaderless_count() as f64,
+    ),
+    (
         "corelog_heartbeat_gap_max_seconds",
         "The longest that this voter has waited between two heartbeats of a broker",
         |it| it.heartbeat_gap_max.as_secs_f64(),

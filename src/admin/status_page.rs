@@ -111,6 +111,12 @@ fn write_page(
         ("connections", all(Gauge::Connections).to_string()),
         ("partitions", all(Gauge::Partitions).to_string()),
         (
+            "without a leader, in the cluster",
+            cluster
+                .map_or(0, |it| it.image.leaderless_count())
+                .to_string(),
+        ),
+        (
             "under-replicated",
             all(Gauge::UnderReplicatedPartitions).to_string(),
         ),

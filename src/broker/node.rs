@@ -283,7 +283,7 @@ impl Node {
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
         let strays = [strays.found, strays.earlier].concat();
-        let doubtful = recovered.doubtful();
+        let doubtful = recovered.doubtful(&image);
         let partitions = by_owner(recovered, shard_count, strays);
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;

@@ -14,7 +14,7 @@ use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life};
 use crate::io::answer::{Answer, AnswerSender, answer};
 use crate::io::executor;
 use crate::io::mesh::{ForeignReceiver, ForeignSender};
-use crate::metadata::{MetadataImage, Partition, Petition, Registration, Wish};
+use crate::metadata::{Loss, MetadataImage, Partition, Petition, Registration, Wish};
 use crate::metrics::MetricsRegistry;
 use crate::model::TopicPartition;
 use crate::model::limits::DRAIN_MS;
@@ -52,7 +52,7 @@ pub struct StartedShards {
     /// What they have started with.
     pub image: Arc<MetadataImage>,
     /// Copies that must not be elected for what they had before this start.
-    pub doubtful: Vec<TopicPartition>,
+    pub doubtful: Vec<(TopicPartition, Loss)>,
     pub lanes: ShardLanes,
     pub streams: Vec<ForeignSender<ShardStream>>,
     pub ended: Vec<Answer<()>>,
@@ -191,22 +191,22 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     }
 }
 
-/// Completes when none of these copies is eligible.
-async fn withdraw(controller: &ControllerExecutor, doubtful: &[TopicPartition]) {
+/// Completes when nobody counts on what these copies have lost.
+async fn withdraw(controller: &ControllerExecutor, doubtful: &[(TopicPartition, Loss)]) {
     loop {
         let ClusterView {
             node: from, image, ..
         } = controller.find(|it, now| it.view(now)).await;
-        let petition = |&partition| {
+        let petition = |&(partition, loss)| {
             let state = image
                 .partition(partition)
-                .filter(|it| it.elr.contains(&from))?;
+                .filter(|it| it.is_replicated() && it.counts_on(from, loss))?;
             Some(Petition {
                 partition,
                 from,
                 broker_epoch: image.nodes().broker(from)?.epoch,
                 leader_epoch: state.leader_epoch,
-                wish: Wish::Withdraw,
+                wish: Wish::Withdraw(loss),
             })
         };
         let petitions: Vec<_> = doubtful.iter().filter_map(petition).collect();

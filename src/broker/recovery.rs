@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use crate::admin::{Phase, Readiness};
 use crate::config::BrokerConfig;
 use crate::io::parallel;
-use crate::metadata::MetadataImage;
+use crate::metadata::{Loss, MetadataImage};
 use crate::model::TopicPartition;
 use crate::shard::command::UnopenedPartition;
 use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
@@ -47,13 +47,18 @@ pub struct RecoveredAll {
 
 impl RecoveredAll {
     /// Those that may lack something which the broker had written.
-    pub fn doubtful(&self) -> Vec<TopicPartition> {
-        let cut = self
+    pub fn doubtful(&self, image: &MetadataImage) -> Vec<(TopicPartition, Loss)> {
+        let opened = self
             .partitions
             .iter()
-            .filter(|it| !it.is_whole())
-            .map(RecoveredPartition::partition);
-        cut.chain(self.unopened.iter().map(|it| it.partition))
+            .map(|it| (it.partition(), it.loss(image)));
+        let unopened = self
+            .unopened
+            .iter()
+            .map(|it| (it.partition, Loss::Something));
+        opened
+            .chain(unopened)
+            .filter(|(_, loss)| *loss != Loss::Nothing)
             .collect()
     }
 }

@@ -28,7 +28,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Whether a leader hands a partition back to its first replica, where that is in sync."),
     Setting::string("broker.rack", "").unset().doc("The rack, or zone, of this broker."),
-    Setting::int("broker.session.timeout.ms", "2000")
+    Setting::int("broker.session.timeout.ms", "1900")
         .at_least(750)
         .ms()
         .doc("How long a broker may be silent before the controller fences it. Kafka's default is 9000."),

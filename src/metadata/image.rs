@@ -142,6 +142,12 @@ impl MetadataImage {
         self.ids.values().filter_map(|id| self.topics.get(id))
     }
 
+    /// Kafka's offline partitions.
+    pub fn leaderless_count(&self) -> usize {
+        let partitions = self.topics().flat_map(|it| &it.partitions);
+        partitions.filter(|it| it.leader.is_none()).count()
+    }
+
     /// Those whose name is `first` or sorts behind it, in the order of their names.
     pub fn topics_from<'a>(&'a self, first: &str) -> impl Iterator<Item = &'a Arc<Topic>> {
         let range = self

@@ -22,7 +22,7 @@ pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
 pub use member::{DirectoryId, Member, Seat};
 pub use nodes::{FEATURE_LEVEL, NodeRecord, Nodes, UnfittingNode};
-pub use partition::{Candidate, LogEnd, Partition};
+pub use partition::{Candidate, LogEnd, Loss, Partition};
 pub use petition::{IsrChange, Petition, Wish};
 pub use record::{
     CopiesRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError,

@@ -72,6 +72,11 @@ impl Nodes {
         nodes
     }
 
+    #[cfg(test)]
+    pub(super) fn set_ending(&mut self, node: NodeId, ending: super::Ending) {
+        self.brokers.get_mut(&node).expect("it is a broker").ending = ending;
+    }
+
     pub fn feature_level(&self) -> u16 {
         self.feature_level
     }

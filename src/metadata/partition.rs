@@ -9,9 +9,10 @@
 //! ```
 //!
 //! The high watermark waits for every copy that is not out, and only the leader puts one out. So the first two kinds have all that was
-//! confirmed, the third had it, and no rule here depends on a setting (KIP-966).
+//! confirmed, the third had it, and no rule here depends on a setting (KIP-966). A copy that has lost its log puts itself out.
 
 use super::nodes::Nodes;
+use super::registration::Ending;
 use crate::io::planted::Planted;
 use crate::model::{LeaderEpoch, NodeId, Offset};
 
@@ -65,9 +66,11 @@ pub struct LogEnd {
 
 /// What a copy that drops out may have lost.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Loss {
+pub enum Loss {
     Nothing,
+    /// What was not synced, or could not be written. It stays last known.
     Something,
+    /// Its disk or its directory, or records that were synced. It is out: were it to lead, it would cut copies that have more.
     Everything,
 }
 
@@ -95,6 +98,15 @@ impl Partition {
     /// Whether that copy has all that was confirmed.
     pub fn is_electable(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.elr.contains(&node)
+    }
+
+    /// Whether that copy has a better standing than it deserves after `loss`.
+    pub fn counts_on(&self, node: NodeId, loss: Loss) -> bool {
+        match loss {
+            Loss::Nothing => false,
+            Loss::Something => self.is_electable(node),
+            Loss::Everything => self.is_electable(node) || self.last_known.contains(&node),
+        }
     }
 
     pub fn told_end(&self, node: NodeId) -> Option<LogEnd> {
@@ -192,7 +204,20 @@ impl Partition {
                 .all(|it| self.told_end(*it).is_some());
         if is_time && let Some(leader) = self.greatest(|it| self.last_known.contains(&it)) {
             self.lead_with_what_is_left(leader);
+        } else if is_time && self.was_never_written(nodes) {
+            self.lead_with_what_is_left(self.replicas[0]);
         }
+    }
+
+    /// Its brokers ended before they had made its directories, and so all are out. A broker with another disk cannot tell.
+    fn was_never_written(&self, nodes: &Nodes) -> bool {
+        self.replicas.iter().all(|&node| {
+            self.told_end(node)
+                .is_some_and(|it| it.offset == Offset::ZERO)
+                && nodes
+                    .broker(node)
+                    .is_some_and(|it| it.ending != Ending::NewDirectory)
+        })
     }
 
     /// By what they have told; of equals the first.

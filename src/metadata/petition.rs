@@ -27,7 +27,7 @@ pub enum Wish {
     /// The same, by `unclean.leader.election.enable`.
     ElectUnclean,
     /// Of a copy that is damaged or cannot be written. It begins a new epoch, so that the leader forgets what the copy has acknowledged.
-    Withdraw,
+    Withdraw(Loss),
 }
 
 /// It always ends the partition epoch that it names, and so its leader learns when it can no longer happen.
@@ -50,8 +50,12 @@ impl Petition {
             .filter(|it| it.epoch == self.broker_epoch && before.replicas.contains(&from))?;
         if broker.is_fenced {
             // What its recovery has found holds under any leader.
-            let withdraws = self.wish == Wish::Withdraw && before.elr.contains(&from);
-            return withdraws.then(|| before.changed(|it| it.drop_out(from, Loss::Something)));
+            let Wish::Withdraw(loss) = self.wish else {
+                return None;
+            };
+            return before
+                .counts_on(from, loss)
+                .then(|| before.changed(|it| it.drop_out(from, loss)));
         }
         if self.leader_epoch != before.leader_epoch {
             return None;
@@ -74,8 +78,8 @@ impl Petition {
                 it.elect(nodes, |_| 0);
             }),
             Wish::ElectUnclean if is_vacant => before.after_unclean_election(nodes)?,
-            Wish::Withdraw if before.can_do_without(from, nodes) => before.changed(|it| {
-                it.drop_out(from, Loss::Something);
+            Wish::Withdraw(loss) if before.can_do_without(from, nodes) => before.changed(|it| {
+                it.drop_out(from, loss);
                 match it.leader {
                     None => it.elect(nodes, |_| 0),
                     leader => it.set_leader(leader),
@@ -198,12 +202,42 @@ mod tests {
 
     #[test]
     fn a_damaged_leader_makes_way_unless_it_is_the_last() {
-        let state = after(1, &Partition::new(ALL[..2].into()), Wish::Withdraw).unwrap();
+        let state = after(
+            1,
+            &Partition::new(ALL[..2].into()),
+            Wish::Withdraw(Loss::Everything),
+        )
+        .unwrap();
         assert_eq!(
-            (state.leader, state.is_electable(ALL[0])),
+            (state.leader, state.counts_on(ALL[0], Loss::Everything)),
             (Some(ALL[1]), false)
         );
-        assert_eq!(after(2, &state, Wish::Withdraw), None);
+        assert_eq!(after(2, &state, Wish::Withdraw(Loss::Everything)), None);
+    }
+
+    #[test]
+    fn where_all_copies_are_out_one_leads_only_if_all_are_empty_and_on_their_old_disks() {
+        let mut out = Partition::new(ALL.into());
+        ALL.into_iter()
+            .for_each(|it| out.drop_out(it, Loss::Everything));
+        let leader_after = |offsets: &[i64], nodes: &Nodes| {
+            let stand = |state: Partition, (node, &offset)| {
+                let end = LogEnd {
+                    epoch: LeaderEpoch::UNKNOWN,
+                    offset: Offset(offset),
+                };
+                petition(node, &state, Wish::Stand(end))
+                    .grant(&state, nodes)
+                    .unwrap()
+            };
+            (1..).zip(offsets).fold(out.clone(), stand).leader
+        };
+        let mut nodes = Nodes::example();
+        assert_eq!(leader_after(&[0, 0, 0], &nodes), Some(ALL[0]));
+        assert_eq!(leader_after(&[0, 0], &nodes), None);
+        assert_eq!(leader_after(&[0, 0, 1], &nodes), None);
+        nodes.set_ending(ALL[2], crate::metadata::Ending::NewDirectory);
+        assert_eq!(leader_after(&[0, 0, 0], &nodes), None);
     }
 
     #[test]

@@ -186,11 +186,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     pub fn log_end(&self) -> LogEnd {
-        self.end_before(self.log.end().offset)
-    }
-
-    /// Of what the log holds below `offset`.
-    pub fn end_before(&self, offset: Offset) -> LogEnd {
+        let offset = self.log.end().offset;
         // Where all below is deleted, the entry at the log's start is what is left of that epoch.
         let last = offset.plus(-1).max(self.log.start());
         LogEnd {

@@ -26,6 +26,10 @@ pub struct Ticket {
 pub struct Report {
     /// The credit: nothing more is sent while so many bytes of batches are not acknowledged.
     pub window_bytes: u32,
+    /// Since the last report somebody has waited for the shard: a client of its own, or of any of its leaders.
+    pub has_clients: bool,
+    /// Messages that have arrived since the last report, of those that want a receipt.
+    pub receipt_count: u32,
     pub items: Vec<(Ticket, FromFollower)>,
 }
 
@@ -57,13 +61,31 @@ pub type Delivery = Vec<(Ticket, FromLeader)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum FromLeader {
-    /// The subscription stands, and so many bytes of whole batches follow; perhaps none.
+    /// The subscription stands, and so many bytes follow; perhaps none.
     Batches {
         size_bytes: u32,
+        /// Of the run of whole batches that they are, or are the next part of. A connection has one run in parts at a time; between its
+        /// parts come whole runs of other partitions.
+        run_bytes: u32,
+        /// They are of a backlog, and clients wait for the same network and disk.
+        makes_way: bool,
         high_watermark: Offset,
     },
     /// The subscription is over.
     Cut(Cut),
+}
+
+/// Whether the follower is to say that it has taken this message off the socket.
+pub fn wants_receipt(delivery: &Delivery) -> bool {
+    delivery.iter().any(|(_, it)| {
+        matches!(
+            it,
+            FromLeader::Batches {
+                makes_way: true,
+                ..
+            }
+        )
+    })
 }
 
 /// What a follower is to do with its log before it subscribes again.

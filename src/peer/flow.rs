@@ -119,16 +119,17 @@ impl Inflow {
         Ok(())
     }
 
-    /// Fills an empty chunk with `size_bytes`, in place.
+    /// Adds `size_bytes` to the chunk, in place.
     pub async fn fill_chunk(
         &mut self,
         chunk: &mut OpenChunk,
         size_bytes: usize,
     ) -> Result<(), StreamEnd> {
+        let end_bytes = chunk.len() + size_bytes;
         chunk.append(self.take_ahead(size_bytes));
-        while chunk.len() < size_bytes {
+        while chunk.len() < end_bytes {
             let received_bytes = chunk
-                .receive(&mut self.reader, size_bytes - chunk.len())
+                .receive(&mut self.reader, end_bytes - chunk.len())
                 .await
                 .unwrap_or(0);
             self.on_received(received_bytes)?;

@@ -11,7 +11,7 @@
 use super::refusal::Refusal;
 use crate::io::checksum_frame::checksum;
 
-pub const PROTOCOL_VERSION: u16 = 1;
+pub const PROTOCOL_VERSION: u16 = 2;
 pub const HEADER_BYTES: usize = 12;
 
 /// A longer message, such as a snapshot, goes in pieces of this size.

@@ -20,21 +20,29 @@ pub struct Gapless {
 }
 
 impl Gapless {
-    /// Of the whole batches in `read`, for a follower at `from`; their segment ends before `end`. `None`: there are none, or what no checksum
-    /// covers of them is wrong.
+    /// Of the whole batches in `read`, for a follower at `from`; their segment ends before `end`. It ends before the first one of which
+    /// something may be wrong that no checksum covers; `None` if that leaves none.
     pub fn of(read: &ByteRun, from: Offset, end: Offset, epochs: &LeaderEpochs) -> Option<Self> {
         let mut made = Self::starting_at(from);
         let (mut cursor, mut bytes) = (read.cursor(), [0; RECORD_BATCH_HEADER_BYTES]);
         let (mut taken_to, mut at) = (read.start(), read.start());
-        while cursor.copy_at(at, &mut bytes) {
-            let header = RecordBatchHeader::from_array(&bytes).ok()?;
-            let batch_end = at.plus(header.size_bytes() as u64);
+        let mut last_at = at;
+        while cursor.copy_at(at, &mut bytes)
+            && let Ok(header) = RecordBatchHeader::from_array(&bytes)
+        {
+            let goes_back = header.next_offset() <= made.next
+                || header.base_offset < made.next && header.record_count > 0;
+            if goes_back && at > last_at {
+                // Or the one before has jumped ahead.
+                return Self::of(&read.clone().cut(read.start(), last_at), from, end, epochs);
+            }
             let is_of_its_epoch = epochs
                 .epoch_of(header.base_offset)
                 .is_none_or(|it| it == header.leader_epoch);
-            if !is_of_its_epoch || header.next_offset() > end || header.next_offset() <= made.next {
-                return None;
+            if goes_back || !is_of_its_epoch || header.next_offset() > end {
+                break;
             }
+            let batch_end = at.plus(header.size_bytes() as u64);
             if header.base_offset != made.next {
                 made.run.append(read.clone().cut(taken_to, at));
             }
@@ -43,13 +51,10 @@ impl Gapless {
                 (taken_to, made.had_gap) = (at, true);
             } else if header.base_offset < made.next {
                 // The follower ends within what this log was itself sent for a gap.
-                if header.record_count > 0 {
-                    return None;
-                }
                 made.fill(header.next_offset(), header.leader_epoch, epochs);
                 taken_to = batch_end;
             }
-            (at, made.next) = (batch_end, header.next_offset());
+            (last_at, at, made.next) = (at, batch_end, header.next_offset());
         }
         made.run.append(read.clone().cut(taken_to, at));
         (made.next > from).then_some(made)
@@ -125,9 +130,16 @@ mod tests {
     }
 
     #[test]
-    fn damage_that_no_checksum_covers_is_not_sent() {
-        for second in [(8, 3), (7, 2), (20, 4)] {
-            assert!(gapless(&[(7, 2), second]).is_none(), "{second:?}");
+    fn damage_that_no_checksum_covers_is_not_sent_and_costs_no_batch_before_it() {
+        assert!(gapless(&[(7, 3), (8, 2)]).is_none());
+        assert!(gapless(&[(7, 2), (7, 2)]).is_none(), "either may be wrong");
+        for second in [(8, 3), (11, 2), (20, 4)] {
+            let sent = gapless(&[(7, 2), second, (9, 2)]).unwrap();
+            assert_eq!(
+                (sent.next, sent.run.to_vec()),
+                (Offset(8), run(&[(7, 2)])),
+                "{second:?}"
+            );
         }
     }
 }

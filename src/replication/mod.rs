@@ -5,5 +5,6 @@
 
 pub mod divergence;
 pub mod gapless;
+pub mod receipts;
 pub mod run_check;
 pub mod window;

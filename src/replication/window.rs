@@ -1,5 +1,6 @@
 //! The credit of one connection: batches count against it from their sending until the follower has them durable. So a slow follower
-//! holds one window of memory at either end, and one run of batches more; what it has missed is then read from the log.
+//! holds one window of memory at either end, and one run of batches more; what it has missed is then read from the log. That backlog has a
+//! part of the credit, and makes way for clients as long as it gains on its logs.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -16,8 +17,9 @@ const RUN_COST_BYTES_MIN: usize = 4096;
 
 /// What catches up has at most this part of the window.
 const BACKLOG_PART: usize = 4;
-/// Batches that producers wait for queue behind it, on the wire and at the disk: beside them it is halved so often, once in each period.
-const HALVINGS_MAX: u32 = 3;
+
+/// A backlog that has not gained on its logs goes at full speed for so many periods, whoever waits: to catch up goes before latency.
+const HURRIED_PERIODS: u32 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
@@ -29,9 +31,12 @@ pub enum Lane {
 pub struct Window {
     granted_bytes: Cell<usize>,
     used_bytes: [Cell<usize>; 2],
-    halving_count: Cell<u32>,
-    /// In this period.
-    had_producers: Cell<bool>,
+    /// In the last period neither end had clients.
+    is_alone: Cell<bool>,
+    hurried_period_count: Cell<u32>,
+    /// In this period, in offsets: how far backlogs got on, and how much their logs grew.
+    sent_count: Cell<i64>,
+    grown_count: Cell<i64>,
 }
 
 /// What one subscription has on its way; given back when it is dropped.
@@ -52,32 +57,35 @@ impl Window {
         self.used_bytes[lane as usize].get()
             < match lane {
                 Lane::Live => self.granted_bytes.get() - backlog_bytes,
-                Lane::Backlog => self.backlog_bytes(),
+                Lane::Backlog => backlog_bytes,
             }
     }
 
     pub fn backlog_bytes(&self) -> usize {
-        (self.granted_bytes.get() / BACKLOG_PART)
-            .min((WINDOW_BYTES_MAX / BACKLOG_PART) >> self.halving_count.get())
+        self.granted_bytes.get() / BACKLOG_PART
     }
 
-    pub fn end_period(&self) {
-        match self.had_producers.take() {
-            true => self.halving_count.update(|it| HALVINGS_MAX.min(it + 1)),
-            false => self.widen_backlog(),
+    /// Whether a backlog is on its way that is to keep the queues of the network and of the follower's disk short.
+    pub fn backlog_makes_way(&self) -> bool {
+        self.used_bytes[Lane::Backlog as usize].get() > 0
+            && !self.is_alone.get()
+            && self.hurried_period_count.get() == 0
+    }
+
+    /// A log has grown by `grown_count` offsets while its backlog got on by `sent_count`.
+    pub fn on_backlog_sent(&self, sent_count: i64, grown_count: i64) {
+        self.sent_count.update(|it| it.saturating_add(sent_count));
+        self.grown_count.update(|it| it.saturating_add(grown_count));
+    }
+
+    /// A backlog gains if it is twice as fast as its logs.
+    pub fn end_period(&self, had_clients: bool) {
+        self.is_alone.set(!had_clients);
+        if self.sent_count.take() / 2 < self.grown_count.take() {
+            self.hurried_period_count.set(HURRIED_PERIODS);
+        } else {
+            self.hurried_period_count.update(|it| it.saturating_sub(1));
         }
-    }
-
-    /// A log has grown by `grown_count` offsets while its backlog got on by `sent_count`. To catch up goes before anybody's latency.
-    pub fn keep_ahead(&self, sent_count: i64, grown_count: i64) {
-        self.had_producers.update(|it| it || grown_count > 0);
-        if sent_count / 2 < grown_count {
-            self.widen_backlog();
-        }
-    }
-
-    fn widen_backlog(&self) {
-        self.halving_count.update(|it| it.saturating_sub(1));
     }
 }
 
@@ -93,9 +101,6 @@ impl InFlight {
     pub fn on_sent(&mut self, end: Offset, lane: Lane, size_bytes: usize) {
         let cost_bytes = size_bytes.max(RUN_COST_BYTES_MIN);
         self.window.used_bytes[lane as usize].update(|it| it + cost_bytes);
-        self.window
-            .had_producers
-            .update(|it| it || lane == Lane::Live);
         self.runs.push_back((end, lane, cost_bytes));
     }
 
@@ -134,19 +139,20 @@ mod tests {
     }
 
     #[test]
-    fn a_backlog_makes_way_for_live_batches_as_long_as_it_gains_on_its_log() {
+    fn a_backlog_makes_way_for_clients_as_long_as_it_gains_on_its_log() {
         let window = Rc::new(Window::default());
-        window.grant(usize::MAX);
-        let whole_bytes = window.backlog_bytes();
-        for _ in 0..10 {
-            InFlight::new(&window).on_sent(Offset(1), Lane::Live, 1);
-            window.end_period();
-            window.keep_ahead(100, 0);
-        }
-        assert_eq!(window.backlog_bytes(), whole_bytes / 8);
-        window.keep_ahead(100, 51);
-        assert_eq!(window.backlog_bytes(), whole_bytes / 4);
-        (0..10).for_each(|_| window.end_period());
-        assert_eq!(window.backlog_bytes(), whole_bytes);
+        let after_period = |grown_count, had_clients| {
+            window.on_backlog_sent(100, grown_count);
+            window.end_period(had_clients);
+            window.backlog_makes_way()
+        };
+        assert!(!after_period(0, true), "there is none");
+        let mut sent = InFlight::new(&window);
+        sent.on_sent(Offset(1), Lane::Backlog, 1);
+        assert!(after_period(50, true));
+        assert!(!after_period(0, false));
+        assert!(!after_period(51, true));
+        assert!((1..HURRIED_PERIODS).all(|_| !after_period(0, true)));
+        assert!(after_period(0, true));
     }
 }

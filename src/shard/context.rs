@@ -12,6 +12,7 @@ use crate::io::clock::Clock;
 use crate::metadata::MetadataImage;
 use crate::metrics::{Counter, Gauge, ShardMetrics};
 use crate::model::{NodeId, ShardId, TimestampMs};
+use crate::partition::followers::Followers;
 use crate::record::InflateBounds;
 use crate::shard::attention::Attention;
 use crate::shard::cache_budget::CacheBudget;
@@ -173,12 +174,24 @@ impl ShardContext {
     }
 
     pub(super) fn renew_lease(&self) {
-        self.lease
-            .renew(&self.cluster, self.newest_image.borrow().version());
+        self.lease.renew(
+            &self.cluster,
+            self.newest_image.borrow().version(),
+            self.clock.monotonic(),
+        );
     }
 
-    pub(super) fn is_deserted(&self) -> bool {
-        self.lease.is_deserted()
+    pub(super) fn is_unrivalled(&self) -> bool {
+        self.lease.is_unrivalled()
+    }
+
+    /// The copies in sync, the leader's included. Without a controller nobody takes the dead out of the ISR, so they are left out here.
+    pub(super) fn in_sync_count(&self, followers: &Followers) -> usize {
+        if self.lease.is_deserted() {
+            followers.subscribed_count()
+        } else {
+            followers.in_sync_count()
+        }
     }
 
     /// Replicated partitions whose state in the image has changed, for the streams.
@@ -216,7 +229,7 @@ impl ShardContext {
         self.is_stopping.set(true);
     }
 
-    /// How much clients have asked this shard for since its start; it stands still while none is served.
+    /// How much clients have asked this shard for since its start, also by way of a leader; it stands still while none is served.
     pub(super) fn served_count(&self) -> u64 {
         self.served_count.get()
     }

@@ -12,6 +12,8 @@ pub struct ShardLease {
     /// The oldest grant whose image the shard did not have yet.
     awaited: Cell<Option<Grant>>,
     is_deserted: Cell<bool>,
+    /// The cluster was deserted before the lease ran out, and has been since.
+    is_unrivalled: Cell<bool>,
 }
 
 impl ShardLease {
@@ -24,8 +26,13 @@ impl ShardLease {
         self.is_deserted.get()
     }
 
+    /// Whether no controller can have replaced this broker: there has been none since its lease held.
+    pub fn is_unrivalled(&self) -> bool {
+        self.is_unrivalled.get()
+    }
+
     /// Takes what the controller has got, for a shard whose roles are those of `version`. This takes a lock, and so is not for every batch.
-    pub fn renew(&self, cluster: &ClusterWatch, version: ImageVersion) {
+    pub fn renew(&self, cluster: &ClusterWatch, version: ImageVersion, now: Monotonic) {
         let Some(view) = cluster.view() else {
             return;
         };
@@ -37,5 +44,7 @@ impl ShardLease {
                 self.awaited.update(|it| it.or(Some(grant)));
             }
         }
+        self.is_unrivalled
+            .update(|it| view.is_deserted && (it || self.holds(now)));
     }
 }

@@ -12,7 +12,6 @@
 mod attention;
 pub mod cache_budget;
 pub mod call;
-mod check_slots;
 pub mod command;
 pub mod context;
 mod copies;
@@ -32,6 +31,7 @@ mod reply_group;
 mod retention_clock;
 pub mod router;
 pub mod runtime;
+mod slots;
 #[cfg(test)]
 mod test_shard;
 pub mod upkeep;

@@ -46,7 +46,7 @@ impl Shard {
     pub fn start(setup: ShardSetup, found: PartitionsAtStart) -> Rc<Self> {
         let parts = Parts::new(setup);
         for partition in found.recovered {
-            parts.hosting.host(partition);
+            parts.hosting.host_at_start(partition);
         }
         for UnopenedPartition { partition, why } in found.unopened {
             parts

@@ -13,6 +13,8 @@ pub struct CopiedRun {
     pub head: Bytes,
     /// The rest, where the kernel put it.
     pub chunks: Vec<OpenChunk>,
+    /// It is of a backlog, and others wait for the same disk.
+    pub makes_way: bool,
 }
 
 impl CopiedRun {

@@ -1,10 +1,15 @@
 """Files that are changed, on the cluster of `tables`."""
 
+import os
+import shutil
 import time
 
+from harness.cluster import corelog
 from harness.local_cluster import until
 from harness.replicated import Replicated, batch, elect_preferred
 from tables import expect_consumed, expect_row, with_abc
+
+SEGMENT_MS = 200
 
 
 def damage(p0, node, offset):
@@ -64,8 +69,87 @@ def followers_get_past_damage_of_the_last_copy_once_it_is_deleted_or_given_up(cl
     expect_row(deleted, "aXc", "c", "c")
 
 
+def with_a_segment_each(p0, leader, values):
+    for value in values:
+        p0.confirm(leader, value)
+        time.sleep(2 * SEGMENT_MS / 1000)
+    assert len(p0.segments(leader)) >= len(values)
+
+
+def a_copy_without_its_first_segment_is_filled_again_however_often_it_starts(cluster, _relay):
+    once, twice = (Replicated(cluster, f"head-{it}", (it, 1), [f"segment.ms={SEGMENT_MS}"]) for it in (2, 3))
+    with_a_segment_each(once, 2, "abc")
+    with_a_segment_each(twice, 3, "abc")
+    for node in (1, 3):
+        cluster.script("stop", node)
+    for p0 in (once, twice):
+        p0.segments(1)[0].unlink()
+    cluster.script("restart", 1)
+    expect_row(once, "abc", "abc", "")
+    for node in (1, 3):
+        cluster.script("restart", node)
+    expect_row(twice, "abc", "", "abc")
+
+
+def the_last_copy_in_sync_does_not_lead_without_its_records_and_cuts_no_other(cluster, _relay):
+    partitions = removed, shortened, emptied = [Replicated(cluster, it, (1, 2)) for it in ("removed", "shortened", "emptied")]
+    for p0 in partitions:
+        p0.confirm(1, "abc")
+    cluster.script("stop", 2)
+    for p0 in partitions:
+        p0.await_isr(1)
+    cluster.script("stop", 1)
+    shutil.rmtree(removed.segments(1)[0].parent)
+    os.truncate(shortened.segments(1)[0], len(batch("a")))
+    emptied.segments(1)[0].unlink()
+    for node in (1, 2, 1):
+        cluster.script("restart", node)
+    # A copy that is going to lead has done so by then.
+    time.sleep(2)
+    assert cluster.metric(3, "offline_partitions") == len(partitions)
+    for p0 in partitions:
+        assert (p0.state(3).leader, p0.stored(2)) == (-1, list("abc"))
+        corelog(cluster, 3, "cluster", "elect", p0.topic, 0, "--unclean")
+        expect_row(p0, "abc", "abc", "")
+
+
+def what_lies_after_damage_is_not_lost_to_a_shorter_copy(cluster, _relay):
+    p0 = Replicated(cluster, "beyond", (1, 2), [f"segment.ms={SEGMENT_MS}", "min.insync.replicas=2"])
+    with_a_segment_each(p0, 1, "abcde")
+    for node in (2, 1):
+        cluster.script("stop", node)
+    first = p0.segments(1)[0]
+    os.truncate(first, 30)
+    first.with_suffix(".index").unlink()
+    # What a power loss may leave: the end is torn, and no checkpoint says that it was synced.
+    (first := p0.segments(2)[0]).with_name("partition.checkpoint").unlink()
+    os.truncate(first.with_name(f"{4:020}.log"), 30)
+    for node in (2, 1):
+        cluster.script("restart", node)
+    expect_row(p0, "abcde", "abcde", "")
+
+
+def after_an_unclean_election_of_a_copy_without_its_first_segment_no_start_finds_damage(cluster, _relay):
+    p0 = Replicated(cluster, "headless", (1, 2), [f"segment.ms={SEGMENT_MS}"])
+    cluster.script("stop", 2)
+    with_a_segment_each(p0, 1, "abc")
+    cluster.script("stop", 1)
+    p0.segments(1)[0].unlink()
+    cluster.script("restart", 1)
+    corelog(cluster, 3, "cluster", "elect", p0.topic, 0, "--unclean")
+    cluster.script("restart", 2)
+    until("the sound copy leads", lambda: p0.await_isr(1, 2) == 2)
+    expect_row(p0, "bc", "bc", "")
+    cluster.script("restart", 2)
+    assert f"topic={p0.topic} partition=0 from=0" not in cluster.path(2, "broker.log").read_text()
+
+
 CHECKS = [
     a_damaged_copy_is_filled_again_and_costs_the_others_nothing,
     where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all,
     followers_get_past_damage_of_the_last_copy_once_it_is_deleted_or_given_up,
+    a_copy_without_its_first_segment_is_filled_again_however_often_it_starts,
+    the_last_copy_in_sync_does_not_lead_without_its_records_and_cuts_no_other,
+    what_lies_after_damage_is_not_lost_to_a_shorter_copy,
+    after_an_unclean_election_of_a_copy_without_its_first_segment_no_start_finds_damage,
 ]

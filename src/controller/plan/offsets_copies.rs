@@ -5,7 +5,8 @@ use super::planner::Basis;
 use crate::metadata::MetadataRecord;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 
-/// One more copy for each partition that lacks some and has all others in sync: so none falls below `min.insync.replicas` by growing.
+/// One more copy for each partition that lacks some and has all others in sync. Where the new copy raises `min.insync.replicas`, commits are
+/// refused until it has caught up.
 pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
     let serving_count = image.nodes().brokers().filter(|it| !it.is_fenced).count();
     let wanted_count = serving_count.min(config.replication.offsets_factor(serving_count) as usize);
@@ -27,4 +28,61 @@ pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRe
         ))
     });
     grown.flatten().collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::BrokerConfig;
+    use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Partition, Registration};
+    use crate::model::NodeId;
+
+    /// How many copies a partition has after one look, which had `replicas` of which the first `in_sync_count` were in sync.
+    fn copies_after(
+        replicas: &[i32],
+        in_sync_count: usize,
+        broker_count: i32,
+        settings: &[(&str, &str)],
+    ) -> usize {
+        let mut partition = Partition::new(replicas.iter().copied().map(NodeId).collect());
+        partition.isr.truncate(in_sync_count);
+        let brokers = (1..=broker_count)
+            .map(|it| NodeRecord::BrokerRegistered(Registration::example(NodeId(it), None)).into());
+        let topic = MetadataRecord::TopicCreated {
+            name: OFFSETS_TOPIC.into(),
+            topic_id: 1,
+            partitions: vec![(&partition).into()],
+            settings: Vec::new(),
+        };
+        let records: Vec<_> = brokers.chain([topic]).collect();
+        let basis = Basis {
+            image: Arc::new(
+                MetadataImage::new(ClusterId::from_bits(1))
+                    .apply(&records)
+                    .unwrap(),
+            ),
+            config: Arc::new(
+                BrokerConfig::from_file_settings(settings.iter().copied().collect()).unwrap(),
+            ),
+            following: Vec::new(),
+        };
+        let image = basis.image.apply(&add_offsets_copies(&basis)).unwrap();
+        image.topic(OFFSETS_TOPIC).unwrap().partitions[0]
+            .replicas
+            .len()
+    }
+
+    #[test]
+    fn copies_are_added_one_by_one_as_brokers_come_up_to_three_or_to_what_is_set() {
+        assert_eq!(copies_after(&[1], 1, 1, &[]), 1);
+        assert_eq!(copies_after(&[1], 1, 4, &[]), 2);
+        assert_eq!(copies_after(&[1, 2], 1, 4, &[]), 2);
+        assert_eq!(copies_after(&[1, 2], 2, 4, &[]), 3);
+        assert_eq!(copies_after(&[1, 2, 3], 3, 4, &[]), 3);
+        let set_to = |factor| [("offsets.topic.replication.factor", factor)];
+        assert_eq!(copies_after(&[1, 2, 3], 3, 4, &set_to("4")), 4);
+        assert_eq!(copies_after(&[1, 2], 2, 4, &set_to("1")), 2);
+    }
 }

@@ -32,6 +32,21 @@ impl<'a> Files<'a> {
         self.0.read(file, position, &mut bytes).ok().map(|_| bytes)
     }
 
+    /// For good, and a directory with all that is in it. Does nothing where there is no such name.
+    pub fn remove(&mut self, path: &Path) {
+        let Ok(found) = self.0.find(path) else {
+            return;
+        };
+        if self.0.is_directory(found) {
+            self.list(path).iter().for_each(|it| self.remove(it));
+            self.0.remove_directory(path).expect("it is empty");
+        } else {
+            self.0.remove_file(path).expect("it was found");
+        }
+        let parent = self.0.find(path.parent().expect("the root stays"));
+        self.0.sync_directory(parent.expect("it had that name"));
+    }
+
     /// For good. Panics unless the file has that byte.
     pub fn flip_bit(&mut self, path: &Path, position: u64) {
         let byte = self.read(path, position, 1).expect("it is there")[0] ^ 1;

@@ -1,16 +1,18 @@
-//! The batches that follow a leader's message, taken off the socket and checked.
+//! A leader's messages and the batches that follow them, taken off the socket and checked.
 
 use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::io::archive;
 use crate::io::chunk::ChunkPool;
-use crate::io::executor;
 use crate::io::recv::RecvPool;
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES, RECV_BUF_BYTES_MIN};
-use crate::peer::copy_message::{Delivery, FromLeader};
-use crate::peer::{Inflow, StreamEnd};
+use crate::model::FilePosition;
+use crate::model::limits::RECV_BUF_BYTES_MIN;
+use crate::peer::copy_message::{Delivery, FromLeader, Ticket};
+use crate::peer::{Inflow, Refusal, StreamEnd};
 use crate::replication::run_check::{BadRun, RunCheck};
+use crate::shard::copies::arriving_run::ArrivingRun;
 use crate::storage::copied_run::CopiedRun;
 
 /// A run of batches of this size or more is received into the chunks that will be written. Smaller ones are received together, and copied.
@@ -19,83 +21,126 @@ const IN_PLACE_FROM_BYTES: usize = 64 * 1024;
 /// Small runs that are received with one call.
 const TOGETHER_BYTES_MAX: usize = 256 * 1024;
 
-pub struct Arrivals<'a> {
-    inflow: &'a mut Inflow,
-    buffers: &'a RecvPool,
-    chunks: &'a ChunkPool,
-    /// Of the runs that are still to be taken.
-    sizes_bytes: VecDeque<usize>,
-    /// The next small ones.
+/// Receive buffers that a connection keeps for reuse.
+const FREE_BUFFERS_BYTES: usize = 512 * 1024;
+
+pub struct Arrivals {
+    inflow: Inflow,
+    buffers: RecvPool,
+    chunks: ChunkPool,
+    /// What is still to be taken after the last message.
+    announced: VecDeque<Announced>,
+    /// The next small runs.
     received: Bytes,
+    /// The one run of which some parts have come.
+    begun: Option<(Ticket, ArrivingRun)>,
 }
 
-impl<'a> Arrivals<'a> {
-    pub fn after(
-        delivery: &Delivery,
-        inflow: &'a mut Inflow,
-        buffers: &'a RecvPool,
-        chunks: &'a ChunkPool,
-    ) -> Self {
-        let sizes_bytes = delivery.iter().filter_map(|(_, item)| match item {
-            FromLeader::Batches {
-                size_bytes: bytes @ 1..,
-                ..
-            } => Some(*bytes as usize),
-            _ => None,
-        });
+#[derive(Clone, Copy)]
+struct Announced {
+    ticket: Ticket,
+    size_bytes: usize,
+    run_bytes: usize,
+    makes_way: bool,
+}
+
+impl Announced {
+    fn is_whole(self) -> bool {
+        self.size_bytes == self.run_bytes
+    }
+
+    fn is_small(self) -> bool {
+        self.is_whole() && self.size_bytes < IN_PLACE_FROM_BYTES
+    }
+}
+
+impl Arrivals {
+    pub fn new(inflow: Inflow, chunks: &ChunkPool) -> Self {
         Self {
             inflow,
-            buffers,
-            chunks,
-            sizes_bytes: sizes_bytes.collect(),
+            buffers: RecvPool::new(FREE_BUFFERS_BYTES),
+            chunks: chunks.clone(),
+            announced: VecDeque::new(),
             received: Bytes::new(),
+            begun: None,
         }
     }
 
-    /// The next run, laid out for a segment that has `before_bytes`. Memory is taken as the bytes come, and none is kept of a bad one.
-    pub async fn next(
+    /// The next message. [`Self::batches`] is to be called for each of its items that has bytes.
+    pub async fn delivery(&mut self) -> Result<Delivery, StreamEnd> {
+        let delivery: Delivery =
+            archive::decode(&self.inflow.message().await?).map_err(Refusal::body)?;
+        let announced = delivery.iter().filter_map(|&(ticket, item)| match item {
+            FromLeader::Batches {
+                size_bytes: size_bytes @ 1..,
+                run_bytes,
+                makes_way,
+                ..
+            } => Some(Announced {
+                ticket,
+                size_bytes: size_bytes as usize,
+                run_bytes: run_bytes as usize,
+                makes_way,
+            }),
+            _ => None,
+        });
+        self.announced.extend(announced);
+        Ok(delivery)
+    }
+
+    /// Takes the bytes of the next item; `None` until they end a run. One that begins with them is held to `check`, and laid out for a
+    /// segment that ends at `end`.
+    pub async fn batches(
         &mut self,
         mut check: RunCheck,
-        before_bytes: u64,
-    ) -> Result<Result<CopiedRun, BadRun>, StreamEnd> {
-        let size_bytes = self.sizes_bytes[0];
-        let head = if size_bytes < IN_PLACE_FROM_BYTES {
-            self.small().await?
-        } else {
-            let mut head =
-                vec![0; (before_bytes.next_multiple_of(PAGE_BYTES as u64) - before_bytes) as usize];
-            self.inflow.fill(&mut head).await?;
-            head.into()
-        };
-        self.sizes_bytes.pop_front();
-        check.add(&head);
-        let mut chunks = Vec::new();
-        for start in (head.len()..size_bytes).step_by(CHUNK_BYTES_MAX) {
-            let chunk_bytes = CHUNK_BYTES_MAX.min(size_bytes - start);
-            let mut chunk = self.chunks.take(chunk_bytes);
-            self.inflow.fill_chunk(&mut chunk, chunk_bytes).await?;
-            if check.add(chunk.bytes()) {
-                chunks.push(chunk);
-            }
-            executor::yield_if_needed().await;
+        end: FilePosition,
+    ) -> Result<Option<Result<CopiedRun, BadRun>>, StreamEnd> {
+        let item = self.announced[0];
+        let begun = self
+            .begun
+            .take_if(|(it, _)| it.partition == item.ticket.partition);
+        if begun.is_none() && item.is_small() {
+            let head = self.small().await?;
+            check.add(&head);
+            return Ok(Some(check.finish().map(|headers| CopiedRun {
+                headers,
+                head,
+                chunks: Vec::new(),
+                makes_way: item.makes_way,
+            })));
         }
-        Ok(check.finish().map(|headers| CopiedRun {
-            headers,
-            head,
-            chunks,
-        }))
+        let (ticket, mut run) = match begun {
+            Some(_) if item.is_whole() => return Err(out_of_turn()),
+            Some(begun) => begun,
+            None if self.begun.is_some() && !item.is_whole() => return Err(out_of_turn()),
+            None => (item.ticket, ArrivingRun::new(check, end, item.run_bytes)),
+        };
+        if ticket != item.ticket || item.size_bytes > run.missing_bytes() {
+            return Err(out_of_turn());
+        }
+        self.announced.pop_front();
+        run.receive(
+            &mut self.inflow,
+            &self.chunks,
+            item.size_bytes,
+            item.makes_way,
+        )
+        .await?;
+        if run.missing_bytes() > 0 {
+            self.begun = Some((ticket, run));
+            return Ok(None);
+        }
+        Ok(Some(run.finish(item.makes_way)))
     }
 
     async fn small(&mut self) -> Result<Bytes, StreamEnd> {
         if self.received.is_empty() {
             let mut together_bytes = 0;
-            for &size_bytes in &self.sizes_bytes {
-                if size_bytes >= IN_PLACE_FROM_BYTES
-                    || together_bytes + size_bytes > TOGETHER_BYTES_MAX
-                {
+            for it in &self.announced {
+                if !it.is_small() || together_bytes + it.size_bytes > TOGETHER_BYTES_MAX {
                     break;
                 }
-                together_bytes += size_bytes;
+                together_bytes += it.size_bytes;
             }
             self.received = if together_bytes < RECV_BUF_BYTES_MIN / 4 {
                 // What waits for room in its log would hold a whole buffer.
@@ -111,6 +156,11 @@ impl<'a> Arrivals<'a> {
                 buffer.freeze()
             };
         }
-        Ok(self.received.split_to(self.sizes_bytes[0]))
+        let item = self.announced.pop_front().expect("it was announced");
+        Ok(self.received.split_to(item.size_bytes))
     }
+}
+
+fn out_of_turn() -> StreamEnd {
+    Refusal::body("batches that do not continue the run which was begun").into()
 }

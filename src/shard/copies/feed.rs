@@ -13,15 +13,16 @@ use crate::io::{archive, executor};
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use crate::model::{BrokerEpoch, NodeId, Offset, TopicPartition};
 use crate::partition::followers::Followers;
-use crate::peer::copy_message::{Cut, FromFollower, Position, Report, Ticket};
+use crate::peer::copy_message::{Cut, FromFollower, Position, Report, Ticket, wants_receipt};
 use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
 use crate::replication::divergence;
 use crate::replication::divergence::Verdict;
+use crate::replication::receipts::Receipts;
 use crate::replication::window::{InFlight, Lane, Window};
 use crate::shard::attention::Attention;
 use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
-use crate::shard::copies::outbox::Outbox;
+use crate::shard::copies::outbox::{Message, Outbox, Pace};
 use crate::shard::copies::refills::{Checked, Refills};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
@@ -42,12 +43,17 @@ pub struct Feed {
     subscriptions: RefCell<FxHashMap<TopicPartition, Subscription>>,
     refills: Refills,
     window: Rc<Window>,
+    receipts: RefCell<Receipts>,
     outbox: RefCell<Outbox>,
     live: Rc<Attention>,
     behind: Attention,
     /// For the next pulse: a high watermark that no batch has taken along, or a read that failed.
     deferred: RefCell<FxHashSet<TopicPartition>>,
     owes_pulse: Cell<bool>,
+    /// The shard's, at the last pulse.
+    served_count: Cell<u64>,
+    /// Since the last pulse.
+    follower_had_clients: Cell<bool>,
     is_over: Cell<bool>,
     heard_at: Cell<Option<Monotonic>>,
 }
@@ -59,7 +65,7 @@ struct Subscription {
     /// What is sent next, and where that lies in memory.
     next: Offset,
     place: Option<ReadPlace>,
-    /// From `next` to the log's end, when batches were last sent.
+    /// From `next` to the log's end, when it subscribed or was last sent batches.
     unsent: Range<Offset>,
     in_flight: InFlight,
     told_high_watermark: Offset,
@@ -83,11 +89,14 @@ impl Feed {
             subscriptions: RefCell::default(),
             refills: Refills::default(),
             window: Rc::default(),
+            receipts: RefCell::default(),
             outbox: RefCell::default(),
             live: Rc::default(),
             behind: Attention::default(),
             deferred: RefCell::default(),
             owes_pulse: Cell::new(false),
+            served_count: Cell::new(context.served_count()),
+            follower_had_clients: Cell::new(false),
             is_over: Cell::new(false),
             heard_at: Cell::new(None),
         })
@@ -123,6 +132,12 @@ impl Feed {
             let report: Report =
                 archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
             self.window.grant(report.window_bytes as usize);
+            self.follower_had_clients
+                .update(|it| it || report.has_clients);
+            self.receipts.borrow_mut().on_received(
+                report.receipt_count as usize,
+                self.context.clock().monotonic(),
+            );
             for (ticket, item) in report.items {
                 self.take(ticket, item)?;
             }
@@ -197,10 +212,10 @@ impl Feed {
         else {
             return;
         };
-        let log = replica.log();
+        let (log, end) = (replica.log(), replica.log().end().offset);
         let verdict = divergence::judge(
             log.epochs(),
-            backlog::first_offset(&partition)..log.end().offset,
+            backlog::first_offset(&partition)..end,
             position,
             leader.followers().may_be_elected(node),
         );
@@ -220,7 +235,7 @@ impl Feed {
                     partition,
                     next: position.end.offset,
                     place: None,
-                    unsent: position.end.offset..position.end.offset,
+                    unsent: position.end.offset..end,
                     in_flight: InFlight::new(&self.window),
                     told_high_watermark: Offset::UNKNOWN,
                     lane: Lane::Live,
@@ -269,7 +284,12 @@ impl Feed {
             {
                 self.send_live(id);
             }
-            let (delivery, batches) = self.outbox.borrow_mut().take();
+            let Message { delivery, batches } = self.outbox.borrow_mut().take(self.pace());
+            if wants_receipt(&delivery) {
+                self.receipts
+                    .borrow_mut()
+                    .on_sent(self.context.clock().monotonic());
+            }
             if self.owes_pulse.take() || !delivery.is_empty() {
                 self.behind.wake_if_called();
                 outflow.send(&archive::encode(&delivery), &batches).await?;
@@ -401,13 +421,23 @@ impl Feed {
             let before = std::mem::replace(&mut it.unsent, it.next..end);
             if it.lane == Lane::Backlog {
                 self.window
-                    .keep_ahead(it.next.since(before.start), end.since(before.end));
+                    .on_backlog_sent(it.next.since(before.start), end.since(before.end));
             }
         }
         it.told_high_watermark = it.partition.replica.borrow().high_watermark();
         self.outbox
             .borrow_mut()
-            .push_batches(it.ticket, run, it.told_high_watermark);
+            .push_batches(it.ticket, it.lane, run, it.told_high_watermark);
+    }
+
+    fn pace(&self) -> Pace {
+        if !self.window.backlog_makes_way() {
+            Pace::Full
+        } else if self.receipts.borrow().allow_more() {
+            Pace::Part
+        } else {
+            Pace::Wait
+        }
     }
 
     fn run_bytes(&self, lane: Lane) -> usize {
@@ -418,11 +448,14 @@ impl Feed {
     }
 
     fn has_room(&self, lane: Lane) -> bool {
-        self.window.is_open(lane) && self.outbox.borrow().has_room()
+        self.window.is_open(lane) && self.outbox.borrow().has_room(lane)
     }
 
     fn pulse(&self) {
-        self.window.end_period();
+        let served_count = self.context.served_count();
+        let had_clients = self.served_count.replace(served_count) != served_count;
+        self.window
+            .end_period(self.follower_had_clients.take() || had_clients);
         let early: Vec<_> = self.early.borrow().keys().copied().collect();
         early.into_iter().for_each(|id| self.judge(id));
         for id in self.deferred.take() {

@@ -3,13 +3,14 @@
 //! ```text
 //! sources        which leading shards this one follows, and a connection to each
 //!   source         one of them: subscribes, appends what arrives, acknowledges what is durable
-//!     arrivals       batches off the socket, large ones in place
+//!     arrivals       batches off the socket
+//!       arriving_run   a large run of them, in place and part by part
 //!   cutter         truncates where the leader says so
 //! feeds          the connections of followers
 //!   feed           one of them: sends the chunks that are being written, and counts acknowledgements
 //!     backlog        what memory no longer holds
 //!     refills        whether a damaged follower can have back what it would drop
-//!     outbox         what waits for the socket
+//!     outbox         what waits for the socket, live batches first
 //! review         who is in sync, who waits in vain, what is to be asked of the controller
 //!   hand_overs     leaders that make way
 //!   vacancies      partitions that nobody leads
@@ -21,6 +22,7 @@
 //! After a crash: nothing; a follower subscribes with what its log holds.
 
 mod arrivals;
+mod arriving_run;
 mod backlog;
 pub(super) mod cutter;
 mod feed;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
-use crate::metadata::{Nodes, Partition, Wish};
+use crate::metadata::{Loss, Nodes, Partition, Wish};
 use crate::metrics::Gauge;
 use crate::model::TopicPartition;
 use crate::partition::leader::Acks;
@@ -104,12 +104,14 @@ impl Review {
         };
         let (nodes, me) = (image.nodes(), self.context.me());
         let is_dispensable = state.can_do_without(me, nodes);
-        let (wish, withdraws) = match self.table.get(id) {
+        let (wish, loss) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
+                // Its own start is beyond the agreed one where its first segments are missing.
+                let start = partition.replica.borrow().log().start();
                 partition
                     .health
-                    .forget_damage_below(partition.replica.borrow().log().start());
+                    .forget_damage_below(start.min(state.log_start));
                 let wish = match state.leader {
                     None => self.vacancies.wish(
                         &partition,
@@ -120,33 +122,36 @@ impl Review {
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,
                 };
-                let withdraws = self.withdraws(&partition, state)
-                    && is_dispensable
-                    && self.hand_overs.may_withdraw(&partition);
-                (wish, withdraws)
+                let loss = self
+                    .loss(&partition, state)
+                    .filter(|_| is_dispensable && self.hand_overs.may_withdraw(&partition));
+                (wish, loss)
             }
-            None => (
-                None,
-                is_dispensable
+            None => {
+                let withdraws = is_dispensable
                     && state.is_electable(me)
-                    && !matches!(self.table.led(id), Err(PartitionError::NotLeader)),
-            ),
+                    && !matches!(self.table.led(id), Err(PartitionError::NotLeader));
+                (None, withdraws.then_some(Loss::Something))
+            }
         };
-        let withdrawal = withdraws.then_some(Wish::Withdraw);
+        let withdrawal = loss.map(Wish::Withdraw);
         self.petitions.set(id, state, nodes, withdrawal.or(wish));
     }
 
-    /// Whether somebody counts on the copy who should not.
-    fn withdraws(&self, partition: &Rc<HostedPartition>, state: &Partition) -> bool {
-        let is_electable = state.is_electable(self.context.me());
-        match partition.health.damage() {
-            Some(damage) => damage.is_counted_on(state, self.context.me()),
-            None if partition.check_usable().is_err() => {
-                partition.streams.call();
-                is_electable
-            }
-            None => is_electable && partition.health.is_full(self.context.clock().monotonic()),
+    /// What the copy is to withdraw for, if somebody counts on it who should not.
+    fn loss(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Loss> {
+        if let Some(damage) = partition.health.damage() {
+            // Its refill may begin with an empty log.
+            return damage
+                .is_counted_on(state, self.context.me())
+                .then_some(Loss::Everything);
         }
+        let is_usable = partition.check_usable().is_ok();
+        if !is_usable {
+            partition.streams.call();
+        }
+        let is_stuck = !is_usable || partition.health.is_full(self.context.clock().monotonic());
+        (is_stuck && state.is_electable(self.context.me())).then_some(Loss::Something)
     }
 
     fn lead(
@@ -172,7 +177,15 @@ impl Review {
             self.syncer.advance(partition);
         }
         self.end_vain_waits(partition);
-        let start = Some(partition.wanted_start.get()).filter(|it| *it > state.log_start);
+        // After an unclean election a sound log may begin later than was agreed; else every copy would pass for damaged at its next start.
+        let own_start = partition
+            .health
+            .damage()
+            .is_none()
+            .then(|| partition.replica.borrow().log().start());
+        let start = own_start
+            .max(Some(partition.wanted_start.get()))
+            .filter(|it| *it > state.log_start);
         self.hand_overs
             .wish(partition, state)
             .or(change.map(Wish::ChangeIsr))
@@ -225,8 +238,9 @@ impl Review {
                 continue;
             };
             let lags = || followers.lags(replica.durable_end(), now);
-            short_count += u64::from(followers.in_sync_count() <= lags().count());
-            too_short_count += u64::from(followers.are_too_few());
+            let in_sync_count = self.context.in_sync_count(followers);
+            short_count += u64::from(in_sync_count <= lags().count());
+            too_short_count += u64::from(in_sync_count < followers.min_in_sync_count());
             for lag in lags() {
                 lag_count = lag_count.max(lag.offset_count);
                 lag_ms = lag_ms.max(lag.time.as_millis() as u64);

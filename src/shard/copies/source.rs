@@ -7,15 +7,16 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 
 use crate::io::planted::Planted;
-use crate::io::recv::RecvPool;
 use crate::io::{archive, executor};
 use crate::metadata::LogEnd;
-use crate::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition};
-use crate::peer::copy_message::{
-    Cut, Delivery, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Position, Report, Ticket,
+use crate::model::{
+    BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
 };
-use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, UntilEnd};
-use crate::replication::run_check::RunCheck;
+use crate::peer::copy_message::{
+    Cut, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Position, Report, Ticket, wants_receipt,
+};
+use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
+use crate::replication::run_check::{BadRun, RunCheck};
 use crate::replication::window::WINDOW_BYTES_MAX;
 use crate::shard::attention::Attention;
 use crate::shard::context::ShardContext;
@@ -25,9 +26,7 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::placement;
 use crate::shard::write::intake::Intake;
-
-/// Receive buffers that a connection keeps for reuse.
-const FREE_BUFFERS_BYTES: usize = 512 * 1024;
+use crate::storage::copied_run::CopiedRun;
 
 /// After a connection has ended; twice as long after each attempt that fails.
 const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -53,6 +52,7 @@ pub struct Source {
     ticket_count: Cell<u64>,
     window_bytes: Cell<usize>,
     owes_pulse: Cell<bool>,
+    owed_receipt_count: Cell<u32>,
 }
 
 struct Subscription {
@@ -97,6 +97,7 @@ impl Source {
             ticket_count: Cell::new(0),
             window_bytes: Cell::new(0),
             owes_pulse: Cell::new(false),
+            owed_receipt_count: Cell::new(0),
         })
     }
 
@@ -120,6 +121,7 @@ impl Source {
             let end = match self.connect().await {
                 Ok(flow) => {
                     pause = RECONNECT_PAUSE_MIN;
+                    self.owed_receipt_count.set(0);
                     self.pulse();
                     flow.run(
                         |it| self.clone().receive(it),
@@ -173,13 +175,17 @@ impl Source {
     }
 
     async fn send(self: Rc<Self>, mut outflow: Outflow) -> UntilEnd {
+        let mut served_count = self.context.served_count();
         while !self.members.borrow().is_empty() {
             let news = std::iter::from_fn(|| self.due.take()).filter_map(|id| self.news_of(id));
             let report = Report {
                 window_bytes: self.window_bytes.get() as u32,
+                has_clients: served_count != self.context.served_count(),
+                receipt_count: self.owed_receipt_count.take(),
                 items: news.take(ITEMS_PER_MESSAGE_MAX).collect(),
             };
-            if self.owes_pulse.take() || !report.items.is_empty() {
+            if self.owes_pulse.take() || report.receipt_count > 0 || !report.items.is_empty() {
+                served_count = self.context.served_count();
                 outflow.send(&archive::encode(&report), &[]).await?;
             } else {
                 self.due.wait().await;
@@ -261,24 +267,25 @@ impl Source {
         })
     }
 
-    async fn receive(self: Rc<Self>, mut inflow: Inflow) -> UntilEnd {
-        let buffers = RecvPool::new(FREE_BUFFERS_BYTES);
+    async fn receive(self: Rc<Self>, inflow: Inflow) -> UntilEnd {
+        let mut arrivals = Arrivals::new(inflow, self.context.pool());
         loop {
-            let delivery: Delivery =
-                archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
-            let mut arrivals =
-                Arrivals::after(&delivery, &mut inflow, &buffers, self.context.pool());
-            for (ticket, item) in delivery {
+            let delivery = arrivals.delivery().await?;
+            for &(ticket, item) in &delivery {
                 match item {
                     FromLeader::Cut(cut) => self.take_cut(ticket, cut),
                     FromLeader::Batches {
                         size_bytes,
                         high_watermark,
+                        ..
                     } => {
                         if size_bytes > 0 {
                             self.take_run(ticket, &mut arrivals).await?;
                         }
                         self.with(ticket, |it| {
+                            if size_bytes > 0 && it.received.offset > high_watermark {
+                                self.context.count_served();
+                            }
                             it.partition
                                 .replica
                                 .borrow_mut()
@@ -287,6 +294,12 @@ impl Source {
                         });
                     }
                 }
+            }
+            if wants_receipt(&delivery) {
+                self.owed_receipt_count.update(|it| it.saturating_add(1));
+                self.due.wake();
+                // The next part is likely to be there already, and live batches are to be written first.
+                executor::yield_now().await;
             }
             executor::yield_if_needed().await;
         }
@@ -299,41 +312,40 @@ impl Source {
         }
     }
 
-    async fn take_run(&self, ticket: Ticket, arrivals: &mut Arrivals<'_>) -> Result<(), StreamEnd> {
+    async fn take_run(&self, ticket: Ticket, arrivals: &mut Arrivals) -> Result<(), StreamEnd> {
         let expected = self.with(ticket, |it| {
-            (
-                it.received,
-                it.partition.replica.borrow().log().end().position.0,
-            )
+            let check = RunCheck::new(it.received.offset, it.received.epoch..=ticket.leader_epoch);
+            (check, it.partition.replica.borrow().log().end().position)
         });
-        let (end, before_bytes) = expected.unwrap_or((
-            LogEnd {
-                epoch: LeaderEpoch::UNKNOWN,
-                offset: Offset::ZERO,
-            },
-            0,
-        ));
-        let run = arrivals
-            .next(
-                RunCheck::new(end.offset, end.epoch..=ticket.leader_epoch),
-                before_bytes,
-            )
-            .await?;
-        // The role may have ended while the bytes came.
-        self.with(ticket, |it| match run {
-_ if expected.is_none() => {}
-Ok(run) => {
-let last = run.headers.last().expect("a run has a batch");
-it.received = LogEnd { epoch: last.leader_epoch, offset: last.next_offset() };
-self.intake.append_copied(&it.partition, run);
-}
-Err(why) => {
-tracing::error!(topic = %it.partition.topic, partition = %ticket.partition.partition, leader = %self.leader.node, %why, "batches of the leader are refused");
-it.partition.health.on_setback(false, self.context.clock().monotonic());
-self.due.call(ticket.partition);
-}
-});
+        // Of a subscription that is over no batch passes, and so none is kept.
+        let no_epoch = LeaderEpoch::UNKNOWN..=LeaderEpoch::UNKNOWN;
+        let (check, end) =
+            expected.unwrap_or_else(|| (RunCheck::new(Offset::ZERO, no_epoch), FilePosition::ZERO));
+        if let Some(run) = arrivals.batches(check, end).await? {
+            // The role may have ended while the bytes came.
+            self.with(ticket, |it| self.append(it, run));
+        }
         Ok(())
+    }
+
+    fn append(&self, to: &mut Subscription, run: Result<CopiedRun, BadRun>) {
+        match run {
+            Ok(run) => {
+                let last = run.headers.last().expect("a run has a batch");
+                to.received = LogEnd {
+                    epoch: last.leader_epoch,
+                    offset: last.next_offset(),
+                };
+                self.intake.append_copied(&to.partition, run);
+            }
+            Err(why) => {
+                let (topic, id) = (&to.partition.topic, to.ticket.partition);
+                tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "batches of the leader are refused");
+                let now = self.context.clock().monotonic();
+                to.partition.health.on_setback(false, now);
+                self.due.call(id);
+            }
+        }
     }
 
     /// Does nothing for a subscription that is over.

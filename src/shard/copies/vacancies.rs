@@ -40,7 +40,8 @@ impl Vacancies {
         if partition.check_usable().is_err() || replica.durable_end() < replica.log().end().offset {
             return None;
         }
-        let end = damage.map_or(replica.log_end(), |it| replica.end_before(it.from));
+        // Also of a damaged log: were a shorter one to lead, what lies after the damage would be cut off.
+        let end = replica.log_end();
         if state.told_end(self.me) != Some(end) {
             return Some(Wish::Stand(end));
         }

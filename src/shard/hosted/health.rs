@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use crate::io::clock::Monotonic;
-use crate::metadata::Partition;
+use crate::metadata::{Loss, Partition};
 use crate::model::{LeaderEpoch, NodeId, Offset};
 
 /// After a setback a copy subscribes again no sooner.
@@ -30,7 +30,7 @@ pub struct Damage {
 impl Damage {
     /// Whether the controller or a leader still takes the copy of `me` for sound.
     pub fn is_counted_on(self, state: &Partition, me: NodeId) -> bool {
-        state.is_electable(me) || state.leader_epoch <= self.found_in
+        state.counts_on(me, Loss::Everything) || state.leader_epoch <= self.found_in
     }
 }
 

@@ -37,6 +37,8 @@ pub struct HostedPartition {
     pub replica: RefCell<HostedReplica>,
     pub is_replicated: Cell<bool>,
     pub streams: Streams,
+    /// What was last appended is of a backlog, and clients wait for the same disk.
+    pub makes_way: Cell<bool>,
     pub health: Health,
     /// Where its leader has asked that a replicated log start.
     pub wanted_start: Cell<Offset>,
@@ -109,6 +111,7 @@ impl HostedPartition {
             directory: Directory::new(replica.log().directory()),
             is_replicated: Cell::new(false),
             streams: Streams::new(partition),
+            makes_way: Cell::new(false),
             health: Health::default(),
             wanted_start: Cell::default(),
             parked: ParkedBatches::default(),
@@ -173,9 +176,9 @@ impl HostedPartition {
                     .is_ok_and(|it| it.hand_over().is_some())
     }
 
-    /// Whether clients may be told where its log ends. Without a controller nobody else has taken it further.
+    /// Whether clients may be told where its log ends. While there is no controller nobody else takes it further.
     pub fn check_knows_end(&self, context: &ShardContext) -> Result<(), PartitionError> {
-        (!self.may_be_replaced(context) || context.is_deserted())
+        (!self.may_be_replaced(context) || context.is_unrivalled())
             .then_some(())
             .ok_or(PartitionError::NotLeader)
     }

@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use crate::io::turns::{Turn, Turns};
 use crate::io::{blocking, executor};
+use crate::model::Offset;
 use crate::shard::command::{PartitionError, UnopenedPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::cache::Cache;
@@ -65,10 +66,16 @@ impl Hosting {
             .expect("these turns are never closed")
     }
 
-    /// Serves what recovery found, in the role that the metadata gives it.
-    pub fn host(&self, found: RecoveredPartition) {
+    /// Serves what the recovery of a start found.
+    pub fn host_at_start(&self, found: RecoveredPartition) {
+        let missing_from = found.missing_from(&self.context.newest_image());
+        let damaged_from = missing_from.or(found.recovered().damaged_from());
+        self.host(found, damaged_from);
+    }
+
+    /// In the role that the metadata gives it.
+    fn host(&self, found: RecoveredPartition, damaged_from: Option<Offset>) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
-        let damaged_from = found.recovered().damaged_from();
         let partition = Rc::new(found.into_hosted(id, &self.context));
         if let Some(from) = damaged_from {
             partition.report_damage(from, &self.context);
@@ -99,7 +106,8 @@ impl Hosting {
         tell_of_strays(&displaced);
         self.strays.remove_later(displaced);
         for partition in hosted {
-            self.host(partition);
+            let damaged_from = partition.recovered().damaged_from();
+            self.host(partition, damaged_from);
             executor::yield_if_needed().await;
         }
         let unopened = failed.into_iter().map(|(it, why)| {

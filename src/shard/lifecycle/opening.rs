@@ -7,9 +7,9 @@ use crate::config::{ConfigError, TopicConfig};
 use crate::io::file_error::FileError;
 use crate::io::planted::Planted;
 use crate::io::{dir, fs};
-use crate::metadata::Topic;
+use crate::metadata::{Loss, MetadataImage, Topic};
 use crate::model::limits::PAGE_BYTES;
-use crate::model::{TopicName, TopicPartition};
+use crate::model::{Offset, TopicName, TopicPartition};
 use crate::partition::replica::Replica;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::Checkpointed;
@@ -149,9 +149,22 @@ impl RecoveredPartition {
         self.partition
     }
 
-    /// Whether it has all that it had written when the process ended, as far as anybody can tell.
-    pub fn is_whole(&self) -> bool {
-        self.was_found && !self.recovered.may_have_lost()
+    /// Of what it had written when the process ended, as far as anybody can tell.
+    pub fn loss(&self, image: &MetadataImage) -> Loss {
+        if !self.was_found || self.recovered.lacks_synced || self.missing_from(image).is_some() {
+            Loss::Everything
+        } else if self.recovered.may_have_lost() {
+            Loss::Something
+        } else {
+            Loss::Nothing
+        }
+    }
+
+    /// The agreed start, if a replicated log begins after it: it has lost segments. Only the first recovery after that can tell by itself.
+    pub fn missing_from(&self, image: &MetadataImage) -> Option<Offset> {
+        let state = image.partition(self.partition)?;
+        (state.is_replicated() && state.log_start < self.recovered.log_start_offset)
+            .then_some(state.log_start)
     }
 
     /// What recovery did, for the log.

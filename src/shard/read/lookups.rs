@@ -3,8 +3,8 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
-use crate::shard::check_slots::CheckSlots;
 use crate::shard::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
     OffsetAt, PartitionError, ProducersReply,
@@ -13,6 +13,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::read::reader::check_epoch;
+use crate::shard::slots::Slots;
 use crate::storage::log::SegmentKey;
 use crate::storage::reading::newest_record::{NewestOf, newest_timestamp};
 use crate::storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
@@ -38,7 +39,7 @@ pub struct Lookups {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     /// Lookups by time inflate batches; each holds its largest record beside the window.
-    slots: CheckSlots,
+    slots: Slots,
 }
 
 impl Lookups {
@@ -46,7 +47,7 @@ impl Lookups {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            slots: CheckSlots::default(),
+            slots: Slots::new(SLOW_CHECKS_PER_SHARD_MAX),
         })
     }
 

@@ -505,6 +505,10 @@ fn check_read(
             end,
         });
     }
+    // Else a leader that is cut off would keep its consumers waiting, while its successor takes records.
+    if item.offset >= replica.high_watermark() && !context.is_unrivalled() {
+        partition.check_lease(context)?;
+    }
     Ok(())
 }
 

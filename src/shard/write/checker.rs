@@ -7,15 +7,16 @@ use bytes::Bytes;
 use crate::config::{self, TopicConfig};
 use crate::io::executor;
 use crate::model::limits::CHECK_STEP_BYTES;
+use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
 use crate::record::validate::{Validation, validate_within};
 use crate::record::{RecordValidation, TimestampType, ValidBatch, ValidationRules};
-use crate::shard::check_slots::CheckSlots;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::slots::Slots;
 
 /// The first step of such a check, in bytes of a CRC or bytes that are inflated: less than a millisecond with the slowest codec.
 const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
@@ -36,14 +37,14 @@ const OWN_BATCHES: ValidationRules = ValidationRules {
 
 pub struct Checker {
     context: Rc<ShardContext>,
-    slots: CheckSlots,
+    slots: Slots,
 }
 
 impl Checker {
     pub fn new(context: &Rc<ShardContext>) -> Self {
         Self {
             context: context.clone(),
-            slots: CheckSlots::default(),
+            slots: Slots::new(SLOW_CHECKS_PER_SHARD_MAX),
         }
     }
 
@@ -72,12 +73,7 @@ impl Checker {
     ) -> Result<(), PartitionError> {
         let replica = partition.replica.borrow();
         let followers = replica.leader()?.followers();
-        // Without a controller nobody takes the dead out of the ISR.
-        let in_sync_count = if self.context.is_deserted() {
-            followers.subscribed_count()
-        } else {
-            followers.in_sync_count()
-        };
+        let in_sync_count = self.context.in_sync_count(followers);
         let needed_count = followers.min_in_sync_count();
         if acks == Acks::All && in_sync_count < needed_count {
             return Err(PartitionError::NotEnoughReplicas {

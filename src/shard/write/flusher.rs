@@ -13,17 +13,21 @@ use crate::io::executor;
 use crate::io::os_error::Shortage;
 use crate::io::planted::Planted;
 use crate::metrics::Counter;
-use crate::model::limits::SHORTAGE_RETRY_MS;
+use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
+use crate::shard::slots::Slots;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::sealer::Sealer;
 use crate::shard::write::syncer::Syncer;
 use crate::storage::appender::TailWrite;
 use crate::storage::log::SegmentKey;
+
+/// Writes of one shard that make way. The others wait here and not in the device, where a producer's write would stand behind them.
+const MAKING_WAY_WRITES_MAX: usize = 2;
 
 pub struct Flusher {
     context: Rc<ShardContext>,
@@ -36,6 +40,7 @@ pub struct Flusher {
     dirty: PartitionList,
     /// Raised when something waits for the end of the turn.
     turn: Signal,
+    making_way: Slots,
 }
 
 impl Flusher {
@@ -56,6 +61,7 @@ impl Flusher {
             activity: activity.clone(),
             dirty: PartitionList::new(|it| &it.dirty),
             turn: Signal::new(),
+            making_way: Slots::new(MAKING_WAY_WRITES_MAX),
         })
     }
 
@@ -90,8 +96,16 @@ impl Flusher {
     /// Writes `write` and then what has gathered meanwhile, until nothing is left.
     async fn write_on(self: &Rc<Self>, partition: &Rc<HostedPartition>, mut write: TailWrite) {
         loop {
+            // The page that two runs share keeps nobody waiting.
+            let makes_way = partition.makes_way.get() && write.chunk.len() > PAGE_BYTES;
+            let slot = if makes_way {
+                Some(self.making_way.take().await)
+            } else {
+                None
+            };
             let started = self.context.clock().monotonic();
             let written = self.write(partition, &write).await;
+            drop(slot);
             let now = self.context.clock().monotonic();
             if let Err(error) = written {
                 self.replies.fail(partition, &error);
@@ -107,7 +121,7 @@ impl Flusher {
             let progress = partition.replica.borrow_mut().on_written(write.id);
             self.syncer.on_progress(partition, progress);
             self.sealer.seal_written(partition);
-            self.syncer.sync_ahead(now);
+            self.syncer.sync_ahead(now, makes_way);
             match self.next_write(partition) {
                 Some(next) => write = next,
                 None => return,

@@ -142,6 +142,7 @@ impl Intake {
 
     /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
     pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
+        partition.makes_way.set(run.makes_way);
         partition.parked.push_copied(run);
         // It may use the reserve, so that of equally full disks the leader's refuses first.
         if let Err(why) = self.checker.check_takes(partition, BatchSource::Broker) {
@@ -261,6 +262,7 @@ impl Intake {
         };
         // What an only copy confirms may also be read.
         let acks = if partition.is_replicated.get() {
+            partition.makes_way.set(false);
             token.acks()
         } else {
             Acks::All

@@ -165,9 +165,10 @@ impl Syncer {
 
     /// Asks for a sync of the partition that is due next, once enough is written. A device with a write cache keeps writes waiting while
     /// it empties the cache: for 50 ms after a second of 50 MB/s, for a second after one at full load, for 5 ms after 2 MiB. The interval
-    /// keeps the number of syncs, and of commits of the file system's journal, from growing with the load.
-    pub fn sync_ahead(self: &Rc<Self>, now: Monotonic) {
-        let has_passed = |last| now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
+    /// keeps the number of syncs, and of commits of the file system's journal, from growing with the load; a write that `makes_way` does
+    /// not wait for its end, so that the cache stays nearly empty.
+    pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, makes_way: bool) {
+        let has_passed = |last| makes_way || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
         if self.unsynced_bytes.get() < SYNC_AHEAD_BYTES
             || self.is_running.get()
             || !self.last_ahead.get().is_none_or(has_passed)

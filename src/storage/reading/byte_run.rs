@@ -86,6 +86,16 @@ impl ByteRun {
         Self { start, end, pieces }
     }
 
+    /// Takes its first `size_bytes` away; it must have them.
+    pub fn split_to(&mut self, size_bytes: usize) -> Self {
+        let (start, at, end) = (self.start, self.start.plus(size_bytes as u64), self.end);
+        if at == end {
+            return std::mem::replace(self, Self::starting_at(end));
+        }
+        let rest = self.clone().cut(at, end);
+        std::mem::replace(self, rest).cut(start, at)
+    }
+
     pub fn into_pieces(self) -> SmallVec<[Bytes; 4]> {
         self.pieces
     }

@@ -136,8 +136,9 @@ impl Recovery<'_> {
             .get(&replay.last_segment)
             .copied()
             .unwrap_or(0);
-        let is_cut_short = checkpoint
-            .is_ok_and(|it| it.recovery_point.offset > replay.end.next_offset)
+        let lacks_synced =
+            checkpoint.is_ok_and(|it| it.recovery_point.offset > replay.end.next_offset);
+        let is_cut_short = lacks_synced
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
         self.cut_behind(&replay)?;
         sealed.append(&mut replay.sealed);
@@ -200,6 +201,7 @@ impl Recovery<'_> {
             distrust: distrust.filter(|_| !is_new),
             is_unsynced,
             is_cut_short,
+            lacks_synced,
         })
     }
 

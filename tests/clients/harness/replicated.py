@@ -9,6 +9,7 @@ from .local_cluster import until
 
 CREATE_TOPICS, DELETE_RECORDS, INIT_PRODUCER_ID, OFFSET_FOR_LEADER_EPOCH, ELECT_LEADERS = 19, 21, 22, 23, 43
 NOT_LEADER_OR_FOLLOWER, REQUEST_TIMED_OUT, NOT_ENOUGH_REPLICAS, FENCED_LEADER_EPOCH, UNKNOWN_LEADER_EPOCH = 6, 7, 19, 74, 75
+LIST_OFFSETS, LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS_AFTER_APPEND, OFFSET_NOT_AVAILABLE = 2, 5, 20, 78
 ALL = -1
 HEADER_BYTES = 61
 
@@ -128,6 +129,13 @@ class Replicated:
         while more := self.fetch(node, len(values))[2]:
             values += more
         return values
+
+    def latest(self, node, version=5):
+        """Error code and offset."""
+        answer = self.ask(node, LIST_OFFSETS, version, int32(-1) + b"\0" + self.only(int32(-1) + int64(-1)))
+        answer.take(">ii"), answer.string()
+        _count, _index, error, _timestamp, offset = answer.take(">iihqq")
+        return error, offset
 
     def end_of_epoch(self, node, epoch):
         """Error code, epoch and offset."""

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use corelog::controller::ClusterView;
-use corelog::metadata::{DirectoryId, Ending, ImageVersion, MetadataImage, Partition};
+use corelog::metadata::{DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition};
 use corelog::model::NodeId;
 
 #[derive(Default)]
@@ -114,6 +114,13 @@ fn check_copies(
             .is_some_and(|it| it.ending >= Ending::PowerLost && it.served_epoch != it.epoch)
     };
     let is_next_image = before.version().0 + 1 == after.version().0;
+    // All have said that they are empty, the last one with this change.
+    let was_never_written = was
+        .replicas
+        .iter()
+        .all(|it| !was.counts_on(*it, Loss::Everything))
+        && was.candidates.len() + 1 == was.replicas.len()
+        && was.candidates.iter().all(|it| it.end.offset.0 == 0);
     let rules = [
         (
             is.isr.iter().all(|it| after.nodes().serves(*it)),
@@ -137,6 +144,7 @@ fn check_copies(
             !is_next_image
                 || is.leader.is_none_or(|it| {
                     was.is_electable(it)
+                        || was_never_written
                         || was
                             .elr
                             .iter()

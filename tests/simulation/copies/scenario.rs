@@ -308,7 +308,7 @@ impl Scenario {
         self.harmed.borrow_mut().insert(at);
         let stage = &mut self.stage;
         let host = stage.machines[at].host;
-        match stage.rng.random_range(0..5) {
+        match stage.rng.random_range(0..6) {
             0 => {
                 stage.counts.swapped_disks += 1;
                 stage.machines[at].swap_disk(&stage.world, &stage.empty_disk);
@@ -321,6 +321,7 @@ impl Scenario {
                     .set_disk_faults(host, faults::of_broken_disk(&mut stage.rng));
             }
             2 => self.flip_bit(at),
+            3 => self.remove_files(at),
             _ => stage.lose_power(at),
         }
         if self.load.may_have_lone_copy {
@@ -369,6 +370,25 @@ impl Scenario {
                         &disks::segment_path(Topic::Kept, it.segment),
                         it.position + within as u64,
                     );
+                }
+            });
+    }
+
+    /// Kills the node, and removes the first of a log's segments or its whole directory.
+    fn remove_files(&mut self, at: usize) {
+        let stage = &mut self.stage;
+        stage.counts.disk_faults += 1;
+        stage.kill(at);
+        let first = disks::segment_path(Topic::Kept, 0);
+        let directory = first.parent().expect("a segment is in a directory");
+        stage
+            .world
+            .with_files(stage.machines[at].host, |mut files| {
+                let batches = disks::batches(&files, Topic::Kept, 0, None);
+                if batches.iter().any(|it| it.segment > 0) && stage.rng.random_bool(0.6) {
+                    files.remove(&first);
+                } else {
+                    files.remove(directory);
                 }
             });
     }

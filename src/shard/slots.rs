@@ -1,34 +1,40 @@
-//! How many checks of batches a shard has under way that take more than their first step: each holds the window of a codec.
+//! A bound on how many of a kind a shard has under way: checks that hold the window of a codec, writes that make way for others.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::io::oneshot::{OneshotSender, oneshot};
-use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 
 /// The slots of one shard, given in the order in which they were asked for.
 #[derive(Clone)]
-pub struct CheckSlots(Rc<Slots>);
+pub struct Slots(Rc<Shared>);
 
-struct Slots {
+struct Shared {
     free_count: Cell<usize>,
-    waiters: RefCell<VecDeque<OneshotSender<CheckSlot>>>,
+    waiters: RefCell<VecDeque<OneshotSender<Slot>>>,
 }
 
 /// A slot that is taken, until it is dropped.
-pub struct CheckSlot(CheckSlots);
+pub struct Slot(Slots);
 
-impl CheckSlots {
+impl Slots {
+    pub fn new(count: usize) -> Self {
+        Self(Rc::new(Shared {
+            free_count: Cell::new(count),
+            waiters: RefCell::default(),
+        }))
+    }
+
     /// A slot, if one is free.
-    pub fn try_take(&self) -> Option<CheckSlot> {
+    pub fn try_take(&self) -> Option<Slot> {
         let left_count = self.0.free_count.get().checked_sub(1)?;
         self.0.free_count.set(left_count);
-        Some(CheckSlot(self.clone()))
+        Some(Slot(self.clone()))
     }
 
     /// Waits until it is this one's turn.
-    pub async fn take(&self) -> CheckSlot {
+    pub async fn take(&self) -> Slot {
         if let Some(slot) = self.try_take() {
             return slot;
         }
@@ -39,23 +45,14 @@ impl CheckSlots {
     }
 }
 
-impl Default for CheckSlots {
-    fn default() -> Self {
-        Self(Rc::new(Slots {
-            free_count: Cell::new(SLOW_CHECKS_PER_SHARD_MAX),
-            waiters: RefCell::default(),
-        }))
-    }
-}
-
-impl Drop for CheckSlot {
+impl Drop for Slot {
     fn drop(&mut self) {
         let slots = &self.0.0;
         loop {
             let next = slots.waiters.borrow_mut().pop_front();
             match next {
                 Some(waiter) if waiter.is_abandoned() => {}
-                Some(waiter) => return waiter.send(CheckSlot(self.0.clone())),
+                Some(waiter) => return waiter.send(Slot(self.0.clone())),
                 None => return slots.free_count.set(slots.free_count.get() + 1),
             }
         }
@@ -73,9 +70,9 @@ mod tests {
     #[test]
     fn a_slot_that_is_given_back_goes_to_who_waits_longest() {
         block_on(async {
-            let slots = CheckSlots::default();
+            let slots = Slots::new(2);
             let mut taken: Vec<_> = std::iter::from_fn(|| slots.try_take()).collect();
-            assert_eq!(taken.len(), SLOW_CHECKS_PER_SHARD_MAX);
+            assert_eq!(taken.len(), 2);
             let mut first = pin!(slots.take());
             let mut second = pin!(slots.take());
             assert!(poll_once(&mut first).await.is_none());
@@ -93,7 +90,7 @@ mod tests {
     #[test]
     fn a_waiter_that_went_away_keeps_no_slot() {
         block_on(async {
-            let slots = CheckSlots::default();
+            let slots = Slots::new(2);
             let taken: Vec<_> = std::iter::from_fn(|| slots.try_take()).collect();
             {
                 let mut gone = pin!(slots.take());
@@ -101,10 +98,7 @@ mod tests {
             }
             drop(taken);
             let free_again = std::iter::from_fn(|| slots.try_take()).take(100);
-            assert_eq!(
-                free_again.collect::<Vec<_>>().len(),
-                SLOW_CHECKS_PER_SHARD_MAX
-            );
+            assert_eq!(free_again.collect::<Vec<_>>().len(), 2);
         });
     }
 }

@@ -1,0 +1,84 @@
+//! A large run of batches on its way from the socket into the chunks that will be written, in one part or in many.
+
+use crate::io::chunk::{ChunkPool, OpenChunk};
+use crate::io::executor;
+use crate::model::FilePosition;
+use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use crate::peer::{Inflow, StreamEnd};
+use crate::replication::run_check::{BadRun, RunCheck};
+use crate::storage::copied_run::CopiedRun;
+
+/// A chunk is one write, and a live batch may have to wait for it at the disk.
+const MAKING_WAY_CHUNK_BYTES: usize = 256 * 1024;
+
+pub struct ArrivingRun {
+    check: RunCheck,
+    /// What fills the log's last page, and how much that is.
+    head: Vec<u8>,
+    head_bytes: usize,
+    chunks: Vec<OpenChunk>,
+    missing_bytes: usize,
+}
+
+impl ArrivingRun {
+    /// For a log whose segment ends at `end`.
+    pub fn new(check: RunCheck, end: FilePosition, run_bytes: usize) -> Self {
+        Self {
+            check,
+            head: Vec::new(),
+            head_bytes: (end.0.next_multiple_of(PAGE_BYTES as u64) - end.0) as usize,
+            chunks: Vec::new(),
+            missing_bytes: run_bytes,
+        }
+    }
+
+    pub fn missing_bytes(&self) -> usize {
+        self.missing_bytes
+    }
+
+    /// Takes so many of the missing bytes. Memory is taken as they come, and none is kept of a bad run.
+    pub async fn receive(
+        &mut self,
+        inflow: &mut Inflow,
+        pool: &ChunkPool,
+        size_bytes: usize,
+        makes_way: bool,
+    ) -> Result<(), StreamEnd> {
+        let later_bytes = self.missing_bytes - size_bytes;
+        let from = self.head.len();
+        self.head.resize(self.head_bytes.min(from + size_bytes), 0);
+        inflow.fill(&mut self.head[from..]).await?;
+        self.check.add(&self.head[from..]);
+        self.missing_bytes -= self.head.len() - from;
+
+        let chunk_bytes = if makes_way {
+            MAKING_WAY_CHUNK_BYTES
+        } else {
+            CHUNK_BYTES_MAX
+        };
+        while self.missing_bytes > later_bytes {
+            let mut chunk = self
+                .chunks
+                .pop_if(|it| it.remaining() > 0)
+                .unwrap_or_else(|| pool.take(chunk_bytes.min(self.missing_bytes)));
+            let from = chunk.len();
+            let now_bytes = chunk.remaining().min(self.missing_bytes - later_bytes);
+            inflow.fill_chunk(&mut chunk, now_bytes).await?;
+            self.missing_bytes -= now_bytes;
+            if self.check.add(&chunk.bytes()[from..]) {
+                self.chunks.push(chunk);
+            }
+            executor::yield_if_needed().await;
+        }
+        Ok(())
+    }
+
+    pub fn finish(self, makes_way: bool) -> Result<CopiedRun, BadRun> {
+        Ok(CopiedRun {
+            headers: self.check.finish()?,
+            head: self.head.into(),
+            chunks: self.chunks,
+            makes_way,
+        })
+    }
+}

@@ -1,0 +1,83 @@
+"""What clients and operators are told while copies come and go, on the cluster of `tables`."""
+
+import base64
+import os
+import signal
+import struct
+import time
+
+from harness.cluster import has, tool
+from harness.group_wire import FETCH, PRODUCE, Wire, int16, int32
+from harness.local_cluster import until
+from harness.replicated import LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, batch
+from tables import expect_row, with_abc
+
+# Of the flexible versions: no tagged fields, and an array of one.
+UNTAGGED, ONE = b"\0", b"\2"
+
+
+def compact(content):
+    assert len(content) < 127
+    return bytes([len(content) + 1]) + content
+
+
+def a_follower_names_the_leader_and_its_endpoint_to_producers_and_consumers(cluster, _relay):
+    p0 = with_abc(cluster, "hints")
+    topic_id = base64.urlsafe_b64decode(p0.segments(1)[0].with_name("partition.metadata").read_text().split()[-1] + "==")
+    produce = b"\0" + int16(-1) + int32(1000) + ONE + compact(p0.topic.encode()) + ONE + int32(0) + compact(batch("x")) + 3 * UNTAGGED
+    fetch = struct.pack(">iiibii", 0, 0, 1 << 20, 0, 0, -1) + ONE + topic_id + ONE + struct.pack(">iiqiqi", 0, -1, 0, -1, -1, 1 << 20)
+    fetch += 2 * UNTAGGED + compact(b"") + compact(b"") + UNTAGGED
+    host, port = cluster.clients[1].split(":")
+    for key, version, body in ((PRODUCE, 10, produce), (FETCH, 16, fetch)):
+        answer = p0.ask(2, key, version, UNTAGGED + body).content
+        assert int32(0) + int16(NOT_LEADER_OR_FOLLOWER) in answer, answer
+        assert b"\x09" + int32(1) + int32(p0.state(1).epoch) + UNTAGGED in answer, answer
+        assert ONE + int32(1) + compact(host.encode()) + int32(int(port)) in answer, answer
+
+
+def a_leader_that_loses_its_followers_says_so_and_tells_no_end_that_may_have_gone_back(cluster, relay):
+    p0 = with_abc(cluster, "shrinking")
+    shrinks = cluster.of_shards(1, "isr_shrinks_total")
+    cluster.script("kill", 3)
+    p0.await_isr(1, 2)
+    until("the metrics count it", lambda: cluster.of_shards(1, "isr_shrinks_total") > shrinks)
+    relay.deaf = {2}
+    with Wire(cluster.clients[1]) as wire:
+        wire.send(*p0.produce_request(batch("d")))
+        expect_row(p0, "abcd", "abc", "abc")
+        for name in ("follower_lag_offsets_max", "follower_lag_ms_max", "follower_last_fetch_ms_max"):
+            until(f"{name} shows it", lambda: cluster.of_shards(1, name) > 0)
+        cluster.script("kill", 2)
+        assert p0.produced(wire.receive())[0] == NOT_ENOUGH_REPLICAS_AFTER_APPEND
+    has(tool(cluster, 1, "TopicCommand", "--describe", "--topic", p0.topic), r"Isr: 1\s+Elr: 2\s")
+    until("the page shows it", lambda: "<dt>under-replicated</dt><dd>0<" not in cluster.page(1, "/"))
+    has(cluster.page(1, "/"), r"<dt>under-replicated</dt><dd>[1-9]")
+    cluster.script("restart", 1)
+    until("the end is not available", lambda: p0.latest(1)[0] == OFFSET_NOT_AVAILABLE)
+    assert p0.latest(1, version=4)[0] == LEADER_NOT_AVAILABLE
+    relay.deaf = set()
+    for node in (2, 3):
+        cluster.script("restart", node)
+    until("the end is told", lambda: p0.latest(1) == (0, 4))
+
+
+def a_leader_without_its_lease_sends_consumers_at_the_end_away_also_once_the_controller_is_gone(cluster, _relay):
+    p0 = with_abc(cluster, "no-lease")
+    os.kill(cluster.pids[4], signal.SIGSTOP)
+    try:
+        until("the lease has run out", lambda: p0.fetch(1, 3)[0] == NOT_LEADER_OR_FOLLOWER)
+    finally:
+        cluster.script("kill", 4)
+    # It cannot know whether the controller has replaced it meanwhile.
+    time.sleep(1)
+    assert p0.fetch(1)[2] == list("abc")
+    assert p0.latest(1)[0] == p0.fetch(1, 3)[0] == p0.fetch(1, 9)[0] == NOT_LEADER_OR_FOLLOWER
+    cluster.script("restart", 4)
+    until("the end is told", lambda: any(p0.latest(node) == (0, 3) for node in (1, 2, 3)))
+
+
+CHECKS = [
+    a_follower_names_the_leader_and_its_endpoint_to_producers_and_consumers,
+    a_leader_that_loses_its_followers_says_so_and_tells_no_end_that_may_have_gone_back,
+    a_leader_without_its_lease_sends_consumers_at_the_end_away_also_once_the_controller_is_gone,
+]

@@ -1,0 +1,31 @@
+"""A follower that comes back, on the cluster of `tables`. How fast is the matter of scripts/bench-refill."""
+
+import base64
+import concurrent.futures
+import random
+import subprocess
+
+from harness.replicated import Replicated
+from tables import with_abc
+
+
+def a_backlog_that_comes_in_parts_between_live_batches_is_the_leaders_log_byte_for_byte(cluster, _relay):
+    live, behind = with_abc(cluster, "live"), [Replicated(cluster, f"behind-{it}") for it in range(4)]
+    cluster.script("stop", 3)
+    print("seed", seed := random.randrange(2**32))
+    chance = random.Random(seed)
+    for p0 in behind:
+        lines = b"\n".join(base64.b64encode(chance.randbytes(chance.randrange(1, 700_000))) for _ in range(20))
+        subprocess.run(["kcat", "-P", "-b", cluster.clients[1], "-t", p0.topic], input=lines, check=True, timeout=60)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        refilled = pool.submit(lambda: (cluster.script("restart", 3), [p0.await_isr(1, 2, 3) for p0 in behind]))
+        while not refilled.done():
+            live.confirm(1, "x")
+        refilled.result()
+    for p0 in behind:
+        leaders, followers = (p0.segments(node)[0].read_bytes().rstrip(b"\0") for node in (1, 3))
+        assert leaders == followers and len(leaders) > 1 << 20, p0.topic
+    assert "batches of the leader are refused" not in cluster.path(3, "broker.log").read_text()
+
+
+CHECKS = [a_backlog_that_comes_in_parts_between_live_batches_is_the_leaders_log_byte_for_byte]

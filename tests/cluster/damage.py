@@ -1,6 +1,7 @@
 """Files that are changed, on the cluster of `tables`."""
 
 import os
+import re
 import shutil
 import time
 
@@ -140,8 +141,10 @@ def after_an_unclean_election_of_a_copy_without_its_first_segment_no_start_finds
     cluster.script("restart", 2)
     until("the sound copy leads", lambda: p0.await_isr(1, 2) == 2)
     expect_row(p0, "bc", "bc", "")
+    # It has told the controller by then where the log starts.
+    time.sleep(2)
     cluster.script("restart", 2)
-    assert f"topic={p0.topic} partition=0 from=0" not in cluster.path(2, "broker.log").read_text()
+    assert not re.search(f"a copy is damaged.*topic={p0.topic} ", cluster.path(2, "broker.log").read_text())
 
 
 CHECKS = [

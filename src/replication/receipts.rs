@@ -20,6 +20,8 @@ pub struct Receipts {
     /// Of the messages without a receipt, the oldest first.
     sent_at: VecDeque<Monotonic>,
     allowed_count: usize,
+    /// Only what was sent since then shows whether that count is right. So it moves by one in a round trip, and does not swing.
+    judged_at: Monotonic,
     quickest: Duration,
 }
 
@@ -28,6 +30,7 @@ impl Default for Receipts {
         Self {
             sent_at: VecDeque::new(),
             allowed_count: *ALLOWED_COUNTS.start(),
+            judged_at: Monotonic::ZERO,
             quickest: Duration::MAX,
         }
     }
@@ -48,6 +51,10 @@ impl Receipts {
         for sent_at in self.sent_at.drain(..count.min(self.sent_at.len())) {
             let took = now.since(sent_at);
             self.quickest = self.quickest.min(took);
+            if sent_at < self.judged_at {
+                continue;
+            }
+            self.judged_at = now;
             let allowed_count = if took - self.quickest > QUEUED_MAX {
                 self.allowed_count - 1
             } else {

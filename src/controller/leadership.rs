@@ -179,7 +179,8 @@ impl Leadership {
         nodes: &Nodes,
         now: Monotonic,
     ) -> bool {
-        if contact.is_some_and(|it| it.is_gone) {
+        // A later life of the broker, which this node has never heard, may hold a lease.
+        if contact.is_some_and(|it| it.is_gone && it.identity.incarnation == broker.incarnation) {
             return false;
         }
         match contact.and_then(|it| it.heartbeat) {

@@ -19,15 +19,15 @@ pub fn sync_dir(directory: &Path) -> Result<(), FileError> {
 /// whoever made it may have died before its name was synced.
 pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
     let above = parent_of(directory);
-    if !fs::is_dir(directory) {
+    let is_there = || fs::try_is_dir(directory).map_err(FileError::of("look at", directory));
+    if !is_there()? {
         // A path ends at its root, or where the process works.
         if above != directory {
             create_dir_all(above)?;
         }
         match fs::create_dir(directory) {
             // Another process was faster.
-            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && fs::is_dir(directory) => {
-            }
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_there()? => {}
             made => made.map_err(FileError::of("create the directory", directory))?,
         }
         return sync_dir(above);

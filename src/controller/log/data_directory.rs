@@ -90,7 +90,8 @@ fn evidence_of_use(data: &Path) -> Result<Option<PathBuf>, DataDirectoryError> {
         let entry = entry.map_err(io_error(data, "list it"))?;
         let name = entry.file_name();
         if name == META_PROPERTIES
-            || (is_partition_name(&name.to_string_lossy()) && fs::is_dir(entry.path()))
+            || (is_partition_name(&name.to_string_lossy())
+                && fs::try_is_dir(entry.path()).map_err(io_error(data, "list it"))?)
         {
             return Ok(Some(entry.path()));
         }

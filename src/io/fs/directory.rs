@@ -140,7 +140,15 @@ pub fn metadata(path: impl AsRef<Path>) -> io::Result<Metadata> {
 
 /// An error counts as no.
 pub fn is_dir(path: impl AsRef<Path>) -> bool {
-    metadata(path).is_ok_and(|it| it.is_dir())
+    try_is_dir(path).unwrap_or(false)
+}
+
+pub fn try_is_dir(path: impl AsRef<Path>) -> io::Result<bool> {
+    use io::ErrorKind::{NotADirectory, NotFound};
+    match metadata(path) {
+        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(false),
+        found => found.map(|it| it.is_dir()),
+    }
 }
 
 pub fn try_exists(path: impl AsRef<Path>) -> io::Result<bool> {

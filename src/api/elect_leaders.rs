@@ -14,7 +14,7 @@ use crate::controller::{ControllerCommand, Election, ElectionError, NotStored};
 use crate::io::executor;
 use crate::model::{PartitionIndex, TopicPartition};
 
-/// How long leaders have to hand over, and how often that is looked at. After it: REQUEST_TIMED_OUT.
+/// How long leaders have to hand over, unless the request allows less, and how often that is looked at. After it: REQUEST_TIMED_OUT.
 const HAND_OVER_AWAITED: Duration = Duration::from_secs(10);
 const LOOK_EACH: Duration = Duration::from_millis(10);
 
@@ -58,7 +58,8 @@ pub async fn handle(
     let known = asked
         .iter()
         .flat_map(|(name, indexes)| indexes.iter().filter_map(|it| id_of(name, *it)));
-    let outcomes = elect(&context, election, known.collect()).await;
+    let awaited = HAND_OVER_AWAITED.min(Duration::from_millis(request.timeout_ms.max(0) as u64));
+    let outcomes = elect(&context, election, known.collect(), awaited).await;
     let topics = asked.into_iter().map(|(name, indexes)| {
         let results = indexes.into_iter().filter_map(|index| {
             let (code, why) = match id_of(&name, index).map(|id| &outcomes[&id]) {
@@ -86,6 +87,7 @@ async fn elect(
     context: &impl AdminContext,
     election: Election,
     ids: BTreeSet<TopicPartition>,
+    awaited: Duration,
 ) -> BTreeMap<TopicPartition, Result<(), ElectionError>> {
     let command = |reply| ControllerCommand::ElectLeaders {
         election,
@@ -109,7 +111,7 @@ async fn elect(
             }
         }
     };
-    let _late = executor::timeout(HAND_OVER_AWAITED, handed_over).await;
+    let _late = executor::timeout(awaited, handed_over).await;
     for (id, outcome) in outcomes
         .iter_mut()
         .filter(|(_, it)| it.is_ok() && election == Election::Preferred)

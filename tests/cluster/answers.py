@@ -10,6 +10,7 @@ from harness.cluster import has, tool
 from harness.group_wire import FETCH, PRODUCE, Wire, int16, int32
 from harness.local_cluster import until
 from harness.replicated import LEADER_NOT_AVAILABLE, NOT_ENOUGH_REPLICAS_AFTER_APPEND, NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE, batch
+from harness.replicated import ELECT_LEADERS, REQUEST_TIMED_OUT, Replicated
 from tables import expect_row, with_abc
 
 # Of the flexible versions: no tagged fields, and an array of one.
@@ -76,7 +77,19 @@ def a_leader_without_its_lease_sends_consumers_at_the_end_away_also_once_the_con
     until("the end is told", lambda: any(p0.latest(node) == (0, 3) for node in (1, 2, 3)))
 
 
+def an_election_is_answered_within_the_time_that_its_request_allows(cluster, relay):
+    p0 = Replicated(cluster, "impatient", (2, 1))
+    cluster.script("restart", 2)
+    assert p0.await_isr(1, 2) == 1
+    relay.deaf = {2}
+    p0.confirm(1, "a", acks=1)
+    answer = p0.ask(1, ELECT_LEADERS, 0, p0.only(b"") + int32(0))
+    answer.take(">ii"), answer.string()
+    assert answer.take(">iih")[2] == REQUEST_TIMED_OUT
+
+
 CHECKS = [
+    an_election_is_answered_within_the_time_that_its_request_allows,
     a_follower_names_the_leader_and_its_endpoint_to_producers_and_consumers,
     a_leader_that_loses_its_followers_says_so_and_tells_no_end_that_may_have_gone_back,
     a_leader_without_its_lease_sends_consumers_at_the_end_away_also_once_the_controller_is_gone,

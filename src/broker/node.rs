@@ -283,7 +283,7 @@ impl Node {
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
         let strays = [strays.found, strays.earlier].concat();
-        let doubtful = recovered.doubtful(&image);
+        let doubtful = recovered.doubtful();
         let partitions = by_owner(recovered, shard_count, strays);
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
@@ -364,6 +364,11 @@ fn by_owner(
     for partition in recovered.unopened {
         let owner = placement::owner_of(partition.partition, shard_count);
         partitions[owner.index()].unopened.push(partition);
+    }
+    opening::tell_of_losses(recovered.lost.iter().map(|(_, why)| why));
+    for (partition, _) in recovered.lost {
+        let owner = placement::owner_of(partition, shard_count);
+        partitions[owner.index()].lost.push(partition);
     }
     partitions[0].strays = strays;
     partitions

@@ -5,6 +5,7 @@
 //!   -> hand over -> be fenced -> stop the shards -> mark the stop clean
 //! ```
 
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -153,8 +154,21 @@ async fn join(
 
 /// Completes when the shards lead their partitions and have been told to take clients.
 async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id: u128) {
-    withdraw(controller, &shards.doubtful).await;
+    let withdrawn = withdraw(controller, &shards.doubtful).await;
     mark(controller, Life::Running { boot_id }).await;
+    let publisher = MetadataPublisher::start(
+        shards.image.clone(),
+        shards.lanes.clone(),
+        shards.metrics.clone(),
+    );
+    if shards
+        .doubtful
+        .iter()
+        .any(|(_, loss)| *loss == Loss::Everything)
+    {
+        // Those logs are recovered now, while no client and no election waits for this broker.
+        publish(&publisher, &withdrawn).await;
+    }
     controller.tell(|it, now| it.offer_to_serve(now));
     let unfenced = controller
         .find(|it, now| {
@@ -162,17 +176,8 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
                 .filter(|view| view.image.nodes().serves(view.node))
         })
         .await;
-    let publisher = MetadataPublisher::start(
-        shards.image.clone(),
-        shards.lanes.clone(),
-        shards.metrics.clone(),
-    );
     controller.attach_shards(publisher.clone(), shards.streams.clone());
-    let (sender, followed) = answer();
-    publisher.offer(&unfenced.image);
-    publisher.reply_when_followed(Box::new(|it| sender.send(it)));
-    publisher.send_next();
-    drop(followed.await);
+    publish(&publisher, &unfenced.image).await;
     if unfenced.image.nodes().members().count() > 1 {
         // With a block at hand it takes new producers also while there is no controller.
         let (sender, allocated) = answer();
@@ -191,8 +196,20 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
     }
 }
 
-/// Completes when nobody counts on what these copies have lost.
-async fn withdraw(controller: &ControllerExecutor, doubtful: &[(TopicPartition, Loss)]) {
+/// Completes when the shards have followed `image`, or have taken too long.
+async fn publish(publisher: &Rc<MetadataPublisher>, image: &Arc<MetadataImage>) {
+    let (sender, followed) = answer();
+    publisher.offer(image);
+    publisher.reply_when_followed(Box::new(|it| sender.send(it)));
+    publisher.send_next();
+    drop(followed.await);
+}
+
+/// Completes with an image in which nobody counts on what these copies have lost.
+async fn withdraw(
+    controller: &ControllerExecutor,
+    doubtful: &[(TopicPartition, Loss)],
+) -> Arc<MetadataImage> {
     loop {
         let ClusterView {
             node: from, image, ..
@@ -211,7 +228,7 @@ async fn withdraw(controller: &ControllerExecutor, doubtful: &[(TopicPartition, 
         };
         let petitions: Vec<_> = doubtful.iter().filter_map(petition).collect();
         if petitions.is_empty() {
-            return;
+            return image;
         }
         let (sender, replied) = answer();
         controller.tell(|it, now| {

@@ -11,7 +11,6 @@ use crate::metadata::{Loss, MetadataImage};
 use crate::model::TopicPartition;
 use crate::shard::command::UnopenedPartition;
 use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
-use crate::storage::directory::partition_directory::WithoutId;
 use crate::storage::recovery::recover::Recovered;
 
 /// Where progress is shown.
@@ -41,24 +40,25 @@ pub struct RecoveredAll {
     pub partitions: Vec<RecoveredPartition>,
     /// Those that the broker starts without, and tries again.
     pub unopened: Vec<UnopenedPartition>,
+    /// Those that lack what the cluster counts on.
+    pub lost: Vec<(TopicPartition, OpenError)>,
     /// Directories that had a partition's name and were not its.
     pub displaced: Vec<PathBuf>,
 }
 
 impl RecoveredAll {
     /// Those that may lack something which the broker had written.
-    pub fn doubtful(&self, image: &MetadataImage) -> Vec<(TopicPartition, Loss)> {
-        let opened = self
+    pub fn doubtful(&self) -> Vec<(TopicPartition, Loss)> {
+        let cut = self
             .partitions
             .iter()
-            .map(|it| (it.partition(), it.loss(image)));
-        let unopened = self
-            .unopened
-            .iter()
-            .map(|it| (it.partition, Loss::Something));
-        opened
-            .chain(unopened)
-            .filter(|(_, loss)| *loss != Loss::Nothing)
+            .filter(|it| it.recovered().may_have_lost())
+            .map(RecoveredPartition::partition);
+        let unopened = self.unopened.iter().map(|it| it.partition);
+        let lost = self.lost.iter().map(|(it, _)| (*it, Loss::Everything));
+        cut.chain(unopened)
+            .map(|it| (it, Loss::Something))
+            .chain(lost)
             .collect()
     }
 }
@@ -80,11 +80,7 @@ pub fn recover_all(
             topic
                 .partitions_from(0)
                 .filter(|(_, it)| it.replicas.contains(&config.node_id))
-                .map(|(partition, _)| PartitionToOpen {
-                    topic: topic.clone(),
-                    partition,
-                    without_id: WithoutId::Adopt,
-                })
+                .map(|(partition, _)| PartitionToOpen::at_start(topic, partition, config.node_id))
         })
         .collect();
     let all_count = to_open.len();
@@ -104,6 +100,7 @@ pub fn recover_all(
     for some in opened {
         all.partitions.extend(some.partitions);
         all.unopened.extend(some.unopened);
+        all.lost.extend(some.lost);
         all.displaced.extend(some.displaced);
     }
     progress.all_done(all.partitions.len());
@@ -131,6 +128,10 @@ fn open<'a>(
         Ok(recovered) => {
             found.partitions.push(recovered);
             Ok(found.partitions.last().map(RecoveredPartition::recovered))
+        }
+        Err(error) if error.is_loss() => {
+            found.lost.push((*partition, error));
+            Ok(None)
         }
         Err(error) if error.leaves_the_rest_sound() => {
             found.unopened.push(UnopenedPartition {

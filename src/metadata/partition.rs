@@ -255,6 +255,17 @@ impl Partition {
         (next != *self).then(|| self.changed(|it| *it = next))
     }
 
+    /// The partition without the copy of `node`; in a new epoch, unless nobody leads before or after.
+    pub(super) fn after_withdrawal(&self, node: NodeId, loss: Loss, nodes: &Nodes) -> Self {
+        self.changed(|it| {
+            it.drop_out(node, loss);
+            it.elect(nodes, |_| 0);
+            if self.leader.is_some() && it.leader_epoch == self.leader_epoch {
+                it.set_leader(it.leader);
+            }
+        })
+    }
+
     fn forget(&mut self, node: NodeId) {
         self.isr.retain(|it| *it != node);
         self.elr.retain(|it| *it != node);

@@ -28,6 +28,8 @@ pub enum Wish {
     ElectUnclean,
     /// Of a copy that is damaged or cannot be written. It begins a new epoch, so that the leader forgets what the copy has acknowledged.
     Withdraw(Loss),
+    /// Of a copy that has lost its log. It is out, also where no other one can lead.
+    Forfeit,
 }
 
 /// It always ends the partition epoch that it names, and so its leader learns when it can no longer happen.
@@ -78,13 +80,12 @@ impl Petition {
                 it.elect(nodes, |_| 0);
             }),
             Wish::ElectUnclean if is_vacant => before.after_unclean_election(nodes)?,
-            Wish::Withdraw(loss) if before.can_do_without(from, nodes) => before.changed(|it| {
-                it.drop_out(from, loss);
-                match it.leader {
-                    None => it.elect(nodes, |_| 0),
-                    leader => it.set_leader(leader),
-                }
-            }),
+            Wish::Withdraw(loss) if before.can_do_without(from, nodes) => {
+                before.after_withdrawal(from, loss, nodes)
+            }
+            Wish::Forfeit if before.counts_on(from, Loss::Everything) => {
+                before.after_withdrawal(from, Loss::Everything, nodes)
+            }
             _ => return None,
         })
     }
@@ -213,6 +214,30 @@ mod tests {
             (Some(ALL[1]), false)
         );
         assert_eq!(after(2, &state, Wish::Withdraw(Loss::Everything)), None);
+    }
+
+    #[test]
+    fn a_copy_that_forfeits_is_out_even_as_the_last_and_is_waited_for_no_longer() {
+        let mut state = Partition::new(ALL.into());
+        state.isr.truncate(1);
+        let vacant = after(1, &state, Wish::Forfeit).unwrap();
+        assert!(vacant.leader.is_none() && vacant.leader_epoch > state.leader_epoch);
+        assert_eq!(after(1, &vacant, Wish::Forfeit), None);
+
+        let state = Partition {
+            last_known: ALL[1..].into(),
+            ..vacant
+        };
+        let end = LogEnd {
+            epoch: LeaderEpoch::FIRST,
+            offset: Offset(5),
+        };
+        let state = after(2, &state, Wish::Stand(end)).unwrap();
+        assert_eq!(state.leader, None);
+        assert_eq!(
+            after(3, &state, Wish::Forfeit).unwrap().leader,
+            Some(ALL[1])
+        );
     }
 
     #[test]

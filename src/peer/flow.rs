@@ -62,6 +62,23 @@ impl Flow {
         }
     }
 
+    /// The two ends of one connection.
+    #[cfg(test)]
+    pub(crate) async fn example(metrics: &ShardMetrics) -> (Outflow, Inflow) {
+        use crate::io::net::{Connection, bind};
+        let listener = bind(([127, 0, 0, 1], 0).into(), 1)
+            .unwrap()
+            .remove(0)
+            .open();
+        let near = Connection::connect(listener.local_addr()).await.unwrap();
+        let far = listener.accept().await.unwrap().into_connection();
+        let [near, far] = [near, far].map(|it| {
+            let (reader, writer) = it.split();
+            Self::new(reader, writer, metrics)
+        });
+        (near.outflow, far.inflow)
+    }
+
     /// Runs both halves, each as a task, until one ends or nothing has arrived for `SILENCE_MAX`. `pulse` is to make `send` say something.
     pub async fn run<R, S>(
         self,

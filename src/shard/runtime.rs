@@ -10,12 +10,13 @@ use crate::io::clock::Clock;
 use crate::io::{executor, exercise};
 use crate::metadata::MetadataImage;
 use crate::metrics::ShardMetrics;
-use crate::model::ShardId;
+use crate::model::{ShardId, TopicPartition};
 use crate::peer::ShardStream;
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{Command, Message, PartitionError, UnopenedPartition};
 use crate::shard::context::ShardSetup;
 use crate::shard::copies::scrubber::Scrubber;
+use crate::shard::hosted::table::Occasion;
 use crate::shard::housekeeping::Housekeeping;
 use crate::shard::lifecycle::opening::RecoveredPartition;
 use crate::shard::lifecycle::test_role::TestRole;
@@ -25,13 +26,14 @@ use crate::shard::parts::Parts;
 use crate::shard::read::lookups::Lookups;
 use crate::shard::router::Router;
 use crate::shard::upkeep::disk_watch::DiskWatch;
-use crate::storage::directory::partition_directory::WithoutId;
 
 /// What a start found of the partitions that a shard owns.
 #[derive(Default)]
 pub struct PartitionsAtStart {
     pub recovered: Vec<RecoveredPartition>,
     pub unopened: Vec<UnopenedPartition>,
+    /// They lack what the cluster counts on.
+    pub lost: Vec<TopicPartition>,
     /// Directories that are removed later; one shard does it for all.
     pub strays: Vec<PathBuf>,
 }
@@ -46,12 +48,15 @@ impl Shard {
     pub fn start(setup: ShardSetup, found: PartitionsAtStart) -> Rc<Self> {
         let parts = Parts::new(setup);
         for partition in found.recovered {
-            parts.hosting.host_at_start(partition);
+            parts.hosting.host(partition, Occasion::Start);
         }
         for UnopenedPartition { partition, why } in found.unopened {
             parts
                 .table
-                .set_pending(partition, WithoutId::Adopt, PartitionError::NotOpened(why));
+                .set_pending(partition, Occasion::Start, PartitionError::NotOpened(why));
+        }
+        for partition in found.lost {
+            parts.table.set_lost(partition, Occasion::Start);
         }
         parts.strays.remove_later(found.strays);
         executor::spawn_local(parts.flusher.clone().run()).detach();

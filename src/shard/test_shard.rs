@@ -29,12 +29,12 @@ use crate::shard::command::{
 };
 use crate::shard::context::ShardSetup;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::Occasion;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
 use crate::shard::parts::Parts;
 use crate::shard::router::Router;
 use crate::storage::checkpoint::PartitionCheckpoint;
-use crate::storage::directory::partition_directory::WithoutId;
 
 const DATA: &str = "/data";
 
@@ -94,7 +94,7 @@ impl TestShard {
         for (id, _) in image.topics().flat_map(|it| it.partitions_from(0)) {
             parts
                 .table
-                .set_pending(id, WithoutId::Adopt, PartitionError::NotLeader);
+                .set_pending(id, Occasion::Start, PartitionError::NotLeader);
         }
         parts.hosting.open_pending().await;
         executor::spawn_local(parts.flusher.clone().run()).detach();

@@ -32,6 +32,7 @@ use crate::io::fault_point::planned::{self, Fault};
 const RULES: RecoveryRules = RecoveryRules {
     index_interval_bytes: 100,
     now_ns: 0,
+    may_lack_synced: true,
 };
 
 const CUT_RULES: TruncationRules = TruncationRules {

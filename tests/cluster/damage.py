@@ -3,10 +3,11 @@
 import os
 import re
 import shutil
+import signal
 import time
 
 from harness.cluster import corelog
-from harness.local_cluster import until
+from harness.local_cluster import SCRIPT, run, until
 from harness.replicated import Replicated, batch, elect_preferred
 from tables import expect_consumed, expect_row, with_abc
 
@@ -92,19 +93,39 @@ def a_copy_without_its_first_segment_is_filled_again_however_often_it_starts(clu
     expect_row(twice, "abc", "", "abc")
 
 
-def the_last_copy_in_sync_does_not_lead_without_its_records_and_cuts_no_other(cluster, _relay):
-    partitions = removed, shortened, emptied = [Replicated(cluster, it, (1, 2)) for it in ("removed", "shortened", "emptied")]
+def a_copy_without_its_first_segments_is_filled_again_although_the_log_start_rises(cluster, relay):
+    p0 = Replicated(cluster, "rising", (1, 2), [f"segment.ms={SEGMENT_MS}"])
+    with_a_segment_each(p0, 1, "abcd")
+    cluster.script("stop", 2)
+    for segment in p0.segments(2)[:3]:
+        segment.unlink()
+    relay.deaf = {2}
+    cluster.script("restart", 2)
+    await_damage(cluster, 2)
+    assert p0.delete_before(1, 1) == 0
+    # It has heard of the new start by then.
+    time.sleep(1)
+    relay.deaf = set()
+    p0.await_isr(1, 2)
+    assert p0.stored(2)[-3:] == list("bcd")
+
+
+def lose_the_last_copy_in_sync(cluster, prefix):
+    """Of three partitions, each in another way. Both their brokers are stopped."""
+    partitions = removed, shortened, emptied = [Replicated(cluster, prefix + it, (1, 2)) for it in ("removed", "shortened", "emptied")]
     for p0 in partitions:
         p0.confirm(1, "abc")
     cluster.script("stop", 2)
     for p0 in partitions:
         p0.await_isr(1)
     cluster.script("stop", 1)
-    shutil.rmtree(removed.segments(1)[0].parent)
+    shutil.rmtree(removed.directory(1))
     os.truncate(shortened.segments(1)[0], len(batch("a")))
     emptied.segments(1)[0].unlink()
-    for node in (1, 2, 1):
-        cluster.script("restart", node)
+    return partitions
+
+
+def expect_to_wait_for_an_unclean_election(cluster, partitions):
     # A copy that is going to lead has done so by then.
     time.sleep(2)
     assert cluster.metric(3, "offline_partitions") == len(partitions)
@@ -112,6 +133,45 @@ def the_last_copy_in_sync_does_not_lead_without_its_records_and_cuts_no_other(cl
         assert (p0.state(3).leader, p0.stored(2)) == (-1, list("abc"))
         corelog(cluster, 3, "cluster", "elect", p0.topic, 0, "--unclean")
         expect_row(p0, "abc", "abc", "")
+
+
+def the_last_copy_in_sync_does_not_lead_without_its_records_and_cuts_no_other(cluster, _relay):
+    partitions = lose_the_last_copy_in_sync(cluster, "")
+    for node in (1, 2, 1):
+        cluster.script("restart", node)
+    expect_to_wait_for_an_unclean_election(cluster, partitions)
+
+
+def a_loss_is_not_forgotten_with_a_start_that_fails(cluster, _relay):
+    # Partitions are recovered in the order of their topics' names.
+    unreadable = Replicated(cluster, "zz-unreadable", (1,)).directory(1) / "partition.checkpoint"
+    partitions = lose_the_last_copy_in_sync(cluster, "failed-")
+    unreadable.unlink(missing_ok=True)
+    unreadable.mkdir()
+    assert "zz-unreadable" in run(SCRIPT, "restart", cluster.folder, 1, code=1)
+    unreadable.rmdir()
+    for node in (1, 2):
+        cluster.script("restart", node)
+    expect_to_wait_for_an_unclean_election(cluster, partitions)
+
+
+def a_loss_is_found_in_a_copy_that_is_opened_after_the_start(cluster, _relay):
+    partitions = lose_the_last_copy_in_sync(cluster, "late-")
+    aside = {p0.directory(1): cluster.path(1, p0.topic) for p0 in partitions}
+    for directory, elsewhere in aside.items():
+        if directory.exists():
+            directory.rename(elsewhere)
+        directory.write_text("in the way")
+    for node in (1, 2):
+        cluster.script("restart", node)
+    os.kill(cluster.pids[1], signal.SIGSTOP)
+    for directory, elsewhere in aside.items():
+        directory.unlink()
+        if elsewhere.exists():
+            elsewhere.rename(directory)
+    os.kill(cluster.pids[1], signal.SIGCONT)
+    until("they are opened", lambda: "are open now" in cluster.path(1, "broker.log").read_text().rpartition("could not be opened: they")[2])
+    expect_to_wait_for_an_unclean_election(cluster, partitions)
 
 
 def what_lies_after_damage_is_not_lost_to_a_shorter_copy(cluster, _relay):
@@ -152,7 +212,10 @@ CHECKS = [
     where_all_copies_are_damaged_none_drops_anything_and_one_sound_copy_mends_all,
     followers_get_past_damage_of_the_last_copy_once_it_is_deleted_or_given_up,
     a_copy_without_its_first_segment_is_filled_again_however_often_it_starts,
+    a_copy_without_its_first_segments_is_filled_again_although_the_log_start_rises,
     the_last_copy_in_sync_does_not_lead_without_its_records_and_cuts_no_other,
+    a_loss_is_not_forgotten_with_a_start_that_fails,
+    a_loss_is_found_in_a_copy_that_is_opened_after_the_start,
     what_lies_after_damage_is_not_lost_to_a_shorter_copy,
     after_an_unclean_election_of_a_copy_without_its_first_segment_no_start_finds_damage,
 ]

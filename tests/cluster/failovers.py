@@ -87,6 +87,7 @@ def the_last_of_three_refuses_writes_although_no_controller_is_left_to_tell_it(c
         cluster.script("kill", node)
     until("it refuses", lambda: p0.produce(1, batch("x"), timeout_ms=200)[0] == NOT_ENOUGH_REPLICAS)
     assert p0.shown(1) == list("abc")
+    until("its metrics say so", lambda: cluster.of_shards(1, "under_replicated_partitions") > 0)
     for node in (2, 3):
         cluster.script("restart", node)
     p0.confirm(p0.await_isr(1, 2, 3), "d")

@@ -28,11 +28,15 @@ class Relay:
             threading.Thread(target=self.carry, args=(near, far, ""), daemon=True).start()
             threading.Thread(target=self.carry, args=(far, near, owner), daemon=True).start()
 
+    def pid_of(self, node):
+        """Also while it starts."""
+        return self.cluster.path(node, "pid").read_text().strip()
+
     def carry(self, source, sink, owner):
         has_gap = False
         with contextlib.suppress(OSError):
             while content := source.recv(1 << 16):
-                is_deaf = any(f"pid={self.cluster.pids[node]}," in owner for node in self.deaf)
+                is_deaf = any(f"pid={self.pid_of(node)}," in owner for node in self.deaf)
                 if has_gap and not is_deaf:
                     break
                 has_gap |= is_deaf

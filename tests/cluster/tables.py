@@ -106,6 +106,7 @@ def a_silent_leader_is_replaced_step_by_step(cluster, _relay):
         assert p0.fetched(old.receive())[0] == p0.produced(old.receive())[0] == NOT_LEADER_OR_FOLLOWER
     epoch = p0.state(2).epoch
     assert [p0.fetch(2, epoch=it)[0] for it in (before.epoch, epoch, epoch + 1)] == [FENCED_LEADER_EPOCH, 0, UNKNOWN_LEADER_EPOCH]
+    assert [p0.fetch(3, epoch=it)[0] for it in (before.epoch, epoch, epoch + 1)] == [FENCED_LEADER_EPOCH, NOT_LEADER_OR_FOLLOWER, UNKNOWN_LEADER_EPOCH]
     assert p0.await_isr(1, 2, 3) == 2
     tool(cluster, 3, "LeaderElectionCommand", "--election-type", "preferred", "--topic", p0.topic, "--partition", 0)
     expect_consumed(p0, 1, "abcd")

@@ -36,6 +36,7 @@ use rustc_hash::FxHashMap;
 pub const RULES: RecoveryRules = RecoveryRules {
     index_interval_bytes: 512,
     now_ns: 0,
+    may_lack_synced: true,
 };
 const LOG: LogId = LogId(1);
 pub const SEGMENT_BYTES: u64 = 16 * 1024;

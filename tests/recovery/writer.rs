@@ -25,6 +25,7 @@ use rand::{Rng, RngExt};
 pub const RULES: RecoveryRules = RecoveryRules {
     index_interval_bytes: 4096,
     now_ns: 0,
+    may_lack_synced: true,
 };
 const SEGMENT_BYTES: usize = 60_000;
 

@@ -30,6 +30,10 @@ pub const ONCE_FAILED: &[(u64, &str)] = &[
     (1_403_247_863, "a read outlasted its leader"),
     (751_499_149, "a half emptied metadata log passed for damage"),
     (3_394_829_167, "a failing disk took the metadata's reserve"),
+    (
+        271_853_219,
+        "a directory that did not answer passed for missing",
+    ),
 ];
 
 /// The same of `--cluster`.
@@ -53,6 +57,8 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (1394, "the same as 1135"),
     (1504, "the same as 1135"),
     (3992, "the same as 1300"),
+    (16552, "a broker was fenced for the end of its life before"),
+    (17043, "a copy that was opened late was never scrubbed"),
 ];
 
 /// Records that were confirmed are gone, or do not read.

@@ -177,6 +177,7 @@ pub fn segment_recovery(input: &[u8]) {
     let rules = RecoveryRules {
         index_interval_bytes: 100,
         now_ns: 0,
+        may_lack_synced: true,
     };
     let recover = || {
         recover(dir.path(), partition, &rules).expect("no file of the directory is beyond reading")

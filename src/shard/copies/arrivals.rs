@@ -164,3 +164,71 @@ impl Arrivals {
 fn out_of_turn() -> StreamEnd {
     Refusal::body("batches that do not continue the run which was begun").into()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+    use crate::peer::Flow;
+    use crate::shard::test_shard::TestShard;
+
+    /// Of items (partition, subscription, size, size of the run): how many are taken before one is refused.
+    async fn taken_count(shard: &TestShard, items: &[(i32, u64, u32, u32)]) -> usize {
+        let context = &shard.parts.context;
+        let (mut outflow, inflow) = Flow::example(context.metrics()).await;
+        let mut arrivals = Arrivals::new(inflow, context.pool());
+        for (count, &(index, number, size_bytes, run_bytes)) in items.iter().enumerate() {
+            let partition = TopicPartition {
+                topic: TopicId::ZERO,
+                partition: PartitionIndex(index),
+            };
+            let leader_epoch = LeaderEpoch::FIRST;
+            let item = FromLeader::Batches {
+                size_bytes,
+                run_bytes,
+                makes_way: true,
+                high_watermark: Offset::ZERO,
+            };
+            let delivery: Delivery = vec![(
+                Ticket {
+                    partition,
+                    leader_epoch,
+                    number,
+                },
+                item,
+            )];
+            let bytes = vec![0; size_bytes as usize].into();
+            assert!(
+                outflow
+                    .send(&archive::encode(&delivery), &[bytes])
+                    .await
+                    .is_ok()
+            );
+            assert!(arrivals.delivery().await.is_ok());
+            let check = RunCheck::new(Offset::ZERO, leader_epoch..=leader_epoch);
+            if let Err(end) = arrivals.batches(check, FilePosition::ZERO).await {
+                assert!(matches!(end, StreamEnd::Refused(_)));
+                return count;
+            }
+        }
+        items.len()
+    }
+
+    #[test]
+    fn a_run_in_parts_is_continued_by_its_own_parts_alone() {
+        TestShard::run(async |shard| {
+            let first = (0, 1, 100, 300);
+            let sound = [first, (1, 2, 50, 50), (0, 1, 200, 300), (1, 2, 10, 20)];
+            assert_eq!(taken_count(&shard, &sound).await, sound.len());
+            for next in [
+                (0, 1, 201, 300),
+                (0, 1, 50, 50),
+                (0, 2, 100, 300),
+                (1, 2, 100, 300),
+            ] {
+                assert_eq!(taken_count(&shard, &[first, next]).await, 1, "{next:?}");
+            }
+            assert_eq!(taken_count(&shard, &[(0, 1, 301, 300)]).await, 0);
+        });
+    }
+}

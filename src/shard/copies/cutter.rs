@@ -141,34 +141,21 @@ impl Cutter {
                 .table
                 .get(partition.partition)
                 .filter(|_| partition.is_gone());
-            if let Some(open) = is_open_anew.or_else(|| is_wanted().then(|| partition.clone())) {
-                self.follow_up(&partition, &open, cut);
+            let open = is_open_anew.or_else(|| is_wanted().then(|| partition.clone()));
+            if let (Some(open), Err(why)) = (open, cut) {
+                self.on_failed_cut(&open, &why);
             }
         }
         partition.health.set_being_cut(false);
         partition.streams.call();
     }
 
-    /// What was wrong with the log `before`, and is still there, is known of the `open` one.
-    fn follow_up(
-        &self,
-        before: &HostedPartition,
-        open: &HostedPartition,
-        cut: Result<Offset, NotTruncated>,
-    ) {
-        if let Err(why) = &cut {
-            open.health
-                .on_setback(false, self.context.clock().monotonic());
-            if matches!(why, NotTruncated::Failed(why) if !matches!(why, TruncationError::File(_)))
-            {
-                let start = open.replica.borrow().log().start();
-                open.report_damage(start, &self.context);
-            }
-        }
-        if let Some(damage) = before.health.damage()
-            && !cut.is_ok_and(|end| end <= damage.from)
-        {
-            open.health.on_damage(damage);
+    fn on_failed_cut(&self, open: &HostedPartition, why: &NotTruncated) {
+        open.health
+            .on_setback(false, self.context.clock().monotonic());
+        if matches!(why, NotTruncated::Failed(why) if !matches!(why, TruncationError::File(_))) {
+            let start = open.replica.borrow().log().start();
+            open.report_damage(start, &self.context);
         }
     }
 }

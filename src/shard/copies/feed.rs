@@ -167,7 +167,11 @@ impl Feed {
             FromFollower::AskRefill(span) => {
                 self.cancel(id);
                 self.refills.ask(ticket, span);
-                self.behind.call(id);
+                // What names no partition of this shard must not pile up while the backlog stands still.
+                match self.table.get(id) {
+                    Some(_) => self.behind.call(id),
+                    None => drop(self.deferred.borrow_mut().insert(id)),
+                }
             }
             FromFollower::Acknowledge(durable) => {
                 if let Some(it) = self

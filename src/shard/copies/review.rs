@@ -107,11 +107,11 @@ impl Review {
         let (wish, loss) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
-                // Its own start is beyond the agreed one where its first segments are missing.
+                // Its own start is beyond the agreed one for as long as its first segments are missed.
                 let start = partition.replica.borrow().log().start();
-                partition
-                    .health
-                    .forget_damage_below(start.min(state.log_start));
+                if start <= state.log_start {
+                    partition.health.forget_damage_below(start);
+                }
                 let wish = match state.leader {
                     None => self.vacancies.wish(
                         &partition,
@@ -127,12 +127,11 @@ impl Review {
                     .filter(|_| is_dispensable && self.hand_overs.may_withdraw(&partition));
                 (wish, loss)
             }
-            None => {
-                let withdraws = is_dispensable
-                    && state.is_electable(me)
-                    && !matches!(self.table.led(id), Err(PartitionError::NotLeader));
-                (None, withdraws.then_some(Loss::Something))
-            }
+            None => match self.table.loss_of_pending(id) {
+                loss if !state.counts_on(me, loss) => (None, None),
+                Loss::Everything => (Some(Wish::Forfeit), None),
+                loss => (None, is_dispensable.then_some(loss)),
+            },
         };
         let withdrawal = loss.map(Wish::Withdraw);
         self.petitions.set(id, state, nodes, withdrawal.or(wish));

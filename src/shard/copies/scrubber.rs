@@ -1,4 +1,4 @@
-//! Reads the replicated logs that a start has found, once and slowly. A recovery believes what lies below its recovery point, and nobody
+//! Reads the replicated logs that a start has found, open or not, once and slowly. A recovery believes what lies below its recovery point, and nobody
 //! reads a follower's log: damage there would be found only when the copy is needed.
 
 use std::collections::VecDeque;
@@ -25,23 +25,31 @@ pub struct Scrubber {
 
 struct Unread {
     id: TopicPartition,
-    /// In another one, after a truncation, no batch may begin where `rest` does.
-    log: LogId,
+    /// In another one, after a truncation, no batch may begin where `rest` does. `None` until it is open.
+    log: Option<LogId>,
     rest: Range<Offset>,
 }
 
 impl Scrubber {
     pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Self {
         let replicated = table.all().into_iter().filter(|it| it.is_replicated.get());
-        let logs = replicated.map(|it| Unread {
+        let open = replicated.map(|it| Unread {
             id: it.partition,
-            log: it.log_id(),
+            log: Some(it.log_id()),
             rest: Offset::ZERO..it.checkpoints.last().offset,
+        });
+        let image = context.image();
+        let pending = table.pending().into_iter().filter_map(|(id, _)| {
+            image.partition(id)?.is_replicated().then_some(Unread {
+                id,
+                log: None,
+                rest: Offset::ZERO..Offset(i64::MAX),
+            })
         });
         Self {
             context: context.clone(),
             table: table.clone(),
-            logs: logs.collect(),
+            logs: open.chain(pending).collect(),
         }
     }
 
@@ -88,12 +96,44 @@ impl Scrubber {
         {
             return None;
         }
-        if *log != partition.log_id() {
+        if *log != Some(partition.log_id()) {
             rest.start = backlog::batch_of(&self.context, &partition, rest.start).await?;
-            *log = partition.log_id();
+            *log = Some(partition.log_id());
         }
         let read = backlog::read(&self.context, &partition, rest.start, READ_BLOCK_BYTES).await?;
         rest.start = read.next;
         Some(read.run.len())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::fs;
+    use crate::model::NodeId;
+    use crate::shard::command::PartitionError;
+    use crate::shard::hosted::table::Occasion;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_log_that_the_start_could_not_open_is_read_when_it_is_open() {
+        TestShard::run(async |shard| {
+            let written = shard.create("t", &[]).await;
+            shard.fill_segments(&written, 3).await;
+            let (shard, id) = (shard.restart().await, written.partition);
+            let (context, table) = (&shard.parts.context, &shard.parts.table);
+            let partition = table.get(id).unwrap();
+            shard
+                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
+                .await;
+            fs::remove_file(partition.replica.borrow().log().segment_path(Offset(1))).unwrap();
+
+            table.set_pending(id, Occasion::Start, PartitionError::NotLeader);
+            let scrubber = Scrubber::new(context, table);
+            table.insert(partition.clone());
+            executor::spawn_local(scrubber.run()).detach();
+            shard.pass(1).await;
+            assert_eq!(partition.health.damage().unwrap().from, Offset(1));
+        });
     }
 }

@@ -1,15 +1,16 @@
 //! The partitions of the image that belong to this shard. A *pending* one is not open: its directory could not be made or read, on a full
-//! disk mostly, or its log is being truncated.
+//! disk mostly, or its log is being truncated, or it has lost its log and the cluster does not know yet.
 
 use std::cell::RefCell;
 use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::model::TopicPartition;
+use crate::metadata::Loss;
+use crate::model::{LeaderEpoch, Offset, TopicPartition};
 use crate::shard::command::PartitionError;
+use crate::shard::hosted::health::Damage;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::storage::directory::partition_directory::WithoutId;
 
 #[derive(Default)]
 pub struct PartitionTable {
@@ -17,9 +18,23 @@ pub struct PartitionTable {
     pending: RefCell<FxHashMap<TopicPartition, Pending>>,
 }
 
+/// Why a partition is opened. That stays the same, however many attempts it takes.
+#[derive(Clone, Copy, Debug)]
+pub enum Occasion {
+    Creation,
+    Start,
+    Truncation {
+        /// The log begins no later, unless it has lost segments.
+        start: Offset,
+        /// What was known of it, and has not been cut off.
+        damage: Option<Damage>,
+    },
+}
+
 struct Pending {
-    without_id: WithoutId,
+    occasion: Occasion,
     why: PartitionError,
+    loss: Loss,
 }
 
 impl PartitionTable {
@@ -37,6 +52,20 @@ impl PartitionTable {
         };
         partition.leader_epoch()?;
         Ok(partition)
+    }
+
+    /// The same for a client that names the leader epoch in which it believes. A follower checks that too, as Kafka's does.
+    pub fn led_in(
+        &self,
+        id: TopicPartition,
+        given: LeaderEpoch,
+    ) -> Result<Rc<HostedPartition>, PartitionError> {
+        self.led(id).or_else(|why| {
+            if let Some(role) = self.get(id).and_then(|it| it.follower()) {
+                check_epoch(role.epoch(), given)?;
+            }
+            Err(why)
+        })
     }
 
     /// Those that are open.
@@ -64,23 +93,65 @@ impl PartitionTable {
     }
 
     /// The partition answers `why` until it is inserted.
-    pub fn set_pending(&self, id: TopicPartition, without_id: WithoutId, why: PartitionError) {
-        self.open.borrow_mut().remove(&id);
-        self.pending
-            .borrow_mut()
-            .insert(id, Pending { without_id, why });
+    pub fn set_pending(&self, id: TopicPartition, occasion: Occasion, why: PartitionError) {
+        let loss = match why {
+            PartitionError::NotLeader => Loss::Nothing,
+            _ => Loss::Something,
+        };
+        self.replace(
+            id,
+            Pending {
+                occasion,
+                why,
+                loss,
+            },
+        );
     }
 
-    pub fn pending(&self) -> Vec<(TopicPartition, WithoutId)> {
+    /// It is pending until the cluster counts on it no more.
+    pub fn set_lost(&self, id: TopicPartition, occasion: Occasion) {
+        let (why, loss) = (PartitionError::NotLeader, Loss::Everything);
+        self.replace(
+            id,
+            Pending {
+                occasion,
+                why,
+                loss,
+            },
+        );
+    }
+
+    fn replace(&self, id: TopicPartition, pending: Pending) {
+        self.open.borrow_mut().remove(&id);
+        self.pending.borrow_mut().insert(id, pending);
+    }
+
+    pub fn pending(&self) -> Vec<(TopicPartition, Occasion)> {
         let pending = self.pending.borrow();
-        pending
-            .iter()
-            .map(|(id, it)| (*id, it.without_id))
-            .collect()
+        pending.iter().map(|(id, it)| (*id, it.occasion)).collect()
+    }
+
+    /// What the cluster is to take a pending partition for.
+    pub fn loss_of_pending(&self, id: TopicPartition) -> Loss {
+        self.pending
+            .borrow()
+            .get(&id)
+            .map_or(Loss::Nothing, |it| it.loss)
     }
 
     pub fn pending_count(&self) -> usize {
         self.pending.borrow().len()
+    }
+}
+
+/// The leader epoch that a client believes in must be the leader's (KIP-320).
+pub fn check_epoch(current: LeaderEpoch, given: LeaderEpoch) -> Result<(), PartitionError> {
+    if !given.is_known() || given == current {
+        Ok(())
+    } else if given < current {
+        Err(PartitionError::FencedLeaderEpoch { given, current })
+    } else {
+        Err(PartitionError::UnknownLeaderEpoch { given, current })
     }
 }
 
@@ -96,7 +167,7 @@ mod tests {
             let id = partition.partition;
             table.set_pending(
                 id,
-                WithoutId::Adopt,
+                Occasion::Start,
                 PartitionError::NotOpened("full".into()),
             );
             assert!(matches!(table.led(id), Err(PartitionError::NotOpened(_))));

@@ -18,13 +18,12 @@ use crate::shard::call::ReplyTo;
 use crate::shard::command::MetadataApplied;
 use crate::shard::context::ShardContext;
 use crate::shard::groups::host::GroupHost;
-use crate::shard::hosted::table::PartitionTable;
+use crate::shard::hosted::table::{Occasion, PartitionTable};
 use crate::shard::lifecycle::deleter::TopicDeleter;
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::opening::PartitionToOpen;
 use crate::shard::lifecycle::queue::MetadataQueue;
 use crate::shard::lifecycle::roles::Roles;
-use crate::storage::directory::partition_directory::WithoutId;
 
 /// How long after one attempt to open the partitions that could not be opened the next one follows.
 const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
@@ -140,6 +139,7 @@ impl MetadataApplier {
         }
         self.context.set_image(image.clone());
         self.groups.follow(&delta).await;
+        self.hosting.open_forfeited().await;
         let reconfigured: Vec<_> = if delta.broker_settings_changed {
             image.topics().collect()
         } else {
@@ -180,7 +180,8 @@ impl MetadataApplier {
             .map(|(topic, partition)| PartitionToOpen {
                 topic: topic.clone(),
                 partition,
-                without_id: WithoutId::Displace,
+                node: self.context.me(),
+                occasion: Occasion::Creation,
             })
             .collect()
     }

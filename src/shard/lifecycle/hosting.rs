@@ -5,15 +5,15 @@ use std::rc::Rc;
 
 use crate::io::turns::{Turn, Turns};
 use crate::io::{blocking, executor};
-use crate::model::Offset;
+use crate::metadata::Loss;
 use crate::shard::command::{PartitionError, UnopenedPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
+use crate::shard::hosted::table::{Occasion, PartitionTable};
 use crate::shard::lifecycle::opening::{
-    OpenError, Opened, PartitionToOpen, RecoveredPartition, open_all,
+    OpenError, Opened, PartitionToOpen, RecoveredPartition, open_all, tell_of_losses,
 };
 use crate::shard::lifecycle::roles::Roles;
 use crate::shard::upkeep::strays::{Strays, tell_of_strays};
@@ -66,19 +66,20 @@ impl Hosting {
             .expect("these turns are never closed")
     }
 
-    /// Serves what the recovery of a start found.
-    pub fn host_at_start(&self, found: RecoveredPartition) {
-        let missing_from = found.missing_from(&self.context.newest_image());
-        let damaged_from = missing_from.or(found.recovered().damaged_from());
-        self.host(found, damaged_from);
-    }
-
-    /// In the role that the metadata gives it.
-    fn host(&self, found: RecoveredPartition, damaged_from: Option<Offset>) {
+    /// Serves what a recovery found, in the role that the metadata gives it.
+    pub fn host(&self, found: RecoveredPartition, occasion: Occasion) {
         let id = LogId(self.next_log_id.replace(self.next_log_id.get() + 1));
+        let damaged_from = found.damaged_from();
         let partition = Rc::new(found.into_hosted(id, &self.context));
         if let Some(from) = damaged_from {
             partition.report_damage(from, &self.context);
+        }
+        if let Occasion::Truncation {
+            damage: Some(damage),
+            ..
+        } = occasion
+        {
+            partition.health.on_damage(damage);
         }
         self.roles.follow_image(&partition);
         self.table.insert(partition);
@@ -100,15 +101,20 @@ impl Hosting {
         let opened = blocking::run(move || open_all(wanted, &log_dir, now_ns)).await;
         let Opened {
             hosted,
+            lost,
             failed,
             displaced,
         } = opened;
         tell_of_strays(&displaced);
         self.strays.remove_later(displaced);
-        for partition in hosted {
-            let damaged_from = partition.recovered().damaged_from();
-            self.host(partition, damaged_from);
+        for (it, found) in hosted {
+            self.host(found, it.occasion);
             executor::yield_if_needed().await;
+        }
+        tell_of_losses(lost.iter().map(|(_, why)| why));
+        for (it, _) in lost {
+            self.table.set_lost(it.partition, it.occasion);
+            self.context.reviews().call(it.partition);
         }
         let unopened = failed.into_iter().map(|(it, why)| {
             let partition = it.partition;
@@ -117,7 +123,7 @@ impl Hosting {
             }
             self.table.set_pending(
                 partition,
-                it.without_id,
+                it.occasion,
                 PartitionError::NotOpened(why.clone()),
             );
             UnopenedPartition { partition, why }
@@ -127,21 +133,38 @@ impl Hosting {
 
     /// Tries those that wait once more.
     pub async fn open_pending(&self) {
+        self.open_pending_if(|it| !(self.is_lost(it) && it.is_counted_on()))
+            .await;
+    }
+
+    /// Opens those that have lost their logs, and on which the cluster counts no more.
+    pub async fn open_forfeited(&self) {
+        self.open_pending_if(|it| self.is_lost(it) && !it.is_counted_on())
+            .await;
+    }
+
+    fn is_lost(&self, pending: &PartitionToOpen) -> bool {
+        self.table.loss_of_pending(pending.partition) == Loss::Everything
+    }
+
+    async fn open_pending_if(&self, is_wanted: impl Fn(&PartitionToOpen) -> bool) {
         if self.context.log_dir().failure().is_some() || self.context.is_stopping() {
             return;
         }
         let image = self.context.image();
         let waiting = self.table.pending().into_iter();
-        let wanted = waiting.filter_map(|(partition, without_id)| {
+        let wanted = waiting.filter_map(|(partition, occasion)| {
             Some(PartitionToOpen {
                 topic: image.topic_by_id(partition.topic)?.clone(),
                 partition,
-                without_id,
+                node: self.context.me(),
+                occasion,
             })
         });
-        let wanted: Vec<_> = wanted.collect();
-        let wanted_count = wanted.len();
-        let opened_count = wanted_count - self.open(wanted).await.len();
+        let wanted: Vec<_> = wanted.filter(is_wanted).collect();
+        let count_before = self.table.pending_count();
+        self.open(wanted).await;
+        let opened_count = count_before - self.table.pending_count();
         if opened_count > 0 {
             tracing::info!(
                 partitions = opened_count,

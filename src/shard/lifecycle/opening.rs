@@ -1,4 +1,7 @@
 //! Opening a partition: its directory is claimed, and its log is recovered. This blocks, and so runs beside the shard.
+//!
+//! A copy that has lost its directory, its first segments or its synced end is not opened while the cluster counts on it. So what shows the
+//! loss is still there for the next start, whenever this one ends.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -7,15 +10,16 @@ use crate::config::{ConfigError, TopicConfig};
 use crate::io::file_error::FileError;
 use crate::io::planted::Planted;
 use crate::io::{dir, fs};
-use crate::metadata::{Loss, MetadataImage, Topic};
+use crate::metadata::{Loss, Partition, Topic};
 use crate::model::limits::PAGE_BYTES;
-use crate::model::{Offset, TopicName, TopicPartition};
+use crate::model::{NodeId, Offset, TopicName, TopicPartition};
 use crate::partition::replica::Replica;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::Checkpointed;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::Occasion;
 use crate::shard::log_dir::LogDir;
-use crate::storage::directory::partition_directory::{ClaimError, PartitionDirectory, WithoutId};
+use crate::storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
 use crate::storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use crate::storage::log::{Log, LogId, LogSettings};
 use crate::storage::recovery::recover::{
@@ -34,15 +38,16 @@ const SYNCED_ONE_BY_ONE_MAX: usize = 256;
 pub struct PartitionToOpen {
     pub topic: Arc<Topic>,
     pub partition: TopicPartition,
-    pub without_id: WithoutId,
+    /// Whose copy it is.
+    pub node: NodeId,
+    pub(super) occasion: Occasion,
 }
 
 /// A partition that recovery has read, on its way to the shard that will host it.
 pub struct RecoveredPartition {
     partition: TopicPartition,
     topic: TopicName,
-    /// Its directory was there.
-    was_found: bool,
+    damaged_from: Option<Offset>,
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
@@ -60,6 +65,8 @@ pub enum OpenError {
     File(#[from] FileError),
     #[error("its settings: {0}")]
     Settings(#[from] ConfigError),
+    #[error("{} lacks its first segments, from offset {from} on", path.display())]
+    LacksStart { path: PathBuf, from: Offset },
 }
 
 impl OpenError {
@@ -83,6 +90,16 @@ impl OpenError {
         self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
 
+    /// Whether the copy has lost what the cluster counts on.
+    pub fn is_loss(&self) -> bool {
+        matches!(
+            self,
+            Self::Claim(ClaimError::Gone(_))
+                | Self::Recovery(RecoveryError::LacksSynced { .. })
+                | Self::LacksStart { .. }
+        )
+    }
+
     /// Whether the disk can no longer be trusted.
     pub fn is_of_a_broken_disk(&self) -> bool {
         self.file_error()
@@ -91,6 +108,35 @@ impl OpenError {
 }
 
 impl PartitionToOpen {
+    pub fn at_start(topic: &Arc<Topic>, partition: TopicPartition, node: NodeId) -> Self {
+        Self {
+            topic: topic.clone(),
+            partition,
+            node,
+            occasion: Occasion::Start,
+        }
+    }
+
+    /// Whether it could be elected for the records that it had.
+    pub fn is_counted_on(&self) -> bool {
+        let state = self.state();
+        state.is_replicated() && state.counts_on(self.node, Loss::Everything)
+    }
+
+    fn state(&self) -> &Partition {
+        &self.topic.partitions[self.partition.partition.0 as usize]
+    }
+
+    /// Where a replicated log should begin, if it begins later: it has lost segments. Only the first recovery after that can tell by itself.
+    fn missing_from(&self, recovered: &Recovered) -> Option<Offset> {
+        let state = self.state();
+        let start = match self.occasion {
+            Occasion::Truncation { start, .. } => start.max(state.log_start),
+            Occasion::Creation | Occasion::Start => state.log_start,
+        };
+        (state.is_replicated() && start < recovered.log_start_offset).then_some(start)
+    }
+
     /// Claims the partition's directory and recovers what is in it; what was in the way is put into `displaced`. Blocks, and may read
     /// much after a crash. The log directory is then to be synced, before the partition is hosted.
     pub fn open(
@@ -105,13 +151,26 @@ impl PartitionToOpen {
         } = self;
 
         let directory = PartitionDirectory::new(log_dir, &topic.name, *partition);
-        let was_found = directory.claim(self.without_id, displaced)?;
+        let expected = match self.occasion {
+            Occasion::Creation => Expected::Nothing,
+            _ if self.is_counted_on() => Expected::Directory,
+            _ => Expected::Anything,
+        };
+        directory.claim(expected, displaced)?;
         let directory = directory.path().to_owned();
         let rules = RecoveryRules {
             index_interval_bytes: config.index_interval_bytes,
             now_ns,
+            may_lack_synced: expected != Expected::Directory,
         };
         let recovered = recover(&directory, *partition, &rules)?;
+        let missing_from = self.missing_from(&recovered);
+        if let Some(from) = missing_from.filter(|_| self.is_counted_on()) {
+            return Err(OpenError::LacksStart {
+                path: directory,
+                from,
+            });
+        }
         let tail_page = read_tail_page(&directory, &recovered)?;
         let active = &recovered.active;
         let active_times =
@@ -119,7 +178,7 @@ impl PartitionToOpen {
         Ok(RecoveredPartition {
             partition: *partition,
             topic: topic.name.clone(),
-            was_found,
+            damaged_from: missing_from.or(recovered.damaged_from()),
             config,
             directory,
             recovered,
@@ -144,27 +203,22 @@ pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), 
     dir::sync_dir(log_dir)
 }
 
+/// One line in the broker's log for all.
+pub fn tell_of_losses<'a>(mut losses: impl ExactSizeIterator<Item = &'a OpenError>) {
+    let copies = losses.len();
+    if let Some(first) = losses.next() {
+        tracing::warn!(copies, %first, "copies lack their logs: they are not electable until they have been filled again");
+    }
+}
+
 impl RecoveredPartition {
     pub fn partition(&self) -> TopicPartition {
         self.partition
     }
 
-    /// Of what it had written when the process ended, as far as anybody can tell.
-    pub fn loss(&self, image: &MetadataImage) -> Loss {
-        if !self.was_found || self.recovered.lacks_synced || self.missing_from(image).is_some() {
-            Loss::Everything
-        } else if self.recovered.may_have_lost() {
-            Loss::Something
-        } else {
-            Loss::Nothing
-        }
-    }
-
-    /// The agreed start, if a replicated log begins after it: it has lost segments. Only the first recovery after that can tell by itself.
-    pub fn missing_from(&self, image: &MetadataImage) -> Option<Offset> {
-        let state = image.partition(self.partition)?;
-        (state.is_replicated() && state.log_start < self.recovered.log_start_offset)
-            .then_some(state.log_start)
+    /// The first offset of what is missing or damaged before the log's end.
+    pub fn damaged_from(&self) -> Option<Offset> {
+        self.damaged_from
     }
 
     /// What recovery did, for the log.
@@ -248,7 +302,8 @@ fn read_tail_page(directory: &Path, recovered: &Recovered) -> Result<Box<[u8]>, 
 
 /// What became of several partitions that were to be opened.
 pub(super) struct Opened {
-    pub hosted: Vec<RecoveredPartition>,
+    pub hosted: Vec<(PartitionToOpen, RecoveredPartition)>,
+    pub lost: Vec<(PartitionToOpen, OpenError)>,
     pub failed: Vec<(PartitionToOpen, Arc<str>)>,
     pub displaced: Vec<PathBuf>,
 }
@@ -260,10 +315,12 @@ pub(super) fn open_all(
     now_ns: u64,
 ) -> Opened {
     let mut opened = Opened {
-        hosted: Vec::with_capacity(wanted.len()),
+        hosted: Vec::new(),
+        lost: Vec::new(),
         failed: Vec::new(),
         displaced: Vec::new(),
     };
+    let mut hosted = Vec::with_capacity(wanted.len());
     let mut hosted_of = Vec::with_capacity(wanted.len());
     let mut shortage: Option<Arc<str>> = None;
     for (partition, config) in wanted {
@@ -276,9 +333,10 @@ pub(super) fn open_all(
         });
         match found {
             Ok(found) => {
-                opened.hosted.push(found);
+                hosted.push(found);
                 hosted_of.push(partition);
             }
+            Err(error) if error.is_loss() => opened.lost.push((partition, error)),
             Err(error) => {
                 let why: Arc<str> = error.to_string().into();
                 if error.is_of_a_broken_disk() {
@@ -290,18 +348,20 @@ pub(super) fn open_all(
             }
         }
     }
-    if (opened.hosted.is_empty() && opened.displaced.is_empty()) || log_dir.failure().is_some() {
-        return opened;
-    }
-    if let Err(error) = sync_opened(log_dir.path(), &opened.hosted) {
+    let has_changed = !(hosted.is_empty() && opened.displaced.is_empty());
+    if has_changed
+        && log_dir.failure().is_none()
+        && let Err(error) = sync_opened(log_dir.path(), &hosted)
+    {
         // In a shortage nothing was asked of the disk: they are tried again.
         if error.shortage().is_none() {
             log_dir.fail(&error);
         }
         let why: Arc<str> = error.to_string().into();
-        opened.hosted.clear();
         let failed = hosted_of.into_iter().map(|it| (it, why.clone()));
         opened.failed.extend(failed);
+    } else {
+        opened.hosted = hosted_of.into_iter().zip(hosted).collect();
     }
     opened
 }

@@ -18,12 +18,12 @@ use crate::metrics::Counter;
 use crate::model::Offset;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
+use crate::shard::hosted::health::Damage;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
+use crate::shard::hosted::table::{Occasion, PartitionTable};
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::opening::PartitionToOpen;
 use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
-use crate::storage::directory::partition_directory::WithoutId;
 use crate::storage::recovery::truncation;
 use crate::storage::recovery::truncation::{TruncationError, TruncationRules};
 
@@ -83,7 +83,7 @@ impl Truncator {
             index_interval_bytes: config.index_interval_bytes,
             is_compacted: config.cleanup_policy.compact,
         };
-        self.cut(partition, move |dir| {
+        self.cut(partition, Offset::ZERO, move |dir| {
             truncation::truncate_to(dir, to, producers, rules)
         })
         .await
@@ -97,13 +97,17 @@ impl Truncator {
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         let id = partition.partition;
-        self.cut(partition, move |dir| truncation::start_over(dir, id, at))
-            .await
+        self.cut(partition, at, move |dir| {
+            truncation::start_over(dir, id, at)
+        })
+        .await
     }
 
+    /// `cut_files` raises the log's start to `start` at most.
     async fn cut(
         &self,
         partition: &Rc<HostedPartition>,
+        start: Offset,
         cut_files: impl FnOnce(&Path) -> Result<Offset, TruncationError> + Send + 'static,
     ) -> Result<Offset, NotTruncated> {
         let epoch_now = || {
@@ -126,9 +130,18 @@ impl Truncator {
         if epoch_now() != epoch || partition.leader_epoch().is_ok() || self.context.is_stopping() {
             return Err(PartitionError::NotLeader.into());
         }
-        let (id, without_id) = (partition.partition, WithoutId::Adopt);
+        let (id, damage) = (partition.partition, partition.health.damage());
+        let agreed = self
+            .context
+            .newest_image()
+            .partition(id)
+            .map(|it| it.log_start);
+        let start = start
+            .max(partition.replica.borrow().log().start())
+            .max(agreed.unwrap_or(start));
+        let occasion = |damage| Occasion::Truncation { start, damage };
         self.table
-            .set_pending(id, without_id, PartitionError::NotLeader);
+            .set_pending(id, occasion(damage), PartitionError::NotLeader);
         let turn = self
             .hosting
             .let_go(partition, &PartitionError::NotLeader)
@@ -147,9 +160,11 @@ impl Truncator {
                 tracing::warn!(%topic, partition = %index, %error, "a log was not truncated")
             }
         }
+        let is_left = |damage: &Damage| !cut.as_ref().is_ok_and(|end| *end <= damage.from);
+        let occasion = occasion(damage.filter(is_left));
         if let Some(why) = self.context.log_dir().failure() {
             self.table
-                .set_pending(id, without_id, PartitionError::LogDirOffline(why));
+                .set_pending(id, occasion, PartitionError::LogDirOffline(why));
         } else {
             let topic = self.context.image().topic_by_id(id.topic).cloned();
             let topic = topic.expect("no topic is deleted during this turn");
@@ -157,7 +172,8 @@ impl Truncator {
                 .open(vec![PartitionToOpen {
                     topic,
                     partition: id,
-                    without_id,
+                    node: self.context.me(),
+                    occasion,
                 }])
                 .await;
         }

@@ -11,8 +11,7 @@ use crate::shard::command::{
 };
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::read::reader::check_epoch;
+use crate::shard::hosted::table::{PartitionTable, check_epoch};
 use crate::shard::slots::Slots;
 use crate::storage::log::SegmentKey;
 use crate::storage::reading::newest_record::{NewestOf, newest_timestamp};
@@ -53,7 +52,7 @@ impl Lookups {
 
     pub async fn list_offset(&self, item: ListOffsetsItem) -> ListOffsetsReply {
         loop {
-            let partition = self.table.led(item.partition)?;
+            let partition = self.table.led_in(item.partition, item.current_epoch)?;
             match self.look_up(&partition, item).await {
                 Err(LookUpError::SegmentReplaced(key)) => partition.segment_replaced(key).await?,
                 Err(LookUpError::Refused(why)) => return Err(why),
@@ -209,7 +208,7 @@ impl Lookups {
 
     /// The largest epoch up to the one asked for, and where it ends (KIP-101, 279).
     pub fn epoch_end(&self, item: EpochEndItem) -> EpochEndReply {
-        let partition = self.table.led(item.partition)?;
+        let partition = self.table.led_in(item.partition, item.current_epoch)?;
         let current = partition.leader_epoch()?;
         check_epoch(current, item.current_epoch)?;
         partition.check_knows_end(&self.context)?;

@@ -9,14 +9,14 @@ use crate::io::executor;
 use crate::metrics::{Counter, Stage};
 use crate::model::api_key::FETCH;
 use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, Offset};
+use crate::model::{FilePosition, Offset};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
 };
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
+use crate::shard::hosted::table::{PartitionTable, check_epoch};
 use crate::shard::read::count::{Count, counted_bytes};
 use crate::storage::log::{Ahead, ReadPlace, ReadPlan};
 use crate::storage::reading::batch_selection::Wanted;
@@ -191,7 +191,7 @@ impl Reader {
 
     /// What the partition has, unread.
     fn offer(&self, item: &ReadItem) -> ReadReply {
-        let partition = self.table.led(item.partition)?;
+        let partition = self.table.led_in(item.partition, item.current_epoch)?;
         let replica = partition.replica.borrow();
         check_read(&partition, item, &self.context)?;
         let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
@@ -223,7 +223,7 @@ impl Reader {
         item: ReadItem,
         progress: &mut ReadProgress,
     ) -> Option<Box<PendingRead>> {
-        let partition = match self.table.led(item.partition) {
+        let partition = match self.table.led_in(item.partition, item.current_epoch) {
             Ok(partition) => partition,
             Err(why) => {
                 progress.add(Err(why));
@@ -510,17 +510,6 @@ fn check_read(
         partition.check_lease(context)?;
     }
     Ok(())
-}
-
-/// The leader epoch that a client believes in must be the leader's (KIP-320).
-pub fn check_epoch(current: LeaderEpoch, given: LeaderEpoch) -> Result<(), PartitionError> {
-    if !given.is_known() || given == current {
-        Ok(())
-    } else if given < current {
-        Err(PartitionError::FencedLeaderEpoch { given, current })
-    } else {
-        Err(PartitionError::UnknownLeaderEpoch { given, current })
-    }
 }
 
 #[cfg(test)]

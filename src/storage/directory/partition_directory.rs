@@ -86,13 +86,15 @@ fn is_of_a_partition(file_name: &str) -> bool {
         || [CHECKPOINT_FILE, PARTITION_METADATA_FILE, LEADER_EPOCHS_FILE].contains(&file_name)
 }
 
-/// Whether a directory without an id may be taken for the partition that has its name.
+/// What there is of a partition, as far as is known before anybody has looked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WithoutId {
-    /// At a start: it was made before directories had ids.
-    Adopt,
-    /// The partition is new, and nothing can be there of it.
-    Displace,
+pub enum Expected {
+    /// It is new: a directory without an id is not its own.
+    Nothing,
+    /// A directory without an id was made before directories had ids.
+    Anything,
+    /// The same; and if there is none, none is made.
+    Directory,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -101,6 +103,8 @@ pub enum ClaimError {
     File(#[from] FileError),
     #[error("{} is in the way: nothing in it is a partition's, so that it is left alone", .0.display())]
     Foreign(PathBuf),
+    #[error("{} is gone", .0.display())]
+    Gone(PathBuf),
 }
 
 /// Where one partition's files are.
@@ -129,27 +133,27 @@ impl PartitionDirectory {
     }
 
     /// Makes the directory the partition's: makes it, or finds that it is. Another topic's is renamed to a stray one, whose path is
-    /// put into `displaced`. Blocks. It survives a power cut once the log directory is synced, which is the caller's duty. True if it was
-    /// there before.
+    /// put into `displaced`. Blocks. It survives a power cut once the log directory is synced, which is the caller's duty.
     pub fn claim(
         &self,
-        without_id: WithoutId,
+        expected: Expected,
         displaced: &mut Vec<PathBuf>,
-    ) -> Result<bool, ClaimError> {
+    ) -> Result<(), ClaimError> {
         let own = self.partition.topic;
         match Identity::of(&self.path, self.partition.partition)? {
-            Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {
-                return Ok(true);
-            }
+            Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {}
             Identity::WithoutId(topic)
-                if without_id == WithoutId::Adopt && topic.is_none_or(|topic| topic == own) =>
+                if expected != Expected::Nothing && topic.is_none_or(|topic| topic == own) =>
             {
                 match self.write_id() {
                     // Its records are served all the same; the next start tries again.
                     Err(error) if error.is_disk_full() => {}
                     written => written?,
                 }
-                return Ok(true);
+            }
+            Identity::Foreign => return Err(ClaimError::Foreign(self.path.clone())),
+            _ if expected == Expected::Directory => {
+                return Err(ClaimError::Gone(self.path.clone()));
             }
             Identity::Absent => {
                 self.create()?;
@@ -161,9 +165,8 @@ impl PartitionDirectory {
                 self.create()?;
                 self.write_id()?;
             }
-            Identity::Foreign => return Err(ClaimError::Foreign(self.path.clone())),
         }
-        Ok(false)
+        Ok(())
     }
 
     /// Moves the directory out of the way for its removal, if it is there and this partition's. Blocks; the log directory is then to be
@@ -299,10 +302,10 @@ mod tests {
     #[test]
     fn records_of_another_topic_are_never_adopted_and_ones_own_always_are() {
         for what in LEFT {
-            for (topic, without_id) in [
-                (1, WithoutId::Adopt),
-                (1, WithoutId::Displace),
-                (2, WithoutId::Displace),
+            for (topic, expected) in [
+                (1, Expected::Anything),
+                (1, Expected::Nothing),
+                (2, Expected::Nothing),
             ] {
                 let log_dir = tempfile::tempdir().unwrap();
                 let claimed = directory(log_dir.path(), topic);
@@ -310,11 +313,11 @@ mod tests {
                 let had_records = has_records(claimed.path());
                 let has_id = what.starts_with("id");
                 let mut displaced = Vec::new();
-                claimed.claim(without_id, &mut displaced).unwrap();
+                claimed.claim(expected, &mut displaced).unwrap();
 
                 let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
                 assert_eq!(identity, Identity::Topic(id(topic).topic), "{what}");
-                let is_own = topic == 1 && (has_id || without_id == WithoutId::Adopt);
+                let is_own = topic == 1 && (has_id || expected == Expected::Anything);
                 assert_eq!(has_records(claimed.path()), had_records && is_own, "{what}");
                 let kept = displaced.iter().filter(|path| has_records(path)).count();
                 assert_eq!(kept, usize::from(had_records && !is_own), "{what}");
@@ -324,7 +327,7 @@ mod tests {
 
     /// What a start makes of whatever a fault has left of a claim by topic 2, which is new.
     fn expect_whole_at_start(claimed: &PartitionDirectory, context: &str) {
-        claimed.claim(WithoutId::Adopt, &mut Vec::new()).unwrap();
+        claimed.claim(Expected::Anything, &mut Vec::new()).unwrap();
         let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
         assert_eq!(identity, Identity::Topic(id(2).topic), "{context}");
         assert!(!has_records(claimed.path()), "{context}");
@@ -349,7 +352,7 @@ mod tests {
                 let had_records = has_records(claimed.path());
                 let mut displaced = Vec::new();
                 let (result, has_met) = planned::with(at, fault, || {
-                    claimed.claim(WithoutId::Displace, &mut displaced)
+                    claimed.claim(Expected::Nothing, &mut displaced)
                 });
                 let context = format!("{what}, {fault:?} at {at}");
                 if result.is_ok() {
@@ -359,7 +362,7 @@ mod tests {
                 // While the process lives it tries again as for a new partition, and so does a start that knows whose the records are.
                 let names_topic_1 = what.starts_with("id") || what.starts_with("checkpoint");
                 if fault != Fault::Dies {
-                    claimed.claim(WithoutId::Displace, &mut displaced).unwrap();
+                    claimed.claim(Expected::Nothing, &mut displaced).unwrap();
                     expect_whole_at_start(&claimed, &context);
                 } else if names_topic_1 || !had_records {
                     expect_whole_at_start(&claimed, &context);
@@ -402,7 +405,7 @@ mod tests {
         let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
         assert_eq!(identity, Identity::Contradictory);
         let mut displaced = Vec::new();
-        claimed.claim(WithoutId::Adopt, &mut displaced).unwrap();
+        claimed.claim(Expected::Anything, &mut displaced).unwrap();
         assert!(!has_records(claimed.path()) && has_records(&displaced[0]));
     }
 
@@ -414,7 +417,7 @@ mod tests {
         write_id(claimed.path(), 2);
         write_checkpoint(claimed.path(), id(1));
         let mut displaced = Vec::new();
-        claimed.claim(WithoutId::Adopt, &mut displaced).unwrap();
+        claimed.claim(Expected::Anything, &mut displaced).unwrap();
         assert!(has_records(claimed.path()) && displaced.is_empty());
         let identity = Identity::of(claimed.path(), PartitionIndex(3)).unwrap();
         assert_eq!(identity, Identity::Topic(id(1).topic), "the id is mended");
@@ -426,8 +429,8 @@ mod tests {
         let claimed = directory(log_dir.path(), 1);
         fs::create_dir(claimed.path()).unwrap();
         fs::write(claimed.path().join("notes.txt"), "precious").unwrap();
-        for without_id in [WithoutId::Adopt, WithoutId::Displace] {
-            let refused = claimed.claim(without_id, &mut Vec::new()).unwrap_err();
+        for expected in [Expected::Anything, Expected::Nothing] {
+            let refused = claimed.claim(expected, &mut Vec::new()).unwrap_err();
             assert!(matches!(refused, ClaimError::Foreign(_)), "{refused}");
         }
         assert_eq!(claimed.set_aside().unwrap(), None);

@@ -37,6 +37,8 @@ pub struct RecoveryRules {
     pub index_interval_bytes: u64,
     /// The monotonic clock: every producer that is found counts as seen now.
     pub now_ns: u64,
+    /// Otherwise a log that ends below its recovery point is left as it is, so that the next recovery finds the same.
+    pub may_lack_synced: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -49,6 +51,9 @@ pub enum RecoveryError {
         found: TopicPartition,
         expected: TopicPartition,
     },
+    /// No power loss explains that.
+    #[error("{} ends at {end}, below what was synced", path.display())]
+    LacksSynced { path: PathBuf, end: Offset },
 }
 
 /// Brings one partition's directory into the state that `Recovered` describes. Nothing else may have it open.
@@ -89,7 +94,7 @@ pub fn recover(
     };
     // Before anything is judged by where the next segment starts.
     recovery.remove_abandoned(checkpoint.as_ref().ok())?;
-    Ok(recovery.run(checkpoint)?)
+    recovery.run(checkpoint)
 }
 
 struct Recovery<'a> {
@@ -113,7 +118,7 @@ impl Recovery<'_> {
     fn run(
         mut self,
         checkpoint: Result<PartitionCheckpoint, CheckpointDamage>,
-    ) -> Result<Recovered, FileError> {
+    ) -> Result<Recovered, RecoveryError> {
         let is_new = checkpoint == Err(CheckpointDamage::Missing) && self.files.segments.is_empty();
         let epochs_before = LeaderEpochs::read(self.dir)?;
         if let Ok(checkpoint) = &checkpoint {
@@ -123,6 +128,12 @@ impl Recovery<'_> {
             self.read_log(&checkpoint, epochs_before.clone())?;
         if let Some(distrust) = distrust.as_ref().filter(|_| !is_new) {
             debug!(path = %self.dir.display(), reason = %distrust, "the whole log was read");
+        }
+        let end = replay.end.next_offset;
+        let lacks_synced = checkpoint.is_ok_and(|it| it.recovery_point.offset > end);
+        if lacks_synced && !self.rules.may_lack_synced {
+            let path = self.dir.to_owned();
+            return Err(RecoveryError::LacksSynced { path, end });
         }
         let first_read = replay.first_segment();
         let Below {
@@ -136,8 +147,6 @@ impl Recovery<'_> {
             .get(&replay.last_segment)
             .copied()
             .unwrap_or(0);
-        let lacks_synced =
-            checkpoint.is_ok_and(|it| it.recovery_point.offset > replay.end.next_offset);
         let is_cut_short = lacks_synced
             || ends_at_damage(&self.path_of(replay.last_segment), last_bytes, &replay.end)?;
         self.cut_behind(&replay)?;
@@ -201,7 +210,6 @@ impl Recovery<'_> {
             distrust: distrust.filter(|_| !is_new),
             is_unsynced,
             is_cut_short,
-            lacks_synced,
         })
     }
 

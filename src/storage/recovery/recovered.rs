@@ -39,8 +39,6 @@ pub struct Recovered {
     pub is_unsynced: bool,
     /// The log ends earlier than a kill explains.
     pub is_cut_short: bool,
-    /// It ends below its recovery point, which no power loss explains either.
-    pub lacks_synced: bool,
 }
 
 impl Recovered {

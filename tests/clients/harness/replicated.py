@@ -150,8 +150,11 @@ class Replicated:
         answer.take(">ii"), answer.string()
         return answer.take(">iiqh")[3]
 
+    def directory(self, node):
+        return self.cluster.path(node, f"data/{self.topic}-0")
+
     def segments(self, node):
-        return sorted(self.cluster.path(node, f"data/{self.topic}-0").glob("*.log"))
+        return sorted(self.directory(node).glob("*.log"))
 
     def stored(self, node):
         """Of a short log, from its files."""

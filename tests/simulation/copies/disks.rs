@@ -1,5 +1,6 @@
 //! What the segment files of the copies hold, read past their brokers. Every copy that may be elected has every batch that was confirmed
-//! or shown: so logs are equal below the high watermark, and nothing unconfirmed is shown. A compacted log is left to its consumers.
+//! or shown: so logs are equal below the high watermark, and nothing unconfirmed is shown; and there are `min.insync.replicas` such copies,
+//! or such as were until they lost power. A compacted log is left to its consumers.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -28,6 +29,8 @@ pub struct Disks {
     checked: BTreeMap<(usize, NodeId), Stored>,
     /// What was known and who was electable at the last check.
     seen: [(i64, i32); 2],
+    /// The least `min.insync.replicas` that each topic has had: a leader may not know of a later one yet.
+    min_in_sync_counts: [Option<usize>; 2],
 }
 
 impl Disks {
@@ -40,7 +43,16 @@ impl Disks {
     ) -> Result<(), String> {
         for topic in WHOLE_TOPICS {
             let image = load.image();
-            let state = &image.topic(topic.name()).expect("it was made").partitions[0];
+            let made = image.topic(topic.name()).expect("it was made");
+            let state = &made.partitions[0];
+            let least = self.min_in_sync_counts[topic as usize].get_or_insert(usize::MAX);
+            *least = min_in_sync_count(made).min(*least);
+            let kept_count = state.isr.len() + state.elr.len() + state.last_known.len();
+            if kept_count < *least && !state.replicas.iter().any(|it| may_lack(*it)) {
+                return Err(format!(
+                    "fewer copies than min.insync.replicas are waited for: {topic:?}, {state:?}"
+                ));
+            }
             let now = (load.history(topic).borrow().end(), state.partition_epoch);
             if std::mem::replace(&mut self.seen[topic as usize], now) == now {
                 continue;
@@ -61,7 +73,15 @@ impl Disks {
 
     /// The next check reads all of every log.
     pub fn forget(&mut self) {
-        *self = Self::default();
+        (self.checked, self.seen) = Default::default();
+    }
+}
+
+fn min_in_sync_count(topic: &corelog::metadata::Topic) -> usize {
+    let copy_count = topic.partitions[0].replicas.len();
+    match topic.overrides.get("min.insync.replicas") {
+        Some(set) => copy_count.min(set.parse().expect("it was checked")),
+        None => 1 + usize::from(copy_count >= 3),
     }
 }
 

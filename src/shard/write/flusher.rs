@@ -3,6 +3,7 @@
 //! "Turn": the tasks of a core that were runnable when the first of them appended something. Batches appended within it are written
 //! together.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,12 +15,13 @@ use crate::io::os_error::Shortage;
 use crate::io::planted::Planted;
 use crate::metrics::Counter;
 use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
+use crate::replication::disk_pace::DiskPace;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
-use crate::shard::slots::Slots;
+use crate::shard::slots::{Slot, Slots};
 use crate::shard::write::activity::Activity;
 use crate::shard::write::sealer::Sealer;
 use crate::shard::write::syncer::Syncer;
@@ -41,6 +43,7 @@ pub struct Flusher {
     /// Raised when something waits for the end of the turn.
     turn: Signal,
     making_way: Slots,
+    pace: RefCell<DiskPace>,
 }
 
 impl Flusher {
@@ -62,6 +65,7 @@ impl Flusher {
             dirty: PartitionList::new(|it| &it.dirty),
             turn: Signal::new(),
             making_way: Slots::new(MAKING_WAY_WRITES_MAX),
+            pace: RefCell::default(),
         })
     }
 
@@ -99,7 +103,7 @@ impl Flusher {
             // The page that two runs share keeps nobody waiting.
             let makes_way = partition.makes_way.get() && write.chunk.len() > PAGE_BYTES;
             let slot = if makes_way {
-                Some(self.making_way.take().await)
+                Some(self.make_way(write.chunk.padded_len()).await)
             } else {
                 None
             };
@@ -110,6 +114,11 @@ impl Flusher {
             if let Err(error) = written {
                 self.replies.fail(partition, &error);
                 return;
+            }
+            if makes_way {
+                self.pace
+                    .borrow_mut()
+                    .on_written(write.chunk.padded_len(), started, now);
             }
             self.context.metrics().record_disk_write(
                 write.chunk.padded_len(),
@@ -129,6 +138,19 @@ impl Flusher {
             // More than one write may have become possible.
             self.start_writes(partition);
         }
+    }
+
+    /// Completes when a write of a backlog may begin.
+    async fn make_way(&self, size_bytes: usize) -> Slot {
+        let slot = self.making_way.take().await;
+        let wait = self
+            .pace
+            .borrow_mut()
+            .admit(size_bytes, self.context.clock().monotonic());
+        if !wait.is_zero() {
+            executor::sleep(wait).await;
+        }
+        slot
     }
 
     fn next_write(&self, partition: &Rc<HostedPartition>) -> Option<TailWrite> {

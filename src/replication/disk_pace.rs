@@ -1,0 +1,172 @@
+//! How fast a follower writes backlogs to a disk that is throttled, as by `io.max` of a container's cgroup.
+//!
+//! Such a disk takes its budget at once and then nothing until the next one, so a short queue does not keep a live batch from waiting. Where
+//! quick writes and stalls take turns evenly, what got through is the disk's rate, and backlogs stay below it for a while.
+
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+
+/// A write that takes so long has stalled.
+const STALL_MIN: Duration = Duration::from_millis(8);
+
+/// A cycle lasts from the end of one stall to the end of the next. So many in a row, of nearly one length, show a throttle; Linux's has
+/// 100 ms. A busy machine stalls too, but unevenly, and must not pass for one.
+const CYCLE_COUNT: usize = 4;
+const CYCLE_MIN: Duration = Duration::from_millis(50);
+const CYCLE_RATIO_MAX: f64 = 1.25;
+
+/// With fewer the disk is merely slow; and a stall that is less of its cycle is no budget that was used up.
+const WRITES_PER_CYCLE_MIN: usize = 8;
+const STALLED_SHARE_MIN: f64 = 0.1;
+
+/// Of the disk's rate, and for how long; then it is measured anew.
+const PACED_SHARE: f64 = 0.8;
+const PACED_FOR: Duration = Duration::from_secs(15);
+const PACED_BYTES_PER_SECOND_MIN: f64 = 10e6;
+
+/// Time that was not used, as by a late timer, is made up for up to this.
+const CATCH_UP_MAX: Duration = Duration::from_millis(5);
+
+#[derive(Debug, Default)]
+pub struct DiskPace {
+    /// The end of the last stall, and what was written since.
+    since: Monotonic,
+    write_count: usize,
+    written_bytes: usize,
+    /// The last ones that look like a throttle's: how long each took, and its bytes.
+    cycles: Vec<(Duration, usize)>,
+    pace: Option<Pace>,
+}
+
+#[derive(Debug)]
+struct Pace {
+    until: Monotonic,
+    bytes_per_second: f64,
+    next_write_at: Monotonic,
+}
+
+impl DiskPace {
+    /// For how long a write of this size is to wait.
+    pub fn admit(&mut self, size_bytes: usize, now: Monotonic) -> Duration {
+        self.pace.take_if(|it| now >= it.until);
+        let Some(pace) = &mut self.pace else {
+            return Duration::ZERO;
+        };
+        let unused = now.since(pace.next_write_at).saturating_sub(CATCH_UP_MAX);
+        let at = pace.next_write_at + unused;
+        pace.next_write_at =
+            at + Duration::from_secs_f64(size_bytes as f64 / pace.bytes_per_second);
+        at.since(now)
+    }
+
+    pub fn on_written(&mut self, size_bytes: usize, started: Monotonic, now: Monotonic) {
+        // What is paced says nothing of what the disk could do.
+        if self.pace.is_some() {
+            return;
+        }
+        self.write_count += 1;
+        self.written_bytes += size_bytes;
+        // Writes that are under way together share a stall.
+        if now.since(started) >= STALL_MIN && started >= self.since {
+            self.end_cycle(now.since(started), now);
+        }
+    }
+
+    fn end_cycle(&mut self, stalled: Duration, now: Monotonic) {
+        let took = now.since(self.since);
+        if self
+            .cycles
+            .iter()
+            .any(|(it, _)| took.max(*it).div_duration_f64(took.min(*it)) > CYCLE_RATIO_MAX)
+        {
+            self.cycles.clear();
+        }
+        if took >= CYCLE_MIN
+            && self.write_count >= WRITES_PER_CYCLE_MIN
+            && stalled.div_duration_f64(took) >= STALLED_SHARE_MIN
+        {
+            self.cycles.push((took, self.written_bytes));
+        } else {
+            self.cycles.clear();
+        }
+        (self.since, self.write_count, self.written_bytes) = (now, 0, 0);
+        if self.cycles.len() == CYCLE_COUNT {
+            // The median: a throttle may have had something left over for one of them.
+            let rates = self
+                .cycles
+                .drain(..)
+                .map(|(took, bytes)| bytes as f64 / took.as_secs_f64());
+            let mut rates: Vec<_> = rates.collect();
+            rates.sort_by(f64::total_cmp);
+            self.pace = Some(Pace {
+                until: now + PACED_FOR,
+                bytes_per_second: PACED_BYTES_PER_SECOND_MIN
+                    .max(PACED_SHARE * rates[(CYCLE_COUNT - 1) / 2]),
+                next_write_at: now,
+            });
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const WRITE_BYTES: usize = 256 * 1024;
+    const FAST: Duration = Duration::from_micros(400);
+    const MINUTE: Duration = Duration::from_secs(60);
+
+    /// Writes for a minute to a disk that says how long a write takes at each time. Gives the MB/s, and the writes that stalled.
+    fn refill(mut disk: impl FnMut(Duration) -> Duration) -> (f64, usize) {
+        let (mut pace, mut time) = (DiskPace::default(), Duration::ZERO);
+        let (mut written_bytes, mut stall_count) = (0, 0);
+        while time < MINUTE {
+            time += pace.admit(WRITE_BYTES, Monotonic::ZERO + time);
+            let (started, took) = (Monotonic::ZERO + time, disk(time));
+            pace.on_written(WRITE_BYTES, started, started + took);
+            time += took;
+            written_bytes += WRITE_BYTES;
+            stall_count += usize::from(took >= STALL_MIN);
+        }
+        (written_bytes as f64 / 1e6 / time.as_secs_f64(), stall_count)
+    }
+
+    #[test]
+    fn a_throttled_disk_is_used_to_three_quarters_and_seldom_up_to_its_budget() {
+        // 200 MB/s in slices of 100 ms, of which there are 600.
+        let (mut slice, mut used_bytes) = (0, 0);
+        let (mb_per_s, stall_count) = refill(|time| {
+            let now = time.as_millis() / 100;
+            if now > slice || used_bytes >= 20_000_000 {
+                (slice, used_bytes) = (now.max(slice + 1), 0);
+            }
+            used_bytes += WRITE_BYTES;
+            FAST + Duration::from_millis(slice as u64 * 100).saturating_sub(time)
+        });
+        assert!(
+            mb_per_s > 150.0 && stall_count < 30,
+            "{mb_per_s} MB/s, {stall_count} stalls"
+        );
+    }
+
+    #[test]
+    fn a_disk_that_is_merely_slow_is_not_paced() {
+        let (mb_per_s, _) = refill(|_| Duration::from_millis(8));
+        assert!(mb_per_s > 32.0, "{mb_per_s} MB/s");
+    }
+
+    #[test]
+    fn a_disk_that_stalls_seldom_or_unevenly_is_not_paced() {
+        for write_counts in [[500, 500], [100, 200], [20, 20]] {
+            let cycles =
+                write_counts.map(|it| std::iter::repeat_n(FAST, it).chain([2 * STALL_MIN]));
+            let (mut pace, mut now) = (DiskPace::default(), Monotonic::ZERO);
+            for took in cycles.into_iter().flatten().cycle().take(10_000) {
+                assert!(pace.admit(WRITE_BYTES, now).is_zero(), "{write_counts:?}");
+                pace.on_written(WRITE_BYTES, now, now + took);
+                now = now + took;
+            }
+        }
+    }
+}

@@ -1,0 +1,33 @@
+"""A disk of a given speed: ext4 on a loop device, held to that rate by the kernel's throttle. It takes root, and cgroup v1's blkio."""
+
+import contextlib
+import pathlib
+import subprocess
+import sys
+
+LIMIT = pathlib.Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
+SIZE = "16G"
+
+
+def run(*command):
+    return subprocess.run(list(map(str, command)), check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
+@contextlib.contextmanager
+def throttled(within, mb_per_s):
+    """Gives where it is mounted. Its file lies in `within`."""
+    if not LIMIT.exists():
+        sys.exit(f"this machine has no {LIMIT}")
+    file, mounted = within / "volume.img", within / "volume"
+    mounted.mkdir()
+    run("truncate", "--size", SIZE, file)
+    with contextlib.ExitStack() as undo:
+        device = run("losetup", "--find", "--show", "--direct-io=on", file)
+        undo.callback(run, "losetup", "--detach", device)
+        run("mkfs.ext4", "-q", "-E", "lazy_itable_init=0,lazy_journal_init=0", device)
+        run("mount", device, mounted)
+        undo.callback(run, "umount", "--lazy", mounted)
+        number = pathlib.Path("/sys/block", pathlib.Path(device).name, "dev").read_text().strip()
+        LIMIT.write_text(f"{number} {mb_per_s * 10**6}")
+        undo.callback(LIMIT.write_text, f"{number} 0")
+        yield mounted

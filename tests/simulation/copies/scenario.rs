@@ -234,17 +234,7 @@ impl Scenario {
                     .world
                     .set_disk_capacity_bytes(host, stage.world.disk_used_bytes(host));
             }
-            21 => {
-                stage.counts.used_up_descriptors += 1;
-                stage.machines[at].excuses = DISK_ERRORS;
-                stage.world.set_disk_faults(
-                    host,
-                    DiskFaults {
-                        no_descriptor: 0.3,
-                        ..DiskFaults::default()
-                    },
-                );
-            }
+            21 => self.use_up_descriptors(at),
             22..24 => self.move_leaders(),
             24 => self.answer_late(at)?,
             25 => self.restart_in_turn()?,
@@ -254,6 +244,17 @@ impl Scenario {
             _ => self.harm(at)?,
         }
         Some(())
+    }
+
+    fn use_up_descriptors(&mut self, at: usize) {
+        let stage = &mut self.stage;
+        stage.counts.used_up_descriptors += 1;
+        stage.machines[at].excuses = DISK_ERRORS;
+        let faults = DiskFaults {
+            no_descriptor: 0.3,
+            ..DiskFaults::default()
+        };
+        stage.world.set_disk_faults(stage.machines[at].host, faults);
     }
 
     fn move_leaders(&mut self) {
@@ -323,6 +324,12 @@ impl Scenario {
             2 => self.flip_bit(at),
             3 => self.remove_files(at),
             _ => stage.lose_power(at),
+        }
+        if self.broken.is_none() && self.stage.rng.random_bool(0.3) {
+            // The start that would find the harm fails, or leaves the log for later.
+            self.use_up_descriptors(at);
+            self.stage.start(at);
+            self.stage.pause(2_000)?;
         }
         if self.load.may_have_lone_copy {
             // The next strike could leave this disk with the only copy in sync.

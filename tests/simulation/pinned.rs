@@ -50,6 +50,10 @@ pub const ONCE_FAILED_IN_CLUSTER: &[(u64, &str)] = &[
 /// The same of `--copies`.
 pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (56, "the checker judged by an old image"),
+    (
+        79,
+        "the checker held a copy that had just rejoined to acks=1",
+    ),
     (209, "the scenario harmed the only copy in sync"),
     (525, "the same as 209"),
     (1135, "a coordinator that had withdrawn told old offsets"),

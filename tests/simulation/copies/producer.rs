@@ -131,9 +131,11 @@ impl Producer {
                     self.way.broker
                 );
             } else if was_calm {
+                // Under min.insync a stopped broker stays eligible, and is owed only what is confirmed: with that it may also rejoin.
+                let has_enough = || load.state(self.topic).elr.is_empty();
+                let had_enough = has_enough();
                 sleep(Duration::from_millis(100)).await;
-                // Under min.insync a stopped broker stays eligible, and is owed only what is confirmed.
-                if load.is_calm.get() && load.state(self.topic).elr.is_empty() {
+                if load.is_calm.get() && had_enough && has_enough() {
                     self.learn(&Batch { after: 0, ..batch }, base);
                 }
             }

@@ -2,8 +2,11 @@
 
 import contextlib
 import pathlib
+import signal
 import subprocess
 import sys
+
+from . import scratch
 
 LIMIT = pathlib.Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
 SIZE = "16G"
@@ -16,8 +19,9 @@ def run(*command):
 @contextlib.contextmanager
 def throttled(within, mb_per_s):
     """Gives where it is mounted. Its file lies in `within`."""
-    if not LIMIT.exists():
-        sys.exit(f"this machine has no {LIMIT}")
+    # A limit of cgroup v1 does not hold for the groups below its own.
+    if not (LIMIT.exists() and ":blkio:/\n" in pathlib.Path("/proc/self/cgroup").read_text()):
+        sys.exit(f"a throttled disk takes {LIMIT}, and a process in that group")
     file, mounted = within / "volume.img", within / "volume"
     mounted.mkdir()
     run("truncate", "--size", SIZE, file)
@@ -30,4 +34,5 @@ def throttled(within, mb_per_s):
         number = pathlib.Path("/sys/block", pathlib.Path(device).name, "dev").read_text().strip()
         LIMIT.write_text(f"{number} {mb_per_s * 10**6}")
         undo.callback(LIMIT.write_text, f"{number} 0")
+        undo.callback(scratch.heed, signal.SIG_IGN)
         yield mounted

@@ -37,14 +37,20 @@ enum Standing {
     Out,
 }
 
+/// Orders a follower's subscriptions: what it said on a connection that it has given up may arrive after what it says on the next.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct SubscriptionId {
+    pub life: BrokerEpoch,
+    pub number: u64,
+}
+
 #[derive(Debug)]
 struct FollowerProgress {
     node: NodeId,
     standing: Standing,
-    /// The life in which it has subscribed, while it is.
-    subscribed_in: Option<BrokerEpoch>,
-    /// A connection that it has given up may last longer than its next one takes to come.
-    subscription_count: usize,
+    /// The last one heard of; no earlier one counts.
+    subscription: Option<SubscriptionId>,
+    is_subscribed: bool,
     /// `None` until it has reported.
     durable: Option<Offset>,
     /// It has all that the leader had then.
@@ -76,8 +82,8 @@ impl Followers {
                 self.all.push(FollowerProgress {
                     node,
                     standing: Standing::Out,
-                    subscribed_in: None,
-                    subscription_count: 0,
+                    subscription: None,
+                    is_subscribed: false,
                     durable: None,
                     caught_up_at: now,
                     goal: (own, now),
@@ -103,10 +109,7 @@ impl Followers {
 
     /// Of those in sync.
     pub fn subscribed_count(&self) -> usize {
-        1 + self
-            .in_sync()
-            .filter(|it| it.subscribed_in.is_some())
-            .count()
+        1 + self.in_sync().filter(|it| it.is_subscribed).count()
     }
 
     pub fn min_in_sync_count(&self) -> usize {
@@ -156,32 +159,22 @@ impl Followers {
     /// A follower whose log is a prefix of the leader's has it durable up to `durable`.
     pub fn on_report(
         &mut self,
-        (node, life): (NodeId, BrokerEpoch),
+        node: NodeId,
+        id: SubscriptionId,
         durable: Offset,
         own: Offset,
         now: Monotonic,
     ) {
-        if let Some(it) = self
-            .get_mut(node)
-            .filter(|it| it.subscribed_in <= Some(life))
-        {
-            (it.subscribed_in, it.durable) = (Some(life), Some(durable));
+        if let Some(it) = self.hear_of(node, id) {
+            (it.is_subscribed, it.durable) = (true, Some(durable));
             it.compare(own, now);
         }
     }
 
-    pub fn on_subscribed(&mut self, node: NodeId) {
-        if let Some(it) = self.get_mut(node) {
-            it.subscription_count += 1;
-        }
-    }
-
-    pub fn on_unsubscribed(&mut self, node: NodeId) {
-        if let Some(it) = self.get_mut(node) {
-            it.subscription_count -= 1;
-            if it.subscription_count == 0 {
-                (it.subscribed_in, it.is_near) = (None, false);
-            }
+    /// That subscription is over, and all before it.
+    pub fn on_unsubscribed(&mut self, node: NodeId, id: SubscriptionId) {
+        if let Some(it) = self.hear_of(node, id) {
+            (it.is_subscribed, it.is_near) = (false, false);
         }
     }
 
@@ -199,8 +192,9 @@ impl Followers {
             it.compare(own, now);
             let lag = now.since(it.caught_up_at);
             let life = it
-                .subscribed_in
-                .filter(|life| nodes.serving_epoch(it.node) == Some(*life));
+                .subscription
+                .map(|id| id.life)
+                .filter(|life| it.is_subscribed && nodes.serving_epoch(it.node) == Some(*life));
             it.is_near = life.is_some() && it.goal.1 > it.caught_up_at && lag <= NEAR;
             match (it.standing, life) {
                 (Standing::InSync, _) => leaving.extend((lag > lag_max).then_some(it.node)),
@@ -251,8 +245,14 @@ impl Followers {
         self.all.iter().filter(|it| it.standing == Standing::InSync)
     }
 
-    fn get_mut(&mut self, node: NodeId) -> Option<&mut FollowerProgress> {
-        self.all.iter_mut().find(|it| it.node == node)
+    /// `None` where a later subscription was heard of.
+    fn hear_of(&mut self, node: NodeId, id: SubscriptionId) -> Option<&mut FollowerProgress> {
+        let it = self
+            .all
+            .iter_mut()
+            .find(|it| it.node == node && it.subscription <= Some(id))?;
+        it.subscription = Some(id);
+        Some(it)
     }
 
     fn get(&self, node: NodeId) -> Option<&FollowerProgress> {
@@ -262,7 +262,7 @@ impl Followers {
 
 impl FollowerProgress {
     fn compare(&mut self, own: Offset, now: Monotonic) {
-        let durable = self.subscribed_in.and(self.durable);
+        let durable = self.durable.filter(|_| self.is_subscribed);
         if let Some((_, at)) = [(own, now), self.goal]
             .into_iter()
             .find(|(end, _)| durable >= Some(*end))
@@ -283,6 +283,13 @@ mod tests {
         Monotonic::ZERO + Duration::from_secs(seconds)
     }
 
+    fn subscription(number: u64) -> SubscriptionId {
+        SubscriptionId {
+            life: BrokerEpoch(1),
+            number,
+        }
+    }
+
     /// Of leader 1, with 2 and 3 as far as `durable`.
     fn followers(isr: &[i32], durable: [i64; 2]) -> Followers {
         let state = Partition {
@@ -300,7 +307,7 @@ mod tests {
         );
         assert_eq!(followers.confirmed_of(OWN), None);
         for (node, durable) in (2..).zip(durable) {
-            followers.on_report((NodeId(node), BrokerEpoch(1)), Offset(durable), OWN, at(0));
+            followers.on_report(NodeId(node), subscription(1), Offset(durable), OWN, at(0));
         }
         followers
     }
@@ -331,6 +338,26 @@ mod tests {
         assert_eq!(review(&mut followers, 5, 30), None);
         assert_eq!(review(&mut followers, 5, 31).unwrap().leaving, [NodeId(3)]);
         assert_eq!(followers.confirmed_of(OWN), Some(Offset(5)));
+    }
+
+    #[test]
+    fn what_comes_late_of_an_earlier_subscription_counts_for_nothing() {
+        let mut followers = followers(&[1, 2, 3], [10, 5]);
+        followers.on_report(NodeId(3), subscription(2), Offset(8), OWN, at(0));
+        for late in [Offset(6), OWN] {
+            followers.on_report(NodeId(3), subscription(1), late, OWN, at(0));
+            assert_eq!(followers.confirmed_of(OWN), Some(Offset(8)));
+        }
+        followers.on_unsubscribed(NodeId(3), subscription(1));
+        assert_eq!(followers.subscribed_count(), 3);
+    }
+
+    #[test]
+    fn a_follower_does_not_join_by_a_subscription_that_it_has_given_up() {
+        let mut followers = followers(&[1, 2], [10, 5]);
+        followers.on_unsubscribed(NodeId(3), subscription(2));
+        followers.on_report(NodeId(3), subscription(1), OWN, OWN, at(0));
+        assert_eq!(review(&mut followers, 5, 1), None);
     }
 
     #[test]

@@ -18,7 +18,7 @@ pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
 pub struct Ticket {
     pub partition: TopicPartition,
     pub leader_epoch: LeaderEpoch,
-    /// Tells the subscriptions of one connection apart.
+    /// Rises with each subscription in one life of the follower's shard, over all its connections.
     pub number: u64,
 }
 

@@ -61,8 +61,20 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     (1394, "the same as 1135"),
     (1504, "the same as 1135"),
     (3992, "the same as 1300"),
+    (
+        7033,
+        "a late acknowledgement of an old connection set a follower back",
+    ),
     (16552, "a broker was fenced for the end of its life before"),
     (17043, "a copy that was opened late was never scrubbed"),
+    (
+        17591,
+        "the world left a write waiting for a process that had ended",
+    ),
+    (
+        18024,
+        "a follower that had registered twice subscribed in its first life",
+    ),
 ];
 
 /// Records that were confirmed are gone, or do not read.

@@ -215,11 +215,11 @@ impl Shared {
             .map(|(id, at, _)| (id, at))
             .collect();
         for (id, at) in ends {
-            if let Some(it) = state.network.connections.get_mut(&id) {
-                it.ends[at].is_open = false;
-            }
-            // The kernel resets where something had not been read; which it is, is not known here.
-            let piece = match state.rng.random_bool(0.5) {
+            let connection = state.network.connections.get_mut(&id);
+            let end = &mut connection.expect("it was listed").ends[at];
+            end.is_open = false;
+            // The kernel resets where something had not been read (RFC 2525, 2.17), and more may have reached it than has arrived here.
+            let piece = match state.rng.random_bool(0.5) || !end.arrived.is_empty() {
                 true => Piece::Reset,
                 false => Piece::End,
             };

@@ -182,6 +182,34 @@ fn the_end_of_a_process_ends_its_connections() {
     assert_eq!(client.join(), 0);
 }
 
+#[test]
+fn the_end_of_a_process_fails_a_write_that_waits_for_it_to_read() {
+    for seed in 0..8 {
+        let (world, server) = world(seed);
+        let client = world.add_node(DISK_BYTES);
+        world.begin_life(client);
+        let address = std::net::SocketAddr::new(server.address(), 9092);
+        let _server = world.spawn_on(server, "server", move || async move {
+            let _listener = net::bind(address, 1).expect("a listener").remove(0).open();
+            std::future::pending::<()>().await;
+        });
+        world.run_for(Duration::from_millis(10));
+        let client = world.spawn_on(client, "client", move || async move {
+            let connection = Connection::connect(address).await.expect("a connection");
+            let (_reader, mut writer) = connection.split();
+            let bytes = vec![0; 1 << 20];
+            writer
+                .write_all(&mut [IoSlice::new(&bytes)], || {})
+                .await
+                .is_err()
+        });
+        world.run_for(Duration::from_millis(10));
+        world.kill(server);
+        let outcome = world.run_until(MINUTE, || client.is_finished());
+        assert!(outcome == Outcome::Done && client.join(), "seed {seed}");
+    }
+}
+
 const PATH: &str = "/segment";
 
 async fn write_page(byte: u8, syncs: bool) {

@@ -11,8 +11,8 @@ use rustc_hash::{FxHashMap, FxHashSet};
 use crate::io::clock::Monotonic;
 use crate::io::{archive, executor};
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
-use crate::model::{BrokerEpoch, NodeId, Offset, TopicPartition};
-use crate::partition::followers::Followers;
+use crate::model::{NodeId, Offset, TopicPartition};
+use crate::partition::followers::{Followers, SubscriptionId};
 use crate::peer::copy_message::{Cut, FromFollower, Position, Report, Ticket, wants_receipt};
 use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
 use crate::replication::divergence;
@@ -60,7 +60,7 @@ pub struct Feed {
 
 struct Subscription {
     ticket: Ticket,
-    life: BrokerEpoch,
+    id: SubscriptionId,
     partition: Rc<HostedPartition>,
     /// What is sent next, and where that lies in memory.
     next: Offset,
@@ -169,7 +169,10 @@ impl Feed {
                 self.refills.ask(ticket, span);
                 // What names no partition of this shard must not pile up while the backlog stands still.
                 match self.table.get(id) {
-                    Some(_) => self.behind.call(id),
+                    Some(partition) => {
+                        self.end_earlier(&partition, ticket);
+                        self.behind.call(id);
+                    }
                     None => drop(self.deferred.borrow_mut().insert(id)),
                 }
             }
@@ -201,11 +204,12 @@ impl Feed {
             && image
                 .partition(id)
                 .is_some_and(|it| it.replicas.contains(&node));
-        let broker = image
-            .nodes()
-            .broker(node)
-            .filter(|it| is_replica && it.incarnation == self.follower.incarnation);
-        let (Some(broker), Some(partition)) = (broker, self.table.get(id)) else {
+        // Not by its process: one whose registration was not answered registers again.
+        let life = image.nodes().broker(node).map(|it| it.epoch);
+        let subscription = self
+            .id_of(ticket)
+            .filter(|it| is_replica && Some(it.life) == life);
+        let (Some(subscription), Some(partition)) = (subscription, self.table.get(id)) else {
             return;
         };
         let replica = partition.replica.borrow();
@@ -235,7 +239,7 @@ impl Feed {
                 partition.streams.add(&self.live);
                 let mut it = Subscription {
                     ticket,
-                    life: broker.epoch,
+                    id: subscription,
                     partition,
                     next: position.end.offset,
                     place: None,
@@ -244,7 +248,6 @@ impl Feed {
                     told_high_watermark: Offset::UNKNOWN,
                     lane: Lane::Live,
                 };
-                it.change_followers(|all| all.on_subscribed(node));
                 self.count(&it, it.next);
                 self.tell(&mut it, None);
                 self.subscriptions.borrow_mut().insert(id, it);
@@ -254,11 +257,29 @@ impl Feed {
         self.live.wake();
     }
 
+    fn id_of(&self, ticket: Ticket) -> Option<SubscriptionId> {
+        Some(SubscriptionId {
+            life: self.follower.epoch?,
+            number: ticket.number,
+        })
+    }
+
+    /// A log that is about to be cut must not join the ISR for what it has said on a connection before this one.
+    fn end_earlier(&self, partition: &HostedPartition, ticket: Ticket) {
+        if let Some(id) = self.id_of(ticket)
+            && let Ok(leader) = partition.replica.borrow_mut().leader_mut()
+        {
+            leader
+                .followers_mut()
+                .on_unsubscribed(self.follower.node, id);
+        }
+    }
+
     fn count(&self, it: &Subscription, durable: Offset) {
         let (node, now) = (self.follower.node, self.context.clock().monotonic());
         let own = it.partition.replica.borrow().durable_end();
         it.change_followers(|all| {
-            all.on_report((node, it.life), durable, own, now);
+            all.on_report(node, it.id, durable, own, now);
             if !all.is_in_sync(node) {
                 self.context.reviews().call(it.ticket.partition);
             }
@@ -276,7 +297,7 @@ impl Feed {
 
     fn end(&self, it: Subscription) {
         if it.stands() {
-            it.change_followers(|all| all.on_unsubscribed(self.follower.node));
+            it.change_followers(|all| all.on_unsubscribed(self.follower.node, it.id));
             self.syncer.advance(&it.partition);
         }
     }
@@ -494,5 +515,62 @@ impl Subscription {
                 .expect("the subscription stands")
                 .followers_mut(),
         );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{NodeRecord, Registration};
+    use crate::model::BrokerEpoch;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_process_that_has_registered_twice_subscribes_in_its_second_life() {
+        TestShard::run(async |shard| {
+            let (parts, first) = (&shard.parts, Registration::example(NodeId(2), None));
+            let second = Registration {
+                epoch: BrokerEpoch(first.epoch.0 + 1),
+                ..first.clone()
+            };
+            let follower = Identity {
+                cluster: None,
+                node: second.node,
+                directory: second.directory,
+                incarnation: second.incarnation,
+                last_epoch: second.epoch,
+                epoch: Some(second.epoch),
+                address: second.listeners[0].1.clone(),
+                may_vote: true,
+            };
+            let partition = shard.create("t", &[]).await;
+            shard
+                .change_partition(&partition, |it| it.replicas.push(follower.node))
+                .await;
+            shard
+                .apply(NodeRecord::BrokerRegistered(first).into())
+                .await;
+
+            let feed = Feed::new(&parts.context, &parts.table, &parts.syncer, follower);
+            let ticket = Ticket {
+                partition: partition.partition,
+                leader_epoch: partition.leader_epoch().unwrap(),
+                number: 0,
+            };
+            let position = Position {
+                end: partition.replica.borrow().log_end(),
+                high_watermark: Offset::ZERO,
+            };
+            feed.take(ticket, FromFollower::Subscribe(position))
+                .unwrap();
+            shard
+                .apply(NodeRecord::BrokerRegistered(second.clone()).into())
+                .await;
+            feed.pulse();
+            assert_eq!(
+                feed.subscriptions.borrow()[&ticket.partition].id.life,
+                second.epoch
+            );
+        });
     }
 }

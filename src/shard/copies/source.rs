@@ -49,7 +49,8 @@ pub struct Source {
     /// Without a subscription: it is not ready for one, or there is no connection.
     members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
     due: Rc<Attention>,
-    ticket_count: Cell<u64>,
+    /// The shard's.
+    ticket_count: Rc<Cell<u64>>,
     window_bytes: Cell<usize>,
     owes_pulse: Cell<bool>,
     owed_receipt_count: Cell<u32>,
@@ -84,6 +85,7 @@ impl Source {
         table: &Rc<PartitionTable>,
         intake: &Rc<Intake>,
         cutter: &Rc<Cutter>,
+        ticket_count: &Rc<Cell<u64>>,
         leader: LeadingShard,
     ) -> Rc<Self> {
         Rc::new(Self {
@@ -94,7 +96,7 @@ impl Source {
             leader,
             members: RefCell::default(),
             due: Rc::default(),
-            ticket_count: Cell::new(0),
+            ticket_count: ticket_count.clone(),
             window_bytes: Cell::new(0),
             owes_pulse: Cell::new(false),
             owed_receipt_count: Cell::new(0),

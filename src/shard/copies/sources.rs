@@ -1,6 +1,6 @@
 //! The leading shards that this shard follows: one connection to each, for as long as they share a partition.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -19,6 +19,7 @@ pub struct Sources {
     intake: Rc<Intake>,
     cutter: Rc<Cutter>,
     feeds: Rc<Feeds>,
+    ticket_count: Rc<Cell<u64>>,
     all: RefCell<BTreeMap<LeadingShard, Rc<Source>>>,
 }
 
@@ -36,6 +37,7 @@ impl Sources {
             intake: intake.clone(),
             cutter: cutter.clone(),
             feeds: feeds.clone(),
+            ticket_count: Rc::default(),
             all: RefCell::default(),
         })
     }
@@ -63,6 +65,7 @@ impl Sources {
             &self.table,
             &self.intake,
             &self.cutter,
+            &self.ticket_count,
             leader,
         );
         source.add(partition);

@@ -98,31 +98,21 @@ impl PartitionTable {
             PartitionError::NotLeader => Loss::Nothing,
             _ => Loss::Something,
         };
-        self.replace(
-            id,
-            Pending {
-                occasion,
-                why,
-                loss,
-            },
-        );
+        self.replace(id, occasion, why, loss);
     }
 
     /// It is pending until the cluster counts on it no more.
     pub fn set_lost(&self, id: TopicPartition, occasion: Occasion) {
-        let (why, loss) = (PartitionError::NotLeader, Loss::Everything);
-        self.replace(
-            id,
-            Pending {
-                occasion,
-                why,
-                loss,
-            },
-        );
+        self.replace(id, occasion, PartitionError::NotLeader, Loss::Everything);
     }
 
-    fn replace(&self, id: TopicPartition, pending: Pending) {
+    fn replace(&self, id: TopicPartition, occasion: Occasion, why: PartitionError, loss: Loss) {
         self.open.borrow_mut().remove(&id);
+        let pending = Pending {
+            occasion,
+            why,
+            loss,
+        };
         self.pending.borrow_mut().insert(id, pending);
     }
 

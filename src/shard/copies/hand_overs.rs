@@ -4,7 +4,7 @@
 //! new batches are held -> all others are confirmed -> the controller names the successor -> those held are told who leads
 //! ```
 //!
-//! So nothing is lost, not with acks=1 either, and nothing is sent twice.
+//! So nothing is lost, not with acks=1 either. Nor is anything sent twice, unless a follower stalls: then the successor alone has it all.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -19,8 +19,11 @@ use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 
-/// How long a leader waits for its followers to have everything. After that it stays, unless its successor has or its broker stops.
-const DRAIN_MAX: Duration = Duration::from_secs(1);
+/// How long a leader waits for all its followers to have everything. After that it is enough that its successor has.
+const DRAIN_MAX: Duration = Duration::from_millis(50);
+
+/// How long it waits for that. Then it stays, unless its broker stops.
+const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// How long a broker that stops waits for its successors.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
@@ -43,7 +46,7 @@ impl HandOvers {
     }
 
     /// Completes when others lead what they can, and the rest has confirmed what it has taken; or after `LEAVE_MAX`.
-    pub async fn leave(&self) {
+    pub async fn leave(self: &Rc<Self>) {
         self.is_leaving.set(true);
         let image = self.context.newest_image();
         let mut given_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
@@ -83,7 +86,7 @@ impl HandOvers {
     }
 
     /// Hands partitions back to their first replicas, if it is time for that.
-    pub fn balance(&self) {
+    pub fn balance(self: &Rc<Self>) {
         let (now, interval_s) = (
             self.context.clock().monotonic(),
             self.context.config().replication.rebalance_interval_s,
@@ -104,7 +107,11 @@ impl HandOvers {
     }
 
     /// What a leader asks for to end its hand-over.
-    pub fn wish(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Wish> {
+    pub fn wish(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        state: &Partition,
+    ) -> Option<Wish> {
         // What a stopping broker is given, by another one that stops, goes on when it is fenced.
         if state.successor.is_some() || self.is_leaving.get() {
             self.begin(partition, state.successor);
@@ -112,17 +119,20 @@ impl HandOvers {
         let replica = partition.replica.borrow();
         let leader = replica.leader().ok()?;
         let hand_over = leader.hand_over()?;
-
-        let to = hand_over.to.filter(|_| self.is_time(partition))?;
-        Some(Wish::HandOver(match leader.followers().foremost(to) {
-            foremost if self.is_leaving.get() => foremost.map_or(to, |(node, _)| node),
-            foremost if foremost == Some((to, replica.log().end().offset)) => to,
+        let (to, is_leaving) = (hand_over.to?, self.is_leaving.get());
+        let has_drained = is_drained(partition)
+            || self.context.clock().monotonic().since(hand_over.since) >= DRAIN_MAX;
+        let successor = match ready_successor(partition, is_leaving) {
+            Some(ready) if has_drained => ready,
+            _ if !self.is_time(partition) => return None,
+            _ if is_leaving => leader.followers().foremost(to).map_or(to, |(node, _)| node),
             _ => self.context.me(),
-        }))
+        };
+        Some(Wish::HandOver(successor))
     }
 
     /// A leader hands over first, since it may be the last to learn that it has withdrawn. If it does not after all, it succeeds itself.
-    pub fn may_withdraw(&self, partition: &Rc<HostedPartition>) -> bool {
+    pub fn may_withdraw(self: &Rc<Self>, partition: &Rc<HostedPartition>) -> bool {
         self.begin(partition, Some(self.context.me()));
         partition.leader_epoch().is_err()
             || partition.check_usable().is_err()
@@ -137,30 +147,43 @@ impl HandOvers {
             .ok()
             .and_then(|it| it.hand_over());
         begun.is_some_and(|it| {
-            is_drained(partition) || self.context.clock().monotonic().since(it.since) >= DRAIN_MAX
+            is_drained(partition)
+                || self.context.clock().monotonic().since(it.since) >= SUCCESSOR_WAIT_MAX
         })
     }
 
     /// Does nothing unless the copy leads, and has not begun already.
-    fn begin(&self, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
+    fn begin(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
         match partition.replica.borrow_mut().leader_mut() {
             Ok(leader) if leader.hand_over().is_none() => {
                 leader.begin_hand_over(to, self.context.clock().monotonic())
             }
             _ => return,
         }
-        let (context, partition) = (self.context.clone(), partition.clone());
+        let (this, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
             let epoch = partition.leader_epoch();
-            drop(
-                partition
-                    .until(|it| it.leader_epoch() != epoch || is_drained(it))
-                    .await,
-            );
-            context.reviews().call(partition.partition);
+            let is_over = |it: &HostedPartition| it.leader_epoch() != epoch || is_drained(it);
+            if executor::timeout(DRAIN_MAX, partition.until(is_over))
+                .await
+                .is_err()
+            {
+                let is_ready = |it: &_| ready_successor(it, this.is_leaving.get()).is_some();
+                drop(partition.until(|it| is_over(it) || is_ready(it)).await);
+            }
+            this.context.reviews().call(partition.partition);
         })
         .detach();
     }
+}
+
+/// The one who is meant, if it has the whole log; of a broker that stops, any in sync.
+fn ready_successor(partition: &HostedPartition, is_leaving: bool) -> Option<NodeId> {
+    let replica = partition.replica.borrow();
+    let leader = replica.leader().ok()?;
+    let to = leader.hand_over()?.to?;
+    let (node, durable) = leader.followers().foremost(to)?;
+    (durable == replica.log().end().offset && (is_leaving || node == to)).then_some(node)
 }
 
 /// All copies in sync have the whole log.
@@ -171,4 +194,65 @@ fn is_drained(partition: &HostedPartition) -> bool {
         && replica
             .leader()
             .is_ok_and(|it| it.followers().all_in_sync_have(end))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{BrokerEpoch, Offset};
+    use crate::partition::followers::SubscriptionId;
+    use crate::shard::test_shard::{TestShard, batch};
+
+    /// What a leader asks for at once, after `DRAIN_MAX` and after `SUCCESSOR_WAIT_MAX`, where 2 is to succeed it, and of 2 and 3 only
+    /// `complete` has its last batch.
+    async fn successors(shard: &TestShard, complete: i32, is_leaving: bool) -> Vec<Option<i32>> {
+        let (context, name) = (&shard.parts.context, format!("t-{complete}-{is_leaving}"));
+        let partition = shard.create(&name, &[]).await;
+        shard
+            .change_partition(&partition, |it| it.isr.extend([2, 3].map(NodeId)))
+            .await;
+        let _unconfirmed = shard.append(&partition, batch(10));
+        shard.pass(1).await;
+        let (id, end) = (
+            SubscriptionId {
+                life: BrokerEpoch(1),
+                number: 0,
+            },
+            Offset(1),
+        );
+        for node in [2, 3] {
+            let durable = if node == complete { end } else { Offset::ZERO };
+            let mut replica = partition.replica.borrow_mut();
+            let followers = replica.leader_mut().unwrap().followers_mut();
+            followers.on_report(NodeId(node), id, durable, end, context.clock().monotonic());
+        }
+        let hand_overs = HandOvers::new(context, &shard.parts.table);
+        hand_overs.is_leaving.set(is_leaving);
+        hand_overs.begin(&partition, Some(NodeId(2)));
+        let mut successors = Vec::new();
+        for time in [Duration::ZERO, DRAIN_MAX, SUCCESSOR_WAIT_MAX] {
+            executor::sleep(time).await;
+            let wish = hand_overs.wish(
+                &partition,
+                context
+                    .newest_image()
+                    .partition(partition.partition)
+                    .unwrap(),
+            );
+            successors.push(wish.map(|it| match it {
+                Wish::HandOver(to) => to.0,
+                other => panic!("{other:?}"),
+            }));
+        }
+        successors
+    }
+
+    #[test]
+    fn a_follower_that_stalls_holds_up_only_a_hand_over_that_needs_it() {
+        TestShard::run(async |shard| {
+            assert_eq!(successors(&shard, 2, false).await, [None, Some(2), Some(2)]);
+            assert_eq!(successors(&shard, 3, true).await, [None, Some(3), Some(3)]);
+            assert_eq!(successors(&shard, 3, false).await, [None, None, Some(1)]);
+        });
+    }
 }

@@ -56,7 +56,7 @@ impl Review {
         })
     }
 
-    pub fn hand_overs(&self) -> &HandOvers {
+    pub fn hand_overs(&self) -> &Rc<HandOvers> {
         &self.hand_overs
     }
 

@@ -99,10 +99,15 @@ impl DiskPace {
                 .map(|(took, bytes)| bytes as f64 / took.as_secs_f64());
             let mut rates: Vec<_> = rates.collect();
             rates.sort_by(f64::total_cmp);
+            let bytes_per_second =
+                PACED_BYTES_PER_SECOND_MIN.max(PACED_SHARE * rates[(CYCLE_COUNT - 1) / 2]);
+            tracing::info!(
+                mb_per_s = (bytes_per_second / 1e6).round(),
+                "the disk seems throttled: a shard paces its refills"
+            );
             self.pace = Some(Pace {
                 until: now + PACED_FOR,
-                bytes_per_second: PACED_BYTES_PER_SECOND_MIN
-                    .max(PACED_SHARE * rates[(CYCLE_COUNT - 1) / 2]),
+                bytes_per_second,
                 next_write_at: now,
             });
         }

@@ -169,10 +169,7 @@ impl Feed {
                 self.refills.ask(ticket, span);
                 // What names no partition of this shard must not pile up while the backlog stands still.
                 match self.table.get(id) {
-                    Some(partition) => {
-                        self.end_earlier(&partition, ticket);
-                        self.behind.call(id);
-                    }
+                    Some(_) => self.behind.call(id),
                     None => drop(self.deferred.borrow_mut().insert(id)),
                 }
             }
@@ -205,12 +202,16 @@ impl Feed {
                 .partition(id)
                 .is_some_and(|it| it.replicas.contains(&node));
         // Not by its process: one whose registration was not answered registers again.
-        let life = image.nodes().broker(node).map(|it| it.epoch);
-        let subscription = self
-            .id_of(ticket)
-            .filter(|it| is_replica && Some(it.life) == life);
-        let (Some(subscription), Some(partition)) = (subscription, self.table.get(id)) else {
+        let broker = image
+            .nodes()
+            .broker(node)
+            .filter(|it| is_replica && Some(it.epoch) == self.follower.epoch);
+        let (Some(broker), Some(partition)) = (broker, self.table.get(id)) else {
             return;
+        };
+        let subscription = SubscriptionId {
+            life: broker.epoch,
+            number: ticket.number,
         };
         let replica = partition.replica.borrow();
         let Some(leader) = replica
@@ -220,6 +221,10 @@ impl Feed {
         else {
             return;
         };
+        if leader.followers().has_heard_of_later(node, subscription) {
+            self.early.borrow_mut().remove(&id);
+            return;
+        }
         let (log, end) = (replica.log(), replica.log().end().offset);
         let verdict = divergence::judge(
             log.epochs(),
@@ -255,24 +260,6 @@ impl Feed {
         }
         self.early.borrow_mut().remove(&id);
         self.live.wake();
-    }
-
-    fn id_of(&self, ticket: Ticket) -> Option<SubscriptionId> {
-        Some(SubscriptionId {
-            life: self.follower.epoch?,
-            number: ticket.number,
-        })
-    }
-
-    /// A log that is about to be cut must not join the ISR for what it has said on a connection before this one.
-    fn end_earlier(&self, partition: &HostedPartition, ticket: Ticket) {
-        if let Some(id) = self.id_of(ticket)
-            && let Ok(leader) = partition.replica.borrow_mut().leader_mut()
-        {
-            leader
-                .followers_mut()
-                .on_unsubscribed(self.follower.node, id);
-        }
     }
 
     fn count(&self, it: &Subscription, durable: Offset) {
@@ -521,56 +508,102 @@ impl Subscription {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{NodeRecord, Registration};
-    use crate::model::BrokerEpoch;
+    use crate::metadata::{LogEnd, NodeRecord, Registration};
+    use crate::model::{BrokerEpoch, LeaderEpoch};
     use crate::shard::test_shard::TestShard;
+
+    const FOLLOWER: NodeId = NodeId(2);
+
+    /// The follower has registered in epoch 1.
+    async fn replicated(shard: &TestShard) -> Rc<HostedPartition> {
+        let partition = shard.create("t", &[]).await;
+        register(shard, BrokerEpoch(1)).await;
+        shard
+            .change_partition(&partition, |it| {
+                (it.replicas, it.isr) = (
+                    vec![TestShard::NODE, FOLLOWER],
+                    vec![TestShard::NODE, FOLLOWER],
+                )
+            })
+            .await;
+        partition
+    }
+
+    async fn register(shard: &TestShard, epoch: BrokerEpoch) {
+        let broker = Registration {
+            epoch,
+            ..Registration::example(FOLLOWER, None)
+        };
+        shard
+            .apply(NodeRecord::BrokerRegistered(broker).into())
+            .await;
+    }
+
+    /// On a connection of its own, with a log that is confirmed up to its `end`.
+    fn subscribe(
+        shard: &TestShard,
+        partition: &HostedPartition,
+        id: SubscriptionId,
+        end: Offset,
+    ) -> Rc<Feed> {
+        let (parts, broker) = (&shard.parts, Registration::example(FOLLOWER, None));
+        let follower = Identity {
+            cluster: None,
+            node: FOLLOWER,
+            directory: broker.directory,
+            incarnation: broker.incarnation,
+            last_epoch: id.life,
+            epoch: Some(id.life),
+            address: broker.listeners[0].1.clone(),
+            may_vote: true,
+        };
+        let ticket = Ticket {
+            partition: partition.partition,
+            leader_epoch: partition.leader_epoch().unwrap(),
+            number: id.number,
+        };
+        let position = Position {
+            end: LogEnd {
+                epoch: LeaderEpoch::FIRST,
+                offset: end,
+            },
+            high_watermark: end,
+        };
+        let feed = Feed::new(&parts.context, &parts.table, &parts.syncer, follower);
+        feed.take(ticket, FromFollower::Subscribe(position))
+            .unwrap();
+        feed
+    }
 
     #[test]
     fn a_process_that_has_registered_twice_subscribes_in_its_second_life() {
         TestShard::run(async |shard| {
-            let (parts, first) = (&shard.parts, Registration::example(NodeId(2), None));
-            let second = Registration {
-                epoch: BrokerEpoch(first.epoch.0 + 1),
-                ..first.clone()
-            };
-            let follower = Identity {
-                cluster: None,
-                node: second.node,
-                directory: second.directory,
-                incarnation: second.incarnation,
-                last_epoch: second.epoch,
-                epoch: Some(second.epoch),
-                address: second.listeners[0].1.clone(),
-                may_vote: true,
-            };
-            let partition = shard.create("t", &[]).await;
-            shard
-                .change_partition(&partition, |it| it.replicas.push(follower.node))
-                .await;
-            shard
-                .apply(NodeRecord::BrokerRegistered(first).into())
-                .await;
-
-            let feed = Feed::new(&parts.context, &parts.table, &parts.syncer, follower);
-            let ticket = Ticket {
-                partition: partition.partition,
-                leader_epoch: partition.leader_epoch().unwrap(),
+            let partition = replicated(&shard).await;
+            let id = SubscriptionId {
+                life: BrokerEpoch(2),
                 number: 0,
             };
-            let position = Position {
-                end: partition.replica.borrow().log_end(),
-                high_watermark: Offset::ZERO,
-            };
-            feed.take(ticket, FromFollower::Subscribe(position))
-                .unwrap();
-            shard
-                .apply(NodeRecord::BrokerRegistered(second.clone()).into())
-                .await;
+            let feed = subscribe(&shard, &partition, id, Offset::ZERO);
+            assert!(feed.subscriptions.borrow().is_empty());
+            register(&shard, id.life).await;
             feed.pulse();
-            assert_eq!(
-                feed.subscriptions.borrow()[&ticket.partition].id.life,
-                second.epoch
-            );
+            assert_eq!(feed.subscriptions.borrow()[&partition.partition].id, id);
+        });
+    }
+
+    #[test]
+    fn a_log_that_the_follower_has_cut_since_does_not_pass_for_what_its_leader_has_lost() {
+        TestShard::run(async |shard| {
+            let partition = replicated(&shard).await;
+            let id = |number| SubscriptionId {
+                life: BrokerEpoch(1),
+                number,
+            };
+            subscribe(&shard, &partition, id(2), Offset::ZERO);
+            subscribe(&shard, &partition, id(1), Offset(5));
+            assert!(partition.health.damage().is_none());
+            subscribe(&shard, &partition, id(3), Offset(5));
+            assert!(partition.health.damage().is_some());
         });
     }
 }

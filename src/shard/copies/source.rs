@@ -166,11 +166,12 @@ impl Source {
             .filter(|it| LeadingShard::of(it, &self.context) == Some(self.leader))
     }
 
+    /// Not all that ends a subscription calls for a look at it.
     fn pulse(&self) {
         self.members
             .borrow()
             .iter()
-            .filter(|(_, it)| it.is_none())
+            .filter(|(_, it)| !it.as_ref().is_some_and(Subscription::stands))
             .for_each(|(id, _)| self.due.call(*id));
         self.owes_pulse.set(true);
         self.due.wake();
@@ -370,5 +371,57 @@ impl Subscription {
             && health.setback_count() == self.setback_count
             && health.damage().map(|it| it.from) == self.damaged_at
             && self.partition.check_usable().is_ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{NodeRecord, Registration};
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_copy_asks_anew_when_it_finds_earlier_damage_while_it_waits_for_a_refill() {
+        TestShard::run(async |shard| {
+            let (parts, leader) = (&shard.parts, Registration::example(NodeId(2), None));
+            let partition = shard.create("t", &[]).await;
+            shard.fill_segments(&partition, 3).await;
+            shard
+                .apply(NodeRecord::BrokerRegistered(leader).into())
+                .await;
+            shard
+                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
+                .await;
+            partition.report_damage(Offset(2), &parts.context);
+            shard
+                .change_partition(&partition, |it| {
+                    (it.leader, it.isr) = (Some(NodeId(2)), vec![NodeId(2)]);
+                    it.leader_epoch.0 += 1;
+                })
+                .await;
+
+            let leader = LeadingShard::of(&partition, &parts.context).unwrap();
+            let source = Source::new(
+                &parts.context,
+                &parts.table,
+                &parts.intake,
+                &parts.cutter,
+                &Rc::default(),
+                leader,
+            );
+            source.add(&partition);
+            let asked_from = || {
+                source.pulse();
+                std::iter::from_fn(|| source.due.take()).find_map(|id| {
+                    match source.news_of(id)? {
+                        (_, FromFollower::AskRefill(span)) => Some(span.from),
+                        _ => None,
+                    }
+                })
+            };
+            assert_eq!([asked_from(), asked_from()], [Some(Offset(2)), None]);
+            partition.report_damage(Offset(1), &parts.context);
+            assert_eq!(asked_from(), Some(Offset(1)));
+        });
     }
 }

@@ -294,7 +294,9 @@ impl Scenario {
         for at in 0..self.stage.machines.len() {
             self.stage.counts.stops += 1;
             self.stage.machines[at].begin_stop(&self.stage.world);
-            self.stage.expect("a broker stops", 10_000, |it| {
+            let stalled = self.may_stall_until.saturating_sub(self.stage.world.now());
+            let within_ms = 10_000 + stalled.as_millis() as u64;
+            self.stage.expect("a broker stops", within_ms, |it| {
                 !it.world.is_alive(it.machines[at].host)
             })?;
             self.heal()?;

@@ -81,8 +81,28 @@ impl HandOvers {
                         .await,
                 );
             }
+            let _late = executor::timeout(SUCCESSOR_WAIT_MAX, self.drain_the_rest()).await;
         };
         let _late = executor::timeout(LEAVE_MAX, all_done).await;
+    }
+
+    /// What it leads in an epoch that has begun meanwhile, as by the hand-over of another broker that stops, goes to any copy in sync when
+    /// it is fenced. Completes when they all have all of that.
+    async fn drain_the_rest(self: &Rc<Self>) {
+        let is_done = |it: &HostedPartition| {
+            it.leader_epoch().is_err() || it.check_usable().is_err() || is_drained(it)
+        };
+        loop {
+            let mut rest = self.table.all();
+            rest.iter().for_each(|it| self.begin(it, None));
+            rest.retain(|it| !is_done(it));
+            if rest.is_empty() {
+                return;
+            }
+            for partition in rest {
+                drop(partition.until(is_done).await);
+            }
+        }
     }
 
     /// Hands partitions back to their first replicas, if it is time for that.
@@ -112,7 +132,6 @@ impl HandOvers {
         partition: &Rc<HostedPartition>,
         state: &Partition,
     ) -> Option<Wish> {
-        // What a stopping broker is given, by another one that stops, goes on when it is fenced.
         if state.successor.is_some() || self.is_leaving.get() {
             self.begin(partition, state.successor);
         }
@@ -122,7 +141,7 @@ impl HandOvers {
         let (to, is_leaving) = (hand_over.to?, self.is_leaving.get());
         let has_drained = is_drained(partition)
             || self.context.clock().monotonic().since(hand_over.since) >= DRAIN_MAX;
-        let successor = match ready_successor(partition, is_leaving) {
+        let successor = match self.ready_successor(partition) {
             Some(ready) if has_drained => ready,
             _ if !self.is_time(partition) => return None,
             _ if is_leaving => leader.followers().foremost(to).map_or(to, |(node, _)| node),
@@ -131,12 +150,22 @@ impl HandOvers {
         Some(Wish::HandOver(successor))
     }
 
-    /// A leader hands over first, since it may be the last to learn that it has withdrawn. If it does not after all, it succeeds itself.
+    /// A leader hands over first, since it may be the last to learn that it has withdrawn. Where no other can, it succeeds itself.
     pub fn may_withdraw(self: &Rc<Self>, partition: &Rc<HostedPartition>) -> bool {
         self.begin(partition, Some(self.context.me()));
         partition.leader_epoch().is_err()
             || partition.check_usable().is_err()
             || self.is_time(partition)
+    }
+
+    /// The one who is meant, if it has the whole log. For a leader that stops or withdraws any in sync will do.
+    fn ready_successor(&self, partition: &HostedPartition) -> Option<NodeId> {
+        let replica = partition.replica.borrow();
+        let leader = replica.leader().ok()?;
+        let to = leader.hand_over()?.to?;
+        let (node, durable) = leader.followers().foremost(to)?;
+        let will_do = node == to || to == self.context.me() || self.is_leaving.get();
+        (will_do && durable == replica.log().end().offset).then_some(node)
     }
 
     fn is_time(&self, partition: &HostedPartition) -> bool {
@@ -168,22 +197,13 @@ impl HandOvers {
                 .await
                 .is_err()
             {
-                let is_ready = |it: &_| ready_successor(it, this.is_leaving.get()).is_some();
+                let is_ready = |it: &_| this.ready_successor(it).is_some();
                 drop(partition.until(|it| is_over(it) || is_ready(it)).await);
             }
             this.context.reviews().call(partition.partition);
         })
         .detach();
     }
-}
-
-/// The one who is meant, if it has the whole log; of a broker that stops, any in sync.
-fn ready_successor(partition: &HostedPartition, is_leaving: bool) -> Option<NodeId> {
-    let replica = partition.replica.borrow();
-    let leader = replica.leader().ok()?;
-    let to = leader.hand_over()?.to?;
-    let (node, durable) = leader.followers().foremost(to)?;
-    (durable == replica.log().end().offset && (is_leaving || node == to)).then_some(node)
 }
 
 /// All copies in sync have the whole log.
@@ -198,61 +218,80 @@ fn is_drained(partition: &HostedPartition) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
+
     use super::*;
     use crate::model::{BrokerEpoch, Offset};
     use crate::partition::followers::SubscriptionId;
     use crate::shard::test_shard::{TestShard, batch};
 
-    /// What a leader asks for at once, after `DRAIN_MAX` and after `SUCCESSOR_WAIT_MAX`, where 2 is to succeed it, and of 2 and 3 only
-    /// `complete` has its last batch.
-    async fn successors(shard: &TestShard, complete: i32, is_leaving: bool) -> Vec<Option<i32>> {
-        let (context, name) = (&shard.parts.context, format!("t-{complete}-{is_leaving}"));
-        let partition = shard.create(&name, &[]).await;
+    /// It leads, and of its followers 2 and 3 only `complete` has its last batch.
+    async fn led(shard: &TestShard, name: &str, complete: i32) -> Rc<HostedPartition> {
+        let partition = shard.create(name, &[]).await;
         shard
             .change_partition(&partition, |it| it.isr.extend([2, 3].map(NodeId)))
             .await;
         let _unconfirmed = shard.append(&partition, batch(10));
         shard.pass(1).await;
-        let (id, end) = (
-            SubscriptionId {
-                life: BrokerEpoch(1),
-                number: 0,
-            },
-            Offset(1),
-        );
         for node in [2, 3] {
-            let durable = if node == complete { end } else { Offset::ZERO };
-            let mut replica = partition.replica.borrow_mut();
-            let followers = replica.leader_mut().unwrap().followers_mut();
-            followers.on_report(NodeId(node), id, durable, end, context.clock().monotonic());
+            report(shard, &partition, node, Offset((node == complete).into()));
         }
-        let hand_overs = HandOvers::new(context, &shard.parts.table);
-        hand_overs.is_leaving.set(is_leaving);
-        hand_overs.begin(&partition, Some(NodeId(2)));
-        let mut successors = Vec::new();
-        for time in [Duration::ZERO, DRAIN_MAX, SUCCESSOR_WAIT_MAX] {
-            executor::sleep(time).await;
-            let wish = hand_overs.wish(
-                &partition,
-                context
-                    .newest_image()
-                    .partition(partition.partition)
-                    .unwrap(),
-            );
-            successors.push(wish.map(|it| match it {
-                Wish::HandOver(to) => to.0,
-                other => panic!("{other:?}"),
-            }));
-        }
-        successors
+        partition
+    }
+
+    fn report(shard: &TestShard, partition: &Rc<HostedPartition>, node: i32, durable: Offset) {
+        let id = SubscriptionId {
+            life: BrokerEpoch(1),
+            number: 0,
+        };
+        let now = shard.parts.context.clock().monotonic();
+        let mut replica = partition.replica.borrow_mut();
+        let followers = replica.leader_mut().unwrap().followers_mut();
+        followers.on_report(NodeId(node), id, durable, Offset(1), now);
+        drop(replica);
+        shard.parts.syncer.advance(partition);
     }
 
     #[test]
     fn a_follower_that_stalls_holds_up_only_a_hand_over_that_needs_it() {
         TestShard::run(async |shard| {
-            assert_eq!(successors(&shard, 2, false).await, [None, Some(2), Some(2)]);
-            assert_eq!(successors(&shard, 3, true).await, [None, Some(3), Some(3)]);
-            assert_eq!(successors(&shard, 3, false).await, [None, None, Some(1)]);
+            let context = &shard.parts.context;
+            for (name, to, complete, is_leaving, successors) in [
+                ("moves", 2, 2, false, [None, Some(2), Some(2)]),
+                ("stays", 2, 3, false, [None, None, Some(1)]),
+                ("stops", 2, 3, true, [None, Some(3), Some(3)]),
+                ("withdraws", 1, 3, false, [None, Some(3), Some(3)]),
+            ] {
+                let partition = led(&shard, name, complete).await;
+                let hand_overs = HandOvers::new(context, &shard.parts.table);
+                hand_overs.is_leaving.set(is_leaving);
+                hand_overs.begin(&partition, Some(NodeId(to)));
+                let image = context.newest_image();
+                let state = image.partition(partition.partition).unwrap();
+                for (time, successor) in [Duration::ZERO, DRAIN_MAX, SUCCESSOR_WAIT_MAX]
+                    .into_iter()
+                    .zip(successors)
+                {
+                    executor::sleep(time).await;
+                    let wish = successor.map(NodeId).map(Wish::HandOver);
+                    assert_eq!(hand_overs.wish(&partition, state), wish, "{name}");
+                }
+            }
+        });
+    }
+
+    #[test]
+    fn a_broker_that_stops_and_is_made_leader_anew_waits_for_all_its_followers() {
+        TestShard::run(async |shard| {
+            let partition = led(&shard, "t", 2).await;
+            let hand_overs = HandOvers::new(&shard.parts.context, &shard.parts.table);
+            let mut left = pin!(hand_overs.leave());
+            assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
+            shard.elect(&partition, Some(TestShard::NODE)).await;
+            report(&shard, &partition, 2, Offset(1));
+            assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
+            report(&shard, &partition, 3, Offset(1));
+            assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_ok());
         });
     }
 }

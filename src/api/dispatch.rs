@@ -8,12 +8,13 @@ use crate::api::context::ApiContext;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::{ReplyBudget, ReplySize};
 use crate::api::{
-    alter_configs, api_versions, create_partitions, create_topics, delete_groups, delete_records,
-    delete_topics, describe_cluster, describe_configs, describe_groups, describe_log_dirs,
-    describe_producers, describe_quorum, describe_topic_partitions, elect_leaders, fetch,
-    find_coordinator, heartbeat, incremental_alter_configs, init_producer_id, join_group,
-    leave_group, list_config_resources, list_groups, list_offsets, member_changes, metadata,
-    offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
+    acls, alter_configs, api_versions, create_partitions, create_topics, delete_groups,
+    delete_records, delete_topics, describe_cluster, describe_configs, describe_groups,
+    describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
+    elect_leaders, fetch, find_coordinator, heartbeat, incremental_alter_configs, init_producer_id,
+    join_group, leave_group, list_config_resources, list_groups, list_offsets, member_changes,
+    metadata, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce,
+    sync_group,
 };
 use crate::protocol::request::Request;
 
@@ -116,6 +117,9 @@ pub fn dispatch(
         ApiKey::CreateTopics => body.answer(context, create_topics::handle),
         ApiKey::DeleteTopics => body.answer(context, delete_topics::handle),
         ApiKey::CreatePartitions => body.answer(context, create_partitions::handle),
+        ApiKey::DescribeAcls => body.answer(context, acls::describe),
+        ApiKey::CreateAcls => body.answer(context, acls::create),
+        ApiKey::DeleteAcls => body.answer(context, acls::delete),
         ApiKey::DescribeConfigs => body.answer(context, describe_configs::handle),
         ApiKey::AlterConfigs => body.answer(context, alter_configs::handle),
         ApiKey::IncrementalAlterConfigs => body.answer(context, incremental_alter_configs::handle),

@@ -6,6 +6,7 @@
 //! A request is **dispatched** when its handler returns (its place in the order of effects is then fixed: what it asks of a partition's
 //! owner is on its way), and **completed** when the future that the handler returned is.
 
+mod acls;
 pub mod admin_context;
 pub mod alter_configs;
 pub mod api_versions;

@@ -367,6 +367,31 @@ const ALTER_CONFIGS: &[Field] = &[
     field("ValidateOnly", BOOL),
 ];
 
+const ACL_FILTER: &[Field] = &[
+    field("ResourceTypeFilter", INT8),
+    field("ResourceNameFilter", Kind::String).nullable(),
+    field("PatternTypeFilter", INT8),
+    field("PrincipalFilter", Kind::String).nullable(),
+    field("HostFilter", Kind::String).nullable(),
+    field("Operation", INT8),
+    field("PermissionType", INT8),
+];
+
+const CREATE_ACLS: &[Field] = &[array(
+    "Creations",
+    &Kind::Struct(&[
+        field("ResourceType", INT8),
+        field("ResourceName", Kind::String),
+        field("ResourcePatternType", INT8),
+        field("Principal", Kind::String),
+        field("Host", Kind::String),
+        field("Operation", INT8),
+        field("PermissionType", INT8),
+    ]),
+)];
+
+const DELETE_ACLS: &[Field] = &[array("Filters", &Kind::Struct(ACL_FILTER))];
+
 const DESCRIBE_LOG_DIRS: &[Field] = &[array(
     "Topics",
     &Kind::Struct(&[field("Topic", Kind::String), array("Partitions", &INT32)]),
@@ -505,6 +530,9 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DeleteRecords, 2, DELETE_RECORDS),
     request(ApiKey::InitProducerId, 2, INIT_PRODUCER_ID),
     request(ApiKey::OffsetForLeaderEpoch, 4, OFFSET_FOR_LEADER_EPOCH),
+    request(ApiKey::DescribeAcls, 2, ACL_FILTER),
+    request(ApiKey::CreateAcls, 2, CREATE_ACLS),
+    request(ApiKey::DeleteAcls, 2, DELETE_ACLS),
     request(ApiKey::DescribeConfigs, 4, DESCRIBE_CONFIGS),
     request(ApiKey::AlterConfigs, 2, ALTER_CONFIGS),
     request(ApiKey::DescribeLogDirs, 2, DESCRIBE_LOG_DIRS),

@@ -1,6 +1,7 @@
 //! A broker process that is treated badly: by its clients, who send what no client should, and by its machine, whose disk is full,
 //! read-only or damaged. Whoever did nothing wrong must not notice.
 
+mod acls;
 mod admission;
 mod bad_batches;
 mod bad_requests;

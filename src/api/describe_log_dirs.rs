@@ -60,7 +60,7 @@ pub fn dispatch(
     })
 }
 
-/// The topics that are asked for, all of them if none is named; partitions that do not exist are left out.
+/// The requested topics, or all topics if the list is null. Topics and partitions without a replica on this broker are left out.
 fn topics(
     context: &ApiContext,
     request: &DescribeLogDirsRequest,
@@ -78,7 +78,7 @@ fn topics(
             .with_partitions(partitions)
     };
     let image = context.image();
-    match &request.topics {
+    let mut topics: Vec<_> = match &request.topics {
         None => image
             .topics()
             .map(|topic| {
@@ -100,5 +100,7 @@ fn topics(
                 ))
             })
             .collect(),
-    }
+    };
+    topics.retain(|topic| !topic.partitions.is_empty());
+    topics
 }

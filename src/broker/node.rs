@@ -155,6 +155,7 @@ impl JoiningNode {
         };
         let ((has_joined, joined), (service, awaited_service)) = (answer(), answer());
         let life = NodeLife {
+            config: parts.config.clone(),
             registration,
             boot_id,
             joined: has_joined,

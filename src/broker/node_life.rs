@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use futures_lite::future;
 
+use crate::config::BrokerConfig;
 use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life};
 use crate::io::answer::{Answer, AnswerSender, answer};
 use crate::io::executor;
@@ -32,7 +33,12 @@ use super::shard_lanes::ShardLanes;
 const FENCING_AWAITED: Duration = Duration::from_secs(2);
 const RELEASE_AWAITED: Duration = Duration::from_millis(500);
 
+/// How much longer it waits for leaders that have enough replicas without it. If its exit ends the controller majority, a partition that still
+/// lists it as eligible would commit nothing more.
+const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
+
 pub struct NodeLife {
+    pub config: BrokerConfig,
     /// `None`: it is no broker.
     pub registration: Option<Registration>,
     pub boot_id: u128,
@@ -94,7 +100,7 @@ impl NodeLife {
         if let Some(shards) = shards {
             if result.is_ok() {
                 result = controller
-                    .unless_failed(leave(controller, &shards.lanes))
+                    .unless_failed(leave(controller, &shards.lanes, &self.config))
                     .await
                     .map_err(StopError::Controller);
             }
@@ -245,7 +251,7 @@ async fn withdraw(
 }
 
 /// Completes when nobody waits for this broker any more, as far as a controller is there to see to that. It follows until then.
-async fn leave(controller: &ControllerExecutor, shards: &ShardLanes) {
+async fn leave(controller: &ControllerExecutor, shards: &ShardLanes, config: &BrokerConfig) {
     let until = async |holds: fn(&ClusterView) -> bool| {
         controller
             .until(|it, now| it.view(now).is_none_or(|view| holds(&view)))
@@ -274,12 +280,34 @@ async fn leave(controller: &ControllerExecutor, shards: &ShardLanes) {
                 .all(|it| it.leader.is_none() || !it.is_electable(view.node))
         };
         let _late = executor::timeout(RELEASE_AWAITED, until(is_released)).await;
+        let released = controller.until(|state, now| {
+            state
+                .view(now)
+                .is_none_or(|view| !awaits_certain_release(&view, config))
+        });
+        let _late = executor::timeout(CERTAIN_RELEASE_AWAITED, released).await;
     };
     future::or(
         until(|view| view.is_deserted || view.image.nodes().brokers().count() == 1),
         steps,
     )
     .await;
+}
+
+/// Whether this node is still eligible for a partition whose ISR has `min.insync.replicas` members.
+fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
+    let Ok(config) = view.image.config_of(own) else {
+        return false;
+    };
+    view.image.topics().any(|topic| {
+        let has_enough = |state: &Partition| {
+            config.topic_config(&topic.overrides).is_ok_and(|config| {
+                state.isr.len() >= config.min_in_sync_count(state.replicas.len())
+            })
+        };
+        let mut states = topic.partitions.iter();
+        states.any(|state| state.elr.contains(&view.node) && has_enough(state))
+    })
 }
 
 /// Completes when the mark is synced, or could not be.

@@ -1,5 +1,5 @@
 //! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (sessions: declined), KIP-320 (leader epochs), KIP-516 (topic ids from
-//! 13 on). Replicas do not fetch here: their traffic has a listener of its own.
+//! 13 on), KIP-595 (diverging epoch from 12 on). Replicas do not fetch here: their traffic has a listener of its own.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -25,7 +25,7 @@ use crate::model::{LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicP
 use crate::protocol::fetch_response::{self, FetchResponse, FetchedPartition, FetchedTopic};
 use crate::protocol::response;
 use crate::shard::command::{
-    AwaitItem, Command, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
+    AwaitItem, Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
 };
 use crate::shard::long_poll::LongPoll;
 
@@ -39,6 +39,9 @@ const READ_PIECES_MAX: usize = 16 * 1024;
 /// What a fetch response may take besides `max_bytes` of records: clients (librdkafka) leave so much room for everything else in it. What
 /// the heads of many partitions take beyond it is taken off the records.
 const FETCH_OVERHEAD_BYTES: usize = 512;
+
+/// Session epochs that ask for a full fetch, whatever the session id: 0 also asks for a new session, -1 for none.
+const FULL_FETCH_EPOCHS: [i32; 2] = [0, -1];
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -86,12 +89,13 @@ pub fn dispatch(
     if is_replica {
         return ready(refuse_each(id, request, ResponseError::InvalidRequest));
     }
-    // A client that was given no session may ask for everything anew (epoch 0 or -1), not go on with one.
-    if request.session_id != 0 {
-        return ready(refuse(id, ResponseError::FetchSessionIdNotFound));
-    }
-    if request.session_epoch > 0 {
-        return ready(refuse(id, ResponseError::InvalidFetchSessionEpoch));
+    // The broker creates no sessions, so it cannot continue one.
+    if !FULL_FETCH_EPOCHS.contains(&request.session_epoch) {
+        let error = match request.session_id {
+            0 => ResponseError::InvalidFetchSessionEpoch,
+            _ => ResponseError::FetchSessionIdNotFound,
+        };
+        return ready(refuse(id, error));
     }
     let held = replies.hold(ReplySize::OfGrant);
     let mut fetch = Fetch::new(context.clone(), id, request, held);
@@ -259,12 +263,16 @@ impl Fetch {
 
     /// Enough to answer: what was asked for, or anything that the client should learn at once.
     fn is_enough(&self, answers: &[Option<ReadReply>]) -> bool {
-        let has_failed = answers.iter().flatten().any(Result::is_err);
+        let is_urgent = answers.iter().flatten().any(|answer| match answer {
+            Ok(done) => done.diverging_epoch.is_some(),
+            // The long poll waits for the high watermark of a new leader.
+            Err(error) => !matches!(error, PartitionError::OffsetNotAvailable),
+        });
         // An owner reads only what is enough.
         let mut done = answers.iter().flatten().flatten();
         let has_records = done.any(|it| it.records_bytes > 0);
         let counted_bytes: u64 = counted(answers).map(|it| it.unread.bytes).sum();
-        has_failed || has_records || counted_bytes >= self.enough_bytes() || self.asked.is_empty()
+        is_urgent || has_records || counted_bytes >= self.enough_bytes() || self.asked.is_empty()
     }
 
     /// What must be there before the answer goes out: not more than may be read.
@@ -368,6 +376,7 @@ impl Fetch {
                             .next()
                             .flatten()
                             .expect("every asked partition was answered"),
+                        id.version,
                     ),
                 };
                 if id.version >= LEADER_HINTS_FROM {
@@ -421,6 +430,7 @@ fn read_item(partition: TopicPartition, asked: &FetchPartition) -> ReadItem {
         offset: Offset(asked.fetch_offset),
         max_bytes: usize::try_from(asked.partition_max_bytes).unwrap_or(0),
         current_epoch: LeaderEpoch(asked.current_leader_epoch),
+        last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
     }
 }
 
@@ -484,6 +494,7 @@ mod tests {
             offset: Offset::ZERO,
             max_bytes,
             current_epoch: LeaderEpoch::UNKNOWN,
+            last_fetched_epoch: LeaderEpoch::UNKNOWN,
         }
     }
 
@@ -495,6 +506,7 @@ mod tests {
             records: [records].into_iter().collect(),
             records_bytes,
             unread: Default::default(),
+            diverging_epoch: None,
         }))
     }
 

@@ -8,12 +8,15 @@ use crate::api::error_code;
 use crate::api::reply::{Reply, RequestId};
 use crate::model::{PartitionIndex, TopicId};
 use crate::protocol::fetch_response::{
-    self, FetchResponse, FetchedPartition, FetchedTopic, Segment,
+    self, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
 };
 use crate::protocol::response;
-use crate::shard::command::ReadReply;
+use crate::shard::command::{PartitionError, ReadReply};
 
-pub fn fetched(index: PartitionIndex, answer: ReadReply) -> FetchedPartition<Bytes> {
+/// Clients of older versions do not expect OFFSET_NOT_AVAILABLE in a fetch response (KIP-392).
+const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;
+
+pub fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPartition<Bytes> {
     match answer {
         Ok(done) => FetchedPartition {
             index,
@@ -22,10 +25,16 @@ pub fn fetched(index: PartitionIndex, answer: ReadReply) -> FetchedPartition<Byt
             last_stable_offset: done.high_watermark,
             log_start_offset: done.log_start,
             aborted_transactions: None,
-            diverging_epoch: None,
+            diverging_epoch: done.diverging_epoch.map(|end| EpochEnd {
+                epoch: end.epoch,
+                end_offset: end.offset,
+            }),
             current_leader: None,
             records: done.records.into_vec(),
         },
+        Err(PartitionError::OffsetNotAvailable) if version < OFFSET_NOT_AVAILABLE_FROM => {
+            FetchedPartition::error(index, ResponseError::NotLeaderOrFollower.code())
+        }
         Err(error) => FetchedPartition::error(index, error_code::of_partition(&error).code()),
     }
 }

@@ -34,6 +34,13 @@ impl<'a> LeaderHints<'a> {
         let image = self.context.shard.newest_image();
         let state = image.partition(id)?;
         let broker = image.nodes().broker(state.leader?)?;
+        // A client follows a hint without a back-off. So a broker names itself only if it will accept the retry, which brings the new epoch.
+        if broker.node == self.context.shard.config().node_id
+            && (error_code != ResponseError::FencedLeaderEpoch.code()
+                || state.is_replicated() && !self.context.shard.holds_lease())
+        {
+            return None;
+        }
         let (node, address) = (broker.node, broker.listener(&self.context.listener)?);
         if self.endpoints.iter().all(|it| it.node != node) {
             self.endpoints.push(NodeEndpoint {

@@ -68,6 +68,10 @@ pub enum Planted {
     AckKeptOverEpoch,
     /// A lease counts from the answer to a heartbeat.
     LeaseFromAnswer,
+    /// A leader without a lease acknowledges acks=1 alone.
+    LoneAckWithoutLease,
+    /// A leader without a lease reports the latest offsets without asking its followers.
+    LeaderCheckSkipped,
     /// A follower takes all that it has for confirmed, and shows it once it leads.
     FollowerBeyondHighWatermark,
     /// A broker that has lost power may lead like one that was killed.
@@ -75,7 +79,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 34] = [
+    pub const ALL: [Self; 36] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -108,6 +112,8 @@ impl Planted {
         Self::HighWatermarkUnderMinIsr,
         Self::AckKeptOverEpoch,
         Self::LeaseFromAnswer,
+        Self::LoneAckWithoutLease,
+        Self::LeaderCheckSkipped,
         Self::FollowerBeyondHighWatermark,
         Self::PowerLostStaysElectable,
     ];

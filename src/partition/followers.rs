@@ -17,7 +17,12 @@ pub struct Followers {
     isr: Isr,
     partition_epoch: i32,
     min_in_sync_count: usize,
+    probe_round: ProbeRound,
 }
+
+/// Counts the times that a leader has asked its followers whether they still follow it.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct ProbeRound(u64);
 
 #[derive(Debug, Default)]
 enum Isr {
@@ -51,6 +56,10 @@ struct FollowerProgress {
     /// The last one heard of; no earlier one counts.
     subscription: Option<SubscriptionId>,
     is_subscribed: bool,
+    /// Its connection is open, but has delivered nothing for a while.
+    is_silent: bool,
+    /// It still followed this leader after that round began.
+    answered_round: ProbeRound,
     /// `None` until it has reported.
     durable: Option<Offset>,
     /// It has all that the leader had then.
@@ -84,6 +93,8 @@ impl Followers {
                     standing: Standing::Out,
                     subscription: None,
                     is_subscribed: false,
+                    is_silent: false,
+                    answered_round: ProbeRound::default(),
                     durable: None,
                     caught_up_at: now,
                     goal: (own, now),
@@ -170,7 +181,7 @@ impl Followers {
         now: Monotonic,
     ) {
         if let Some(it) = self.hear_of(node, id) {
-            (it.is_subscribed, it.durable) = (true, Some(durable));
+            (it.is_subscribed, it.is_silent, it.durable) = (true, false, Some(durable));
             it.compare(own, now);
         }
     }
@@ -179,6 +190,43 @@ impl Followers {
         if let Some(it) = self.hear_of(node, id) {
             (it.is_subscribed, it.is_near) = (false, false);
         }
+    }
+
+    pub fn set_silent(&mut self, node: NodeId, id: SubscriptionId, is_silent: bool) {
+        if let Some(follower) = self.hear_of(node, id) {
+            follower.is_silent = is_silent;
+        }
+    }
+
+    /// Whether the leader is in contact with every replica that could succeed it.
+    pub fn are_reachable(&self) -> bool {
+        self.possible_successors()
+            .all(|follower| follower.is_subscribed && !follower.is_silent)
+    }
+
+    pub fn begin_probe_round(&mut self) -> ProbeRound {
+        self.probe_round.0 += 1;
+        self.probe_round
+    }
+
+    pub fn probe_round(&self) -> ProbeRound {
+        self.probe_round
+    }
+
+    pub fn on_probe_answered(&mut self, node: NodeId, id: SubscriptionId, round: ProbeRound) {
+        assert!(
+            round <= self.probe_round,
+            "only a round that began is answered"
+        );
+        if let Some(follower) = self.hear_of(node, id) {
+            follower.answered_round = follower.answered_round.max(round);
+        }
+    }
+
+    /// If so, no successor had begun to lead when `round` began.
+    pub fn have_answered(&self, round: ProbeRound) -> bool {
+        self.possible_successors()
+            .all(|follower| follower.answered_round >= round)
     }
 
     /// What to ask of the controller, again and again until the partition epoch ends. Who joins has the log up to `needed`.
@@ -238,6 +286,13 @@ impl Followers {
 
     fn awaits(&self, it: &FollowerProgress) -> bool {
         it.standing != Standing::Out || it.is_near || self.is_joining(it.node)
+    }
+
+    /// The next leader is one of these, unless the election is unclean. The high watermark waits for all of them.
+    fn possible_successors(&self) -> impl Iterator<Item = &FollowerProgress> {
+        self.all
+            .iter()
+            .filter(|follower| follower.standing != Standing::Out || self.is_joining(follower.node))
     }
 
     fn is_joining(&self, node: NodeId) -> bool {
@@ -353,6 +408,46 @@ mod tests {
         }
         followers.on_unsubscribed(NodeId(3), subscription(1));
         assert_eq!(followers.subscribed_count(), 3);
+    }
+
+    #[test]
+    fn a_probe_round_needs_every_replica_that_may_be_elected_including_one_that_joins() {
+        let mut followers = followers(&[1, 2], [10, 5]);
+        let first = followers.begin_probe_round();
+        assert!(!followers.have_answered(first));
+        followers.on_probe_answered(NodeId(2), subscription(1), first);
+        assert!(followers.have_answered(first));
+
+        review(&mut followers, 5, 1).unwrap();
+        let second = followers.begin_probe_round();
+        followers.on_probe_answered(NodeId(2), subscription(1), second);
+        followers.on_probe_answered(NodeId(3), subscription(1), first);
+        assert!(!followers.have_answered(second));
+        followers.on_probe_answered(NodeId(3), subscription(1), second);
+        assert!(followers.have_answered(second));
+    }
+
+    #[test]
+    fn a_silent_or_absent_follower_is_unreachable_unless_it_cannot_be_elected() {
+        let mut followers = followers(&[1, 2], [10, 5]);
+        followers.on_unsubscribed(NodeId(3), subscription(1));
+        assert!(followers.are_reachable());
+        for is_silent in [true, false] {
+            followers.set_silent(NodeId(2), subscription(1), is_silent);
+            assert_eq!(followers.are_reachable(), !is_silent);
+        }
+        let state = Partition {
+            isr: vec![NodeId(1), NodeId(2)],
+            elr: vec![NodeId(3)],
+            ..Partition::new([1, 2, 3].map(NodeId).into())
+        };
+        let leadership = Leadership {
+            state: &state,
+            min_in_sync_count: 2,
+            now: at(1),
+        };
+        followers.renew(leadership, OWN);
+        assert!(!followers.are_reachable());
     }
 
     #[test]

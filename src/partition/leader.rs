@@ -33,10 +33,13 @@ pub struct HandOver {
 /// `A` is handed back when a batch is confirmed, `W` when there is enough to read.
 pub struct Leader<A, W> {
     epoch: LeaderEpoch,
+    elected_at: Monotonic,
     /// Up to here a leader before may have confirmed.
     inherited_end: Offset,
     followers: Followers,
     hand_over: Option<HandOver>,
+    /// No controller can complete the leadership transfer at present, so the leader accepts batches again.
+    is_hand_over_paused: bool,
     acks_of_leader: PendingAcks<A>,
     acks_of_all: PendingAcks<A>,
     waiters: FetchWaiters<W>,
@@ -62,9 +65,11 @@ impl<A, W> Default for Progress<A, W> {
 }
 
 impl<A, W: WaitsForBytes> Leader<A, W> {
-    pub(super) fn new(epoch: LeaderEpoch, inherited_end: Offset) -> Self {
+    pub(super) fn new(epoch: LeaderEpoch, inherited_end: Offset, now: Monotonic) -> Self {
         Self {
             epoch,
+            elected_at: now,
+            is_hand_over_paused: false,
             inherited_end,
             followers: Followers::default(),
             hand_over: None,
@@ -76,6 +81,10 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
 
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
+    }
+
+    pub fn elected_at(&self) -> Monotonic {
+        self.elected_at
     }
 
     pub fn inherited_end(&self) -> Offset {
@@ -97,6 +106,17 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
     /// There is no way back but a new epoch.
     pub fn begin_hand_over(&mut self, to: Option<NodeId>, now: Monotonic) {
         self.hand_over.get_or_insert(HandOver { to, since: now });
+    }
+
+    /// The controller may still grant a paused transfer at any time, so only the whole ISR acknowledges the batches accepted meanwhile.
+    pub fn set_hand_over_paused(&mut self, is_paused: bool) {
+        self.is_hand_over_paused = is_paused;
+    }
+
+    /// Whether new batches wait for the successor.
+    pub fn holds_batches(&self) -> bool {
+        self.hand_over
+            .is_some_and(|hand_over| hand_over.to.is_none() || !self.is_hand_over_paused)
     }
 
     pub(super) fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) {

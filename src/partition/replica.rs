@@ -1,5 +1,8 @@
 //! This broker's copy of a partition. The log and what is known of its producers outlive the role that the copy plays.
 
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
 use crate::metadata::LogEnd;
 use crate::model::{LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
@@ -12,6 +15,9 @@ use crate::storage::appender::WriteId;
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::{Admission, Ahead, Extent, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
+
+/// How long a new leader expects its followers to report. By then the controller has fenced a silent one.
+const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
 pub struct Replica<A, W> {
     log: Log,
@@ -46,7 +52,7 @@ pub enum Outcome {
     NotNow(Admission),
     /// Nothing has changed.
     NotLeader,
-    /// Nothing has changed, and nothing will in this epoch.
+    /// Nothing has changed: the leader is transferring its leadership.
     HandingOver,
     /// `confirm_at`: clients take this refusal as success, so it may be given only once that offset is confirmed.
     Refused {
@@ -107,7 +113,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             } else {
                 self.high_watermark()
             };
-            self.role = Role::Leader(Box::new(Leader::new(state.leader_epoch, inherited_end)));
+            self.role = Role::Leader(Box::new(Leader::new(
+                state.leader_epoch,
+                inherited_end,
+                leadership.now,
+            )));
         }
         let leader = self.leader_mut().expect("it leads now");
         assert_eq!(
@@ -172,6 +182,35 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         Some(self.high_watermark()).filter(|it| {
             self.leader()
                 .is_ok_and(|leader| *it >= leader.inherited_end())
+        })
+    }
+
+    /// Whether a fetch at `offset` may be told the high watermark. Until a new leader has settled, its high watermark may be lower than that of
+    /// its predecessor, so fetches wait. If it cannot settle soon, it serves the committed records that it knows of, but never reports their end
+    /// as the end of the log.
+    pub fn can_answer_fetch(&self, offset: Offset, now: Monotonic) -> bool {
+        self.leader().is_ok_and(|leader| {
+            self.high_watermark() >= leader.inherited_end()
+                || offset < self.high_watermark()
+                    && (leader.followers().are_too_few()
+                        || now.since(leader.elected_at()) >= SETTLING_TIME_MAX)
+        })
+    }
+
+    /// The largest epoch up to `epoch`, and where it ends (KIP-101, 279). `None` for an epoch after the `current` one, or an unknown one.
+    pub fn end_of_epoch(&self, epoch: LeaderEpoch, current: LeaderEpoch) -> Option<LogEnd> {
+        if epoch > current || !epoch.is_known() {
+            return None;
+        }
+        let (epochs, offset) = (self.log.epochs(), self.log.end().offset);
+        // The log knows an epoch only from its first record on; those without one end where the log does.
+        let Some(latest) = epochs.latest().filter(|_| epoch < current) else {
+            return Some(LogEnd { epoch, offset });
+        };
+        let end = epochs.end_offset_for(epoch.min(latest.epoch), offset);
+        Some(LogEnd {
+            epoch: end.epoch,
+            offset: end.end_offset,
         })
     }
 
@@ -260,7 +299,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let Role::Leader(leader) = &mut self.role else {
             return Outcome::NotLeader;
         };
-        if leader.hand_over().is_some() {
+        if leader.holds_batches() {
             return Outcome::HandingOver;
         }
         let header = batch.header();

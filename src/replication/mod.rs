@@ -6,6 +6,7 @@
 pub mod disk_pace;
 pub mod divergence;
 pub mod gapless;
+pub mod probes;
 pub mod receipts;
 pub mod run_check;
 pub mod window;

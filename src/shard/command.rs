@@ -10,7 +10,7 @@ use crate::group::{GroupAnswer, GroupError, GroupRequest};
 use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
-use crate::metadata::{MetadataUpdate, MetadataVersion};
+use crate::metadata::{LogEnd, MetadataUpdate, MetadataVersion};
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use crate::partition::leader::Acks;
 use crate::partition::replica::{NotLeader, ProducerRefusal};
@@ -177,11 +177,12 @@ pub struct ReadItem {
     pub max_bytes: usize,
     /// The leader epoch the client believes in, if it says so (KIP-320).
     pub current_epoch: LeaderEpoch,
+    /// The leader epoch of the last record that the client has read, if it says so (KIP-595).
+    pub last_fetched_epoch: LeaderEpoch,
 }
 
 #[derive(Debug)]
 pub struct ReadDone {
-    /// `Offset::UNKNOWN` while a leader before may have told of a higher one.
     pub high_watermark: Offset,
     pub log_start: Offset,
     /// Whole batches, in pieces that are not copied.
@@ -189,6 +190,8 @@ pub struct ReadDone {
     pub records_bytes: usize,
     /// What was only counted, with no records.
     pub unread: Unread,
+    /// The client has read records that this log lacks: where the last epoch that both may share ends. There are no records then.
+    pub diverging_epoch: Option<LogEnd>,
 }
 
 /// What a partition has for a fetch that has not been read.

@@ -78,7 +78,7 @@ impl Parts {
         let intake = Intake::new(&context, &table, &replies, &cache, &preparer, &flusher);
 
         let reader = Reader::new(&context, &table);
-        let polls = Polls::new(&table, &replies);
+        let polls = Polls::new(&context, &table, &replies);
         let lookups = Lookups::new(&context, &table);
 
         let remover = Remover::new(&context);

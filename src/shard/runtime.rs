@@ -135,7 +135,7 @@ impl Shard {
             }
             Command::EpochEnds(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {
-                    parts.lookups.epoch_end(item)
+                    parts.lookups.epoch_end(item).await
                 })
             }
             Command::Producers(ids, reply) => self.answer_each(ids, reply, async |parts, id| {
@@ -191,6 +191,10 @@ impl Shard {
     /// Whether the executor may end.
     pub fn is_ended(&self) -> bool {
         self.is_ended.get()
+    }
+
+    pub fn holds_lease(&self) -> bool {
+        self.parts.context.holds_lease()
     }
 
     pub fn is_stopping(&self) -> bool {

@@ -257,6 +257,7 @@ impl TestShard {
                     offset,
                     max_bytes: 1,
                     current_epoch: LeaderEpoch::UNKNOWN,
+                    last_fetched_epoch: LeaderEpoch::UNKNOWN,
                 }],
                 bounds: ReadBounds::Whole { max_bytes: 1 },
                 min_bytes: 0,

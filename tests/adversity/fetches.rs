@@ -419,3 +419,48 @@ fn a_long_read_while_its_records_are_deleted_gives_batches_in_order_or_says_out_
     );
     broker.stop();
 }
+
+#[test]
+fn session_epoch_0_or_minus_1_is_a_full_fetch_whatever_the_session_id() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &[]);
+    let mut client = broker.client();
+    create_topic(&mut client, TOPIC, 1, &[]);
+    produce_to(&mut client, 0, 10);
+    for id in [-1, 0, 77, i32::MIN] {
+        for epoch in [-2, -1, 0, 1] {
+            let request = fetch_of(&mut client, &[(0, 0, MIB)])
+                .with_session_id(id)
+                .with_session_epoch(epoch);
+            let answer = client.ask(FETCH_VERSION, &request);
+            let is_full = matches!(epoch, -1 | 0);
+            assert_eq!(answer.error_code == 0, is_full, "{id} {epoch}");
+            assert_eq!(answer.session_id, 0);
+            assert_eq!(sizes(&answer).iter().any(|bytes| *bytes > 0), is_full);
+        }
+    }
+}
+
+#[test]
+fn a_diverging_epoch_ends_a_long_poll_and_comes_without_records() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &[]);
+    let mut client = broker.client();
+    create_topic(&mut client, TOPIC, 4, &[]);
+    produce_to(&mut client, 1, 10);
+    let mut request = fetch_of(
+        &mut client,
+        &[(0, 0, MIB), (1, 5, MIB), (2, 0, MIB), (3, 0, MIB)],
+    )
+    .with_min_bytes(1)
+    .with_max_wait_ms(i32::MAX);
+    request.topics[0].partitions[1].last_fetched_epoch = 0;
+    let answer = client.ask(FETCH_VERSION, &request);
+    assert_eq!(sizes(&answer), [0; 4]);
+    let diverged = &answer.responses[0].partitions[1];
+    let end = &diverged.diverging_epoch;
+    assert_eq!(
+        (end.epoch, end.end_offset, diverged.high_watermark),
+        (0, 1, 1)
+    );
+}

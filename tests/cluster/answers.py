@@ -62,18 +62,22 @@ def a_leader_that_loses_its_followers_says_so_and_tells_no_end_that_may_have_gon
     until("the end is told", lambda: p0.latest(1) == (0, 4))
 
 
-def a_leader_without_its_lease_sends_consumers_at_the_end_away_also_once_the_controller_is_gone(cluster, _relay):
+def a_leader_without_its_lease_and_a_follower_sends_consumers_at_the_end_away_also_once_the_controller_is_gone(cluster, relay):
     p0 = with_abc(cluster, "no-lease")
     os.kill(cluster.pids[4], signal.SIGSTOP)
+    relay.deaf = {2}
     try:
         until("the lease has run out", lambda: p0.fetch(1, 3)[0] == NOT_LEADER_OR_FOLLOWER)
     finally:
         cluster.script("kill", 4)
     # It cannot know whether the controller has replaced it meanwhile.
     time.sleep(1)
-    assert p0.fetch(1)[2] == list("abc")
+    assert p0.fetch(1) == (0, 3, list("abc"))
     assert p0.latest(1)[0] == p0.fetch(1, 3)[0] == p0.fetch(1, 9)[0] == NOT_LEADER_OR_FOLLOWER
+    relay.deaf = set()
+    until("the end is told without a controller", lambda: p0.latest(1) == (0, 3))
     cluster.script("restart", 4)
+    cluster.await_whole()
     until("the end is told", lambda: any(p0.latest(node) == (0, 3) for node in (1, 2, 3)))
 
 
@@ -92,5 +96,5 @@ CHECKS = [
     an_election_is_answered_within_the_time_that_its_request_allows,
     a_follower_names_the_leader_and_its_endpoint_to_producers_and_consumers,
     a_leader_that_loses_its_followers_says_so_and_tells_no_end_that_may_have_gone_back,
-    a_leader_without_its_lease_sends_consumers_at_the_end_away_also_once_the_controller_is_gone,
+    a_leader_without_its_lease_and_a_follower_sends_consumers_at_the_end_away_also_once_the_controller_is_gone,
 ]

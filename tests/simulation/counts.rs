@@ -19,6 +19,8 @@ pub struct Counts {
     pub elections: u64,
     pub swapped_disks: u64,
     pub voter_changes: u64,
+    /// Partitions that had to serve their clients without a controller majority.
+    pub served_without_majority: u64,
     pub truncations: u64,
     pub assignments: u64,
     pub confirmed: u64,
@@ -75,6 +77,7 @@ impl Counts {
         self.swapped_disks += other.swapped_disks;
         self.voter_changes += other.voter_changes;
         self.elections += other.elections;
+        self.served_without_majority += other.served_without_majority;
         self.truncations += other.truncations;
         self.assignments += other.assignments;
         self.confirmed += other.confirmed;
@@ -95,7 +98,7 @@ impl fmt::Display for Counts {
             f,
             "{} lives ({} starts refused for a fault), {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
              {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations, {} swapped disks, \
-             {} changes of voters; \
+             {} changes of voters, {} partitions served without a controller majority; \
              {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps; \
              {} virtual seconds, {} events, at most {} steps in a turn",
             self.lives,
@@ -114,6 +117,7 @@ impl fmt::Display for Counts {
             self.truncations,
             self.swapped_disks,
             self.voter_changes,
+            self.served_without_majority,
             self.confirmed,
             self.idempotent,
             self.read,

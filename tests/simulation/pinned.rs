@@ -84,6 +84,12 @@ const LACK: &[&str] = &[
     "an electable copy lacks a record",
     "a confirmed record is lost or changed",
 ];
+const STALE_LEADER: &[&str] = &[
+    "an electable copy lacks a record",
+    "a confirmed record is lost or changed",
+    "the latest offset is stale",
+    "the committed offset goes back",
+];
 const REFUSED_START: &[&str] = &["a start is refused"];
 
 const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
@@ -105,6 +111,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::HighWatermarkUnderMinIsr
         | Planted::AckKeptOverEpoch
         | Planted::LeaseFromAnswer
+        | Planted::LoneAckWithoutLease
+        | Planted::LeaderCheckSkipped
         | Planted::FollowerBeyondHighWatermark
         | Planted::PowerLostStaysElectable => Kind::Copies,
         _ => Kind::Single,
@@ -145,7 +153,9 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::ElectedOutsideIsr => (2, &["from outside ISR and ELR"]),
         Planted::HighWatermarkUnderMinIsr => (2, LACK),
         Planted::AckKeptOverEpoch => (57, LACK),
-        Planted::LeaseFromAnswer => (25, &["although it is fenced"]),
+        Planted::LeaseFromAnswer => (25, STALE_LEADER),
+        Planted::LoneAckWithoutLease => (0, LACK),
+        Planted::LeaderCheckSkipped => (0, STALE_LEADER),
         Planted::FollowerBeyondHighWatermark => (35, LACK),
         Planted::PowerLostStaysElectable => (0, &["may have lost records is electable"]),
     }

@@ -12,11 +12,12 @@ use crate::io::clock::Monotonic;
 use crate::io::{archive, executor};
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use crate::model::{NodeId, Offset, TopicPartition};
-use crate::partition::followers::{Followers, SubscriptionId};
+use crate::partition::followers::{Followers, ProbeRound, SubscriptionId};
 use crate::peer::copy_message::{Cut, FromFollower, Position, Report, Ticket, wants_receipt};
 use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
 use crate::replication::divergence;
 use crate::replication::divergence::Verdict;
+use crate::replication::probes::Probes;
 use crate::replication::receipts::Receipts;
 use crate::replication::window::{InFlight, Lane, Window};
 use crate::shard::attention::Attention;
@@ -33,6 +34,9 @@ use crate::storage::reading::byte_run::ByteRun;
 /// The most that one partition sends before the next has its turn; one batch may be more.
 const RUN_BYTES_MAX: usize = 1024 * 1024;
 
+/// A follower reports at every heartbeat of the connection. After so many heartbeats without a report it counts as unreachable.
+const SILENT_PULSE_COUNT: u32 = 5;
+
 pub struct Feed {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
@@ -44,6 +48,9 @@ pub struct Feed {
     refills: Refills,
     window: Rc<Window>,
     receipts: RefCell<Receipts>,
+    probes: RefCell<Probes>,
+    /// Since the last report.
+    pulse_count: Cell<u32>,
     outbox: RefCell<Outbox>,
     live: Rc<Attention>,
     behind: Attention,
@@ -69,6 +76,7 @@ struct Subscription {
     unsent: Range<Offset>,
     in_flight: InFlight,
     told_high_watermark: Offset,
+    probed_round: ProbeRound,
     /// Which task sends next.
     lane: Lane,
 }
@@ -90,6 +98,8 @@ impl Feed {
             refills: Refills::default(),
             window: Rc::default(),
             receipts: RefCell::default(),
+            probes: RefCell::default(),
+            pulse_count: Cell::new(0),
             outbox: RefCell::default(),
             live: Rc::default(),
             behind: Attention::default(),
@@ -131,28 +141,43 @@ impl Feed {
         loop {
             let report: Report =
                 archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
-            self.window.grant(report.window_bytes as usize);
-            self.follower_had_clients
-                .update(|it| it || report.has_clients);
-            self.receipts.borrow_mut().on_received(
-                report.receipt_count as usize,
-                self.context.clock().monotonic(),
-            );
-            for (ticket, item) in report.items {
-                self.take(ticket, item)?;
-            }
-            if self.early.borrow().len() + self.refills.count() > PARTITIONS_PER_CLUSTER_MAX
-                || self.outbox.borrow().overflows()
-            {
-                return Err(Refusal::body("more subscriptions than there are partitions").into());
-            }
-            if !self.subscriptions.borrow().is_empty() {
-                self.heard_at.set(Some(self.context.clock().monotonic()));
-            }
-            self.live.wake();
-            self.behind.wake_if_called();
+            self.take_report(report)?;
             executor::yield_if_needed().await;
         }
+    }
+
+    fn take_report(&self, report: Report) -> Result<(), Refusal> {
+        self.window.grant(report.window_bytes as usize);
+        self.follower_had_clients
+            .update(|it| it || report.has_clients);
+        let receipt_count = self
+            .probes
+            .borrow_mut()
+            .on_receipts(report.receipt_count as usize);
+        self.receipts
+            .borrow_mut()
+            .on_received(receipt_count, self.context.clock().monotonic());
+        let item_count = report.items.len();
+        for (ticket, item) in report.items {
+            self.take(ticket, item)?;
+        }
+        self.count_probe_answers(item_count);
+        if self.pulse_count.take() >= SILENT_PULSE_COUNT {
+            self.set_silent(false);
+        }
+        if self.early.borrow().len() + self.refills.count() > PARTITIONS_PER_CLUSTER_MAX
+            || self.outbox.borrow().overflows()
+        {
+            return Err(Refusal::body(
+                "more subscriptions than there are partitions",
+            ));
+        }
+        if !self.subscriptions.borrow().is_empty() {
+            self.heard_at.set(Some(self.context.clock().monotonic()));
+        }
+        self.live.wake();
+        self.behind.wake_if_called();
+        Ok(())
     }
 
     fn take(&self, ticket: Ticket, item: FromFollower) -> Result<(), Refusal> {
@@ -251,6 +276,7 @@ impl Feed {
                     unsent: position.end.offset..end,
                     in_flight: InFlight::new(&self.window),
                     told_high_watermark: Offset::UNKNOWN,
+                    probed_round: ProbeRound::default(),
                     lane: Lane::Live,
                 };
                 self.count(&it, it.next);
@@ -272,6 +298,32 @@ impl Feed {
             }
         });
         self.syncer.advance(&it.partition);
+    }
+
+    fn count_probe_answers(&self, item_count: usize) {
+        let answered = self.probes.borrow_mut().take_answered(item_count);
+        for (id, (ticket, round)) in answered {
+            if let Some(subscription) = self.subscriptions.borrow().get(&id)
+                && subscription.ticket == ticket
+                && subscription.stands()
+            {
+                subscription.change_followers(|followers| {
+                    followers.on_probe_answered(self.follower.node, subscription.id, round)
+                });
+                subscription.partition.changes.notify();
+            }
+        }
+    }
+
+    fn set_silent(&self, is_silent: bool) {
+        for subscription in self.subscriptions.borrow().values() {
+            if subscription.stands() {
+                subscription.change_followers(|followers| {
+                    followers.set_silent(self.follower.node, subscription.id, is_silent)
+                });
+                subscription.partition.changes.notify();
+            }
+        }
     }
 
     fn cancel(&self, id: TopicPartition) {
@@ -296,8 +348,14 @@ impl Feed {
             {
                 self.send_live(id);
             }
+            let probe = self.probes.borrow_mut().take_message();
+            if let Some(probe) = probe {
+                outflow.send(&archive::encode(&probe), &[]).await?;
+                continue;
+            }
             let Message { delivery, batches } = self.outbox.borrow_mut().take(self.pace());
             if wants_receipt(&delivery) {
+                self.probes.borrow_mut().on_backlog_sent();
                 self.receipts
                     .borrow_mut()
                     .on_sent(self.context.clock().monotonic());
@@ -320,9 +378,15 @@ impl Feed {
         let partition = it.partition.clone();
         let replica = partition.replica.borrow();
         let has_written_more = it.next < replica.log().written().offset;
-        let is_awaited = replica
+        let followers = replica
             .leader()
-            .is_ok_and(|it| it.followers().is_awaited(self.follower.node));
+            .expect("the subscription stands")
+            .followers();
+        let is_awaited = followers.is_awaited(self.follower.node);
+        if it.probed_round < followers.probe_round() {
+            it.probed_round = followers.probe_round();
+            self.probes.borrow_mut().request(it.ticket, it.probed_round);
+        }
         if it.lane == Lane::Backlog {
             return;
         }
@@ -464,6 +528,10 @@ impl Feed {
     }
 
     fn pulse(&self) {
+        self.pulse_count.update(|count| count + 1);
+        if self.pulse_count.get() == SILENT_PULSE_COUNT {
+            self.set_silent(true);
+        }
         let served_count = self.context.served_count();
         let had_clients = self.served_count.replace(served_count) != served_count;
         self.window

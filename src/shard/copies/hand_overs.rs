@@ -111,7 +111,9 @@ impl HandOvers {
             self.context.clock().monotonic(),
             self.context.config().replication.rebalance_interval_s,
         );
-        if interval_s.is_none_or(|it| now.since(self.balanced_at.get()).as_secs() < it) {
+        if interval_s.is_none_or(|it| now.since(self.balanced_at.get()).as_secs() < it)
+            || !self.context.holds_lease()
+        {
             return;
         }
         self.balanced_at.set(now);

@@ -193,14 +193,20 @@ impl Review {
 
     fn end_vain_waits(&self, partition: &HostedPartition) {
         let now = self.context.clock().monotonic();
+        let has_lease = partition.has_lease(&self.context);
+        let contact = partition.check_in_contact(&self.context);
         let mut replica = partition.replica.borrow_mut();
         let Ok(leader) = replica.leader_mut() else {
             return;
         };
-        for held in leader.take_acks(Acks::Leader, |it| !it.is_appended() && it.is_late(now)) {
+        leader.set_hand_over_paused(!has_lease);
+        let holds_batches = leader.holds_batches();
+        for held in leader.take_acks(Acks::Leader, |token| {
+            !token.is_appended() && (!holds_batches || token.is_late(now))
+        }) {
             self.replies.refuse(held, PartitionError::NotLeader);
         }
-        let (tokens, why) = match partition.check_lease(&self.context) {
+        let (tokens, why) = match contact {
             Err(why) => (
                 [Acks::Leader, Acks::All]
                     .into_iter()

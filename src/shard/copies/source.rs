@@ -218,6 +218,8 @@ impl Source {
         };
         let high_watermark = partition.replica.borrow().high_watermark();
         let it = subscription.insert(self.subscribe(partition)?);
+        // The end of the role must cancel this subscription in the next report: a leader's probe relies on that.
+        it.partition.streams.add(&self.due);
         let asked = match it.damaged_at {
             None => FromFollower::Subscribe(Position {
                 end: it.received,

@@ -18,6 +18,7 @@ use crate::shard::call::ReplyTo;
 use crate::shard::command::{GroupItem, GroupReply, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::groups::hosted_groups::HostedGroups;
+use crate::shard::groups::leader_checks::after_leader_checks;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 
@@ -79,6 +80,7 @@ impl GroupHost {
 
     pub fn ask(&self, items: Vec<GroupItem>, reply: ReplyTo<Vec<GroupReply>>) {
         let router = self.context.router();
+        let reply = after_leader_checks(&self.context, &self.table, &items, reply);
         let slots = match ReplyGroup::open(items.len(), reply) {
             Ok(slots) => slots,
             Err(Complete { reply, replies }) => return router.answer(reply, replies),

@@ -163,7 +163,7 @@ impl HostedGroups {
     pub fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
         match self.phase.get() {
             // Another coordinator may have taken later commits.
-            Phase::Serving if self.partition.may_be_replaced(&self.context) => self
+            Phase::Serving if !self.partition.may_coordinate(&self.context) => self
                 .context
                 .router()
                 .fill(slot, Err(GroupError::NotCoordinator)),

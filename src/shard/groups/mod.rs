@@ -6,4 +6,5 @@
 mod batch;
 pub(super) mod host;
 mod hosted_groups;
+mod leader_checks;
 mod loader;

@@ -3,6 +3,7 @@
 //! Owns: the table of partitions, the state of each that several parts share, the turns at its directory, the order of the cache, and the
 //! answers to those who wait. Must never know: the parts that work on a partition. Runs on: the shard's core. After a crash: nothing.
 
+pub(super) mod authority;
 pub(super) mod cache;
 mod cache_order;
 pub(super) mod checkpoints;

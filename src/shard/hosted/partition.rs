@@ -158,31 +158,6 @@ impl HostedPartition {
         self.replica.borrow().follower()
     }
 
-    /// Whether no other broker can have been made its leader for this one's silence. Nobody can replace an only copy.
-    pub fn check_lease(&self, context: &ShardContext) -> Result<(), PartitionError> {
-        (!self.is_replicated.get() || context.holds_lease())
-            .then_some(())
-            .ok_or(PartitionError::NotLeader)
-    }
-
-    /// Whether another broker may lead it by now: for this one's silence, or at its own wish.
-    pub fn may_be_replaced(&self, context: &ShardContext) -> bool {
-        self.check_lease(context).is_err()
-            || self.is_replicated.get()
-                && self
-                    .replica
-                    .borrow()
-                    .leader()
-                    .is_ok_and(|it| it.hand_over().is_some())
-    }
-
-    /// Whether clients may be told where its log ends. While there is no controller nobody else takes it further.
-    pub fn check_knows_end(&self, context: &ShardContext) -> Result<(), PartitionError> {
-        (!self.may_be_replaced(context) || context.is_unrivalled())
-            .then_some(())
-            .ok_or(PartitionError::NotLeader)
-    }
-
     /// Its log is not what was written, at the offset `from`. Says whether another copy has all that was confirmed.
     pub fn report_damage(&self, from: Offset, context: &ShardContext) -> bool {
         let image = context.newest_image();

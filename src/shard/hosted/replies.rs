@@ -2,8 +2,9 @@
 
 use std::rc::Rc;
 
+use crate::io::planted::Planted;
 use crate::metrics::Counter;
-use crate::partition::leader::Leader;
+use crate::partition::leader::{Acks, Leader};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
@@ -29,11 +30,18 @@ impl Replies {
         progress.waiters.iter().for_each(|it| self.wake(it));
     }
 
-    /// A leader without its lease acknowledges nothing.
+    /// If the lease has expired since the append, an acks=1 batch continues to wait, for the whole ISR.
     pub fn acknowledge(&self, partition: &HostedPartition, token: AppendToken) {
-        match partition.check_lease(&self.context) {
-            Ok(()) => token.answer(&self.context),
-            Err(why) => self.refuse(token, why),
+        if token.acks() == Acks::All
+            || partition.has_lease(&self.context)
+            || Planted::LoneAckWithoutLease.is_here()
+        {
+            return token.answer(&self.context);
+        }
+        let (confirm_at, token) = (token.confirm_at(), token.with_acks(Acks::All));
+        let mut replica = partition.replica.borrow_mut();
+        if let Some(token) = replica.wait_for_ack(Acks::All, confirm_at, token) {
+            token.answer(&self.context);
         }
     }
 

@@ -2,6 +2,7 @@
 
 use crate::io::clock::Monotonic;
 use crate::metrics::{Gauge, Stage};
+use crate::model::Offset;
 use crate::model::api_key::PRODUCE;
 use crate::partition::leader::Acks;
 use crate::shard::command::{AppendReply, PartitionError};
@@ -15,6 +16,8 @@ pub struct AppendToken {
     /// When its batch was copied into the log.
     appended_at: Option<Monotonic>,
     acks: Acks,
+    /// The offset after its batch, once the log has seen the batch.
+    confirm_at: Offset,
     /// It waits no longer for followers.
     deadline: Monotonic,
 }
@@ -32,12 +35,21 @@ impl AppendToken {
             answer: None,
             appended_at: None,
             acks,
+            confirm_at: Offset::ZERO,
             deadline,
         }
     }
 
     pub fn acks(&self) -> Acks {
         self.acks
+    }
+
+    pub fn with_acks(self, acks: Acks) -> Self {
+        Self { acks, ..self }
+    }
+
+    pub fn confirm_at(&self) -> Offset {
+        self.confirm_at
     }
 
     pub fn is_appended(&self) -> bool {
@@ -49,8 +61,9 @@ impl AppendToken {
     }
 
     /// The log has seen the batch; `answer` is given when that is confirmed.
-    pub fn appended(self, answer: AppendReply, at: Monotonic) -> Self {
+    pub fn appended(self, answer: AppendReply, confirm_at: Offset, at: Monotonic) -> Self {
         Self {
+            confirm_at,
             answer: Some(answer),
             appended_at: Some(at),
             ..self

@@ -63,9 +63,13 @@ impl Lookups {
 
     async fn look_up(
         &self,
-        partition: &HostedPartition,
+        partition: &Rc<HostedPartition>,
         item: ListOffsetsItem,
     ) -> Result<Option<ListedOffset>, LookUpError> {
+        let knows_end = match item.at {
+            OffsetAt::Nowhere | OffsetAt::Earliest => Ok(()),
+            _ => partition.check_knows_end(&self.context).await,
+        };
         let epoch = partition.leader_epoch().map_err(PartitionError::from)?;
         check_epoch(epoch, item.current_epoch)?;
         let without_time = |offset| TimestampedOffset {
@@ -77,7 +81,7 @@ impl Lookups {
             .borrow()
             .settled_high_watermark()
             .ok_or(PartitionError::OffsetNotAvailable);
-        let settled = partition.check_knows_end(&self.context).and(settled);
+        let settled = knows_end.and(settled);
         let found = match item.at {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
@@ -207,22 +211,15 @@ impl Lookups {
     }
 
     /// The largest epoch up to the one asked for, and where it ends (KIP-101, 279).
-    pub fn epoch_end(&self, item: EpochEndItem) -> EpochEndReply {
+    pub async fn epoch_end(&self, item: EpochEndItem) -> EpochEndReply {
         let partition = self.table.led_in(item.partition, item.current_epoch)?;
         let current = partition.leader_epoch()?;
         check_epoch(current, item.current_epoch)?;
-        partition.check_knows_end(&self.context)?;
-        if item.epoch > current || !item.epoch.is_known() {
-            return Ok((LeaderEpoch::UNKNOWN, Offset::UNKNOWN));
-        }
-        let replica = partition.replica.borrow();
-        let (epochs, log_end) = (replica.log().epochs(), replica.log().end().offset);
-        // The log knows an epoch only from its first record on; those without one end where the log does.
-        let Some(latest) = epochs.latest().filter(|_| item.epoch < current) else {
-            return Ok((item.epoch, log_end));
-        };
-        let end = epochs.end_offset_for(item.epoch.min(latest.epoch), log_end);
-        Ok((end.epoch, end.end_offset))
+        partition.check_knows_end(&self.context).await?;
+        let end = partition.replica.borrow().end_of_epoch(item.epoch, current);
+        Ok(end.map_or((LeaderEpoch::UNKNOWN, Offset::UNKNOWN), |end| {
+            (end.epoch, end.offset)
+        }))
     }
 
     pub fn log_size(partition: &HostedPartition) -> LogSize {
@@ -253,15 +250,16 @@ mod tests {
                 }
                 shard.elect(&partition, Some(TestShard::NODE)).await;
             }
-            let ends = [0, 1, 2, 3, 4, 5].map(|epoch| {
+            let mut ends = Vec::new();
+            for epoch in 0..=5 {
                 let item = EpochEndItem {
                     partition: partition.partition,
                     current_epoch: LeaderEpoch(4),
                     epoch: LeaderEpoch(epoch),
                 };
-                let (epoch, end) = shard.parts.lookups.epoch_end(item).unwrap();
-                (epoch.0, end.0)
-            });
+                let (epoch, end) = shard.parts.lookups.epoch_end(item).await.unwrap();
+                ends.push((epoch.0, end.0));
+            }
             assert_eq!(ends, [(0, 1), (0, 1), (2, 2), (2, 2), (4, 2), (-1, -1)]);
             let item = ListOffsetsItem {
                 partition: partition.partition,

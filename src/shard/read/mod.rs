@@ -6,4 +6,5 @@
 mod count;
 pub(super) mod lookups;
 pub(super) mod polls;
+mod position;
 pub(super) mod reader;

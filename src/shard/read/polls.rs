@@ -6,6 +6,7 @@ use std::sync::Weak;
 use crate::io::executor;
 use crate::partition::fetch_waiters::WaitsForBytes;
 use crate::shard::command::AwaitItem;
+use crate::shard::context::ShardContext;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::long_poll::{DataWaiter, LongPoll};
@@ -15,13 +16,19 @@ use crate::shard::read::count::counted_bytes;
 const READ_ITEMS_PER_SLICE: usize = 1024;
 
 pub struct Polls {
+    context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
 }
 
 impl Polls {
-    pub fn new(table: &Rc<PartitionTable>, replies: &Rc<Replies>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        replies: &Rc<Replies>,
+    ) -> Rc<Self> {
         Rc::new(Self {
+            context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
         })
@@ -45,6 +52,7 @@ impl Polls {
     }
 
     fn count_and_wait(&self, items: &[AwaitItem], waiter: &DataWaiter) {
+        let now = self.context.clock().monotonic();
         for item in items {
             if waiter.is_over() {
                 return;
@@ -56,7 +64,11 @@ impl Polls {
             let mut replica = partition.replica.borrow_mut();
             let is_readable =
                 (replica.log().start()..=replica.log().end().offset).contains(&item.offset);
-            let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
+            let bytes = if replica.can_answer_fetch(item.offset, now) {
+                counted_bytes(replica.ahead(item.offset), item.max_bytes)
+            } else {
+                0
+            };
             if !is_readable || bytes > 0 && waiter.count(bytes) {
                 self.replies.wake(waiter);
                 return;

@@ -6,18 +6,22 @@ use std::sync::Arc;
 use smallvec::SmallVec;
 
 use crate::io::executor;
+use crate::metadata::LogEnd;
 use crate::metrics::{Counter, Stage};
+use crate::model::FilePosition;
 use crate::model::api_key::FETCH;
 use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{FilePosition, Offset};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
 };
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::{PartitionTable, check_epoch};
+use crate::shard::hosted::table::PartitionTable;
 use crate::shard::read::count::{Count, counted_bytes};
+use crate::shard::read::position::{
+    await_new_leaders, check_position, confirm_rejections, needs_second_look,
+};
 use crate::storage::log::{Ahead, ReadPlace, ReadPlan};
 use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
@@ -29,7 +33,7 @@ const READ_STEPS_PER_ITEM: usize = 4;
 
 /// A read over several partitions, as far as it has got.
 struct Reading {
-    items: Vec<ReadItem>,
+    request: ReadRequest,
     phase: Phase,
     /// The item to be looked at next in this phase.
     next: usize,
@@ -97,7 +101,7 @@ impl Reader {
             .record_stage(FETCH, Stage::Queue, queued_ns);
         let mut reading = Reading::new(request);
         match self.read_step(&mut reading) {
-            Step::Done => {
+            Step::Done if !reading.progress.replies.iter().any(needs_second_look) => {
                 let executed = self.context.clock().monotonic().since(started);
                 self.context.metrics().record_stage(
                     FETCH,
@@ -111,7 +115,7 @@ impl Reader {
             step => {
                 let reader = self.clone();
                 executor::spawn_local(async move {
-                    let replies = reader.read_on(reading, step).await;
+                    let replies = reader.complete(reading, step).await;
                     reader.context.router().answer(reply, replies);
                 })
                 .detach();
@@ -119,11 +123,30 @@ impl Reader {
         }
     }
 
+    async fn complete(&self, mut reading: Reading, step: Step) -> Vec<ReadReply> {
+        let (context, table) = (&self.context, &self.table);
+        self.read_on(&mut reading, step).await;
+        if await_new_leaders(
+            context,
+            table,
+            &reading.request.items,
+            &reading.progress.replies,
+        )
+        .await
+        {
+            reading = Reading::new(reading.request);
+            self.read_on(&mut reading, Step::Pause).await;
+        }
+        let mut replies = reading.progress.replies;
+        confirm_rejections(context, table, &reading.request.items, &mut replies).await;
+        replies
+    }
+
     /// The rest of a reading that stopped for `step`.
-    async fn read_on(&self, mut reading: Reading, mut step: Step) -> Vec<ReadReply> {
+    async fn read_on(&self, reading: &mut Reading, mut step: Step) {
         loop {
             match step {
-                Step::Done => return reading.progress.replies,
+                Step::Done => return,
                 Step::Pause => {}
                 Step::Needs(pending) => {
                     self.read_pending(*pending, &mut reading.progress).await;
@@ -131,7 +154,7 @@ impl Reader {
             }
             executor::yield_if_needed().await;
             reading.progress.steps.refill();
-            step = self.read_step(&mut reading);
+            step = self.read_step(reading);
         }
     }
 
@@ -141,7 +164,7 @@ impl Reader {
             if reading.progress.steps.is_used_up() {
                 return Step::Pause;
             }
-            let Some(&item) = reading.items.get(reading.next) else {
+            let Some(&item) = reading.request.items.get(reading.next) else {
                 match reading.phase {
                     Phase::Counts => reading.begin(match reading.count.is_to_be_read() {
                         true => Phase::Reads,
@@ -157,7 +180,7 @@ impl Reader {
                 Phase::Counts => {
                     self.count(&item, &mut reading.count);
                     if reading.count.is_decided() {
-                        reading.next = reading.items.len();
+                        reading.next = reading.request.items.len();
                     }
                 }
                 Phase::Offers => reading.progress.replies.push(self.offer(&item)),
@@ -176,9 +199,10 @@ impl Reader {
             return;
         };
         let replica = partition.replica.borrow();
-        if check_read(&partition, item, &self.context).is_err() {
-            count.add_refusal();
-            return;
+        match check_position(&partition, item, &self.context) {
+            Ok(None) => {}
+            Err(PartitionError::OffsetNotAvailable) => return,
+            Ok(Some(_)) | Err(_) => return count.add_refusal(),
         }
         let at_most = replica.ahead_at_most(item.offset);
         let is_exact = count.takes_estimates() || at_most == Ahead::Bytes(0);
@@ -193,7 +217,9 @@ impl Reader {
     fn offer(&self, item: &ReadItem) -> ReadReply {
         let partition = self.table.led_in(item.partition, item.current_epoch)?;
         let replica = partition.replica.borrow();
-        check_read(&partition, item, &self.context)?;
+        if let Some(end) = check_position(&partition, item, &self.context)? {
+            return Ok(diverged(&partition, end));
+        }
         let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
         let first_batch = match bytes {
             0 => None,
@@ -213,7 +239,7 @@ impl Reader {
         };
         Ok(ReadDone {
             unread,
-            ..done(&partition, nothing(), &self.context)
+            ..done(&partition, nothing())
         })
     }
 
@@ -231,8 +257,8 @@ impl Reader {
             }
         };
         let replica = partition.replica.borrow();
-        if let Err(error) = check_read(&partition, &item, &self.context) {
-            progress.add(Err(error));
+        if let Some(rejection) = check_position(&partition, &item, &self.context).transpose() {
+            progress.add(rejection.map(|end| diverged(&partition, end)));
             return None;
         }
         let is_full = progress.left_pieces == 0;
@@ -267,7 +293,7 @@ impl Reader {
                 }));
             }
         };
-        progress.add(Ok(done(&partition, run, &self.context)));
+        progress.add(Ok(done(&partition, run)));
         None
     }
 
@@ -361,7 +387,7 @@ impl Reader {
             }
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
-                progress.add(Ok(done(&partition, got, &self.context)));
+                progress.add(Ok(done(&partition, got)));
             }
             Err(error)
                 if error.shortage().is_none()
@@ -412,13 +438,17 @@ fn nothing() -> ByteRun {
     ByteRun::starting_at(FilePosition::ZERO)
 }
 
-fn done(partition: &HostedPartition, run: ByteRun, context: &ShardContext) -> ReadDone {
-    let replica = partition.replica.borrow();
-    let known = partition.check_knows_end(context).ok();
+fn diverged(partition: &HostedPartition, end: LogEnd) -> ReadDone {
     ReadDone {
-        high_watermark: known
-            .and(replica.settled_high_watermark())
-            .unwrap_or(Offset::UNKNOWN),
+        diverging_epoch: Some(end),
+        ..done(partition, nothing())
+    }
+}
+
+fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
+    let replica = partition.replica.borrow();
+    ReadDone {
+        high_watermark: replica.high_watermark(),
         log_start: replica.log().start(),
         records_bytes: run.len(),
         records: if run.is_empty() {
@@ -427,25 +457,18 @@ fn done(partition: &HostedPartition, run: ByteRun, context: &ShardContext) -> Re
             run.into_pieces()
         },
         unread: Unread::default(),
+        diverging_epoch: None,
     }
 }
 
 impl Reading {
     fn new(request: ReadRequest) -> Self {
-        let ReadRequest {
-            items,
-            bounds,
-            min_bytes,
-            max_pieces,
-            sent_at: _,
-        } = request;
-        let count = Count::new(bounds, min_bytes);
         let mut reading = Self {
             phase: Phase::Counts,
             next: 0,
-            progress: ReadProgress::new(items.len(), bounds, max_pieces),
-            count,
-            items,
+            progress: ReadProgress::new(request.items.len(), request.bounds, request.max_pieces),
+            count: Count::new(request.bounds, request.min_bytes),
+            request,
         };
         if reading.count.is_decided() && reading.count.is_to_be_read() {
             reading.begin(Phase::Reads);
@@ -486,30 +509,6 @@ impl ReadProgress {
         self.may_exceed &= bytes == 0 && !self.is_granted;
         self.replies.push(reply);
     }
-}
-
-fn check_read(
-    partition: &HostedPartition,
-    item: &ReadItem,
-    context: &ShardContext,
-) -> Result<(), PartitionError> {
-    let replica = partition.replica.borrow();
-    check_epoch(replica.leader()?.epoch(), item.current_epoch)?;
-    // What is not confirmed yet is not shown, but there; a reader of it waits, as in Kafka.
-    let (start, end) = (replica.log().start(), replica.log().end().offset);
-    if item.offset < start || item.offset > end {
-        partition.check_knows_end(context)?;
-        return Err(PartitionError::OffsetOutOfRange {
-            offset: item.offset,
-            start,
-            end,
-        });
-    }
-    // Else a leader that is cut off would keep its consumers waiting, while its successor takes records.
-    if item.offset >= replica.high_watermark() && !context.is_unrivalled() {
-        partition.check_lease(context)?;
-    }
-    Ok(())
 }
 
 #[cfg(test)]

@@ -75,13 +75,20 @@ impl Checker {
         let followers = replica.leader()?.followers();
         let in_sync_count = self.context.in_sync_count(followers);
         let needed_count = followers.min_in_sync_count();
-        if acks == Acks::All && in_sync_count < needed_count {
-            return Err(PartitionError::NotEnoughReplicas {
+        let enough_replicas = (in_sync_count >= needed_count).then_some(()).ok_or(
+            PartitionError::NotEnoughReplicas {
                 in_sync_count,
                 needed_count,
-            });
+            },
+        );
+        match acks {
+            Acks::All => enough_replicas.and_then(|()| partition.check_in_contact(&self.context)),
+            Acks::Leader if partition.has_lease(&self.context) => Ok(()),
+            // Without a lease acks=1 waits for the whole ISR.
+            Acks::Leader => partition
+                .check_in_contact(&self.context)
+                .and(enough_replicas),
         }
-        partition.check_lease(&self.context)
     }
 
     /// `None`: the check costs more than `at_once_bytes`, from which its cost is taken otherwise.

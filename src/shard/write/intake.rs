@@ -8,11 +8,12 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::io::executor;
+use crate::io::planted::Planted;
 use crate::metrics::{Counter, Stage};
 use crate::model::api_key::PRODUCE;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
-use crate::partition::replica::Outcome;
+use crate::partition::replica::{Outcome, ProducerRefusal};
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, PartitionError};
 use crate::shard::context::ShardContext;
@@ -224,6 +225,7 @@ impl Intake {
             self.cache
                 .counting(partition, |it| it.append(&batch, wall, now.as_ns()))
         };
+        let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica.borrow_mut();
         let (answer, confirm_at) = match outcome {
             Outcome::NotNow(_) => {
@@ -239,6 +241,14 @@ impl Intake {
                     .leader_mut()
                     .expect("a leader hands over")
                     .hold(token);
+                return true;
+            }
+            Outcome::Refused {
+                why: why @ ProducerRefusal::OutOfOrder { .. },
+                ..
+            } if may_be_replaced => {
+                drop(replica);
+                self.refuse_if_leader(partition, token, PartitionError::Producer(why));
                 return true;
             }
             Outcome::Refused { why, confirm_at } => {
@@ -260,14 +270,17 @@ impl Intake {
                 (Ok(done), confirm_at)
             }
         };
-        // What an only copy confirms may also be read.
-        let acks = if partition.is_replicated.get() {
-            partition.makes_way.set(false);
-            token.acks()
-        } else {
+        partition.makes_way.set(false);
+        // A single replica acknowledges what consumers can read. A leader that may have a successor acknowledges what the whole ISR has.
+        let acks = if !partition.is_replicated.get()
+            || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
+        {
             Acks::All
+        } else {
+            token.acks()
         };
-        let ready = replica.wait_for_ack(acks, confirm_at, token.appended(answer, now));
+        let token = token.with_acks(acks).appended(answer, confirm_at, now);
+        let ready = replica.wait_for_ack(acks, confirm_at, token);
         drop(replica);
         partition.last_append.set(now);
         self.flusher.mark_dirty(partition);
@@ -275,6 +288,21 @@ impl Intake {
             self.replies.acknowledge(partition, token);
         }
         true
+    }
+
+    /// A successor may have the batches that seem to be missing here, and producers treat a gap in their sequence as fatal.
+    fn refuse_if_leader(
+        &self,
+        partition: &Rc<HostedPartition>,
+        token: AppendToken,
+        why: PartitionError,
+    ) {
+        let (context, partition) = (self.context.clone(), partition.clone());
+        executor::spawn_local(async move {
+            let not_leader = partition.check_knows_end(&context).await.err();
+            token.refuse(not_leader.unwrap_or(why), &context);
+        })
+        .detach();
     }
 
     /// Has the batches checked that wait for it, if nobody does yet. What takes no longer than a step is appended within this call.

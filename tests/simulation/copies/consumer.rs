@@ -13,7 +13,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_request::{
 };
 use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, OffsetForLeaderEpochRequest};
 
-use super::load::{Load, Topic, Way, think};
+use super::load::{Load, Topic, Way, Work, think};
 use crate::admin::topic_name;
 
 const LATEST: i64 = -1;
@@ -62,6 +62,31 @@ impl Consumer {
             if self.fetch().await.is_none() {
                 self.find_way().await;
             }
+        }
+    }
+
+    /// Asks any broker for the end of the log, without a leader epoch. The broker may be a leader that has been replaced.
+    pub async fn list_latest(mut self) {
+        let load = self.load.clone();
+        self.epoch = -1;
+        while !load.is_over.get() {
+            think(400).await;
+            (self.way, self.era) = (load.any_broker(), load.era.get());
+            let committed_end = load.history(self.topic).borrow().committed_end;
+            let asked_at = load.now();
+            let Some(latest) = self.offset_at(LATEST).await else {
+                continue;
+            };
+            load.on_done(self.topic, Work::ListLatest);
+            load.next_look().await;
+            // A broker that saw the voters exit cannot tell if they restart behind a network partition.
+            let deserted_at = load.deserted_at.borrow().get(&self.way.broker).copied();
+            assert!(
+                latest >= committed_end || deserted_at >= Some(asked_at),
+                "the latest offset is stale: broker {} ends {:?} at {latest}, after {committed_end} was committed",
+                self.way.broker,
+                self.topic
+            );
         }
     }
 
@@ -133,9 +158,15 @@ impl Consumer {
     }
 
     async fn fetch(&mut self) -> Option<()> {
+        let offset = self.position;
+        let last_fetched_epoch = self
+            .last
+            .filter(|(_, end)| *end == offset && self.topic == Topic::Kept)
+            .map_or(-1, |(epoch, _)| epoch);
         let asked = FetchPartition::default()
             .with_current_leader_epoch(self.epoch)
             .with_fetch_offset(self.position)
+            .with_last_fetched_epoch(last_fetched_epoch)
             .with_partition_max_bytes(1 << 20);
         let request = FetchRequest::default()
             .with_max_wait_ms(300)
@@ -155,6 +186,14 @@ impl Consumer {
             return Some(());
         }
         self.counts(answer.error_code)?;
+        assert!(
+            answer.high_watermark >= 0 && answer.last_stable_offset == answer.high_watermark,
+            "a successful fetch has no high watermark: {answer:?}"
+        );
+        assert_eq!(
+            answer.diverging_epoch.epoch, -1,
+            "a confirmed record is lost or changed: the log diverges before {offset}"
+        );
         let mut rest = answer.records.as_deref().unwrap_or_default();
         while let Ok(header) = RecordBatchHeader::parse(rest) {
             assert!(
@@ -166,18 +205,17 @@ impl Consumer {
             );
             self.take(&header);
             assert!(
-                answer.high_watermark == -1 || self.position <= answer.high_watermark,
+                self.position <= answer.high_watermark,
                 "a batch is shown above the high watermark"
             );
         }
-        self.hear(
-            answer.log_start_offset,
-            if answer.high_watermark == -1 {
-                self.high_watermark
-            } else {
-                answer.high_watermark
-            },
-        );
+        // A new leader that cannot settle serves the records below its own high watermark, which may be lower than an earlier one.
+        let high_watermark = if offset < answer.high_watermark {
+            answer.high_watermark.max(self.high_watermark)
+        } else {
+            answer.high_watermark
+        };
+        self.hear(answer.log_start_offset, high_watermark);
         Some(())
     }
 
@@ -194,6 +232,11 @@ impl Consumer {
         if header.record_count > 0 {
             self.last = Some((header.leader_epoch.0, next));
             self.seen.insert(base);
+            self.load.on_done(self.topic, Work::Fetch);
+            self.load
+                .history(self.topic)
+                .borrow_mut()
+                .on_committed(next);
             self.load.history(self.topic).borrow_mut().learn(
                 header,
                 self.load.state(self.topic).log_start.0,

@@ -77,7 +77,7 @@ impl Disks {
     }
 }
 
-fn min_in_sync_count(topic: &corelog::metadata::Topic) -> usize {
+pub fn min_in_sync_count(topic: &corelog::metadata::Topic) -> usize {
     let copy_count = topic.partitions[0].replicas.len();
     match topic.overrides.get("min.insync.replicas") {
         Some(set) => copy_count.min(set.parse().expect("it was checked")),

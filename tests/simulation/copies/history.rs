@@ -31,6 +31,8 @@ pub struct History {
     keys: BTreeMap<BatchId, u8>,
     /// The highest that anybody was told.
     pub log_start: i64,
+    /// The highest offset that a high watermark must have reached, by what clients were told.
+    pub committed_end: i64,
 }
 
 impl History {
@@ -72,6 +74,10 @@ impl History {
         });
     }
 
+    pub fn on_committed(&mut self, end: i64) {
+        self.committed_end = self.committed_end.max(end);
+    }
+
     pub fn end(&self) -> i64 {
         self.known.last_key_value().map_or(0, |(_, it)| it.next)
     }
@@ -100,6 +106,7 @@ impl History {
 
     /// Every copy has lost its power with these unsynced.
     pub fn forget_from(&mut self, offset: i64) {
+        self.committed_end = 0;
         self.known.split_off(&offset);
         self.offsets.retain(|_, at| *at < offset);
         self.log_start = self.log_start.min(self.end());

@@ -1,6 +1,7 @@
 //! What the clients of a seed share.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::net::SocketAddr;
 use std::ops::Range;
@@ -37,6 +38,15 @@ impl Topic {
     }
 }
 
+/// What clients do with a topic.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Work {
+    AcksAll,
+    AcksLeader,
+    Fetch,
+    ListLatest,
+}
+
 pub struct Load {
     brokers: Range<usize>,
     clock: Clock,
@@ -55,6 +65,12 @@ pub struct Load {
     pub may_have_lone_copy: bool,
     /// Nothing but planned changes happens, so that acks=1 loses nothing either.
     pub is_calm: Cell<bool>,
+    /// There has been no controller majority for longer than a lease lasts, so acks=1 is as safe as acks=all.
+    pub is_leaseless: Cell<bool>,
+    /// When each broker last believed that a majority of the voters had exited.
+    pub deserted_at: RefCell<BTreeMap<i32, Duration>>,
+    /// When each kind of work last succeeded, for each topic.
+    done_at: [[Cell<Duration>; 4]; 3],
     pub is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -77,6 +93,9 @@ impl Load {
             look_count: Cell::new(0),
             may_have_lone_copy,
             is_calm: Cell::new(false),
+            is_leaseless: Cell::new(false),
+            deserted_at: RefCell::default(),
+            done_at: Default::default(),
             is_over: Cell::new(false),
             counts: RefCell::default(),
         }
@@ -88,6 +107,14 @@ impl Load {
 
     pub fn history(&self, topic: Topic) -> &RefCell<History> {
         &self.histories[topic as usize]
+    }
+
+    pub fn on_done(&self, topic: Topic, work: Work) {
+        self.done_at[topic as usize][work as usize].set(self.now());
+    }
+
+    pub fn done_at(&self, topic: Topic, work: Work) -> Duration {
+        self.done_at[topic as usize][work as usize].get()
     }
 
     pub fn image(&self) -> Arc<MetadataImage> {

@@ -14,7 +14,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
 
-use super::load::{Load, Topic, Way, think};
+use super::load::{Load, Topic, Way, Work, think};
 
 const VERSION: i16 = 13;
 
@@ -96,7 +96,8 @@ impl Producer {
                     "a confirmed record is lost or changed: a later batch stands at {base}"
                 );
                 let batch = open.pop_front().expect("it was sent");
-                self.learn(&batch, base);
+                self.learn_committed(&batch, base);
+                self.load.on_done(self.topic, Work::AcksAll);
                 self.load.counts.borrow_mut().idempotent += batch.header.record_count as u64;
             }
         }
@@ -113,6 +114,7 @@ impl Producer {
             let (era, was_calm, fencing_count) =
                 (load.era.get(), load.is_calm.get(), load.fencing_count.get());
             let was_fenced = !load.image().nodes().serves(NodeId(self.way.broker));
+            let was_leaseless = load.is_leaseless.get();
             let response = self.way.ask(VERSION, &batch.request).await;
             let Some(base) = self
                 .offset_in(response)
@@ -122,14 +124,16 @@ impl Producer {
                 continue;
             };
             if batch.request.acks == -1 {
-                self.learn(&batch, base);
+                self.learn_committed(&batch, base);
+            } else if was_leaseless && load.is_leaseless.get() {
+                self.learn_committed(&batch, base);
+                load.on_done(self.topic, Work::AcksLeader);
             } else if was_fenced {
+                // A broker that was fenced throughout had no lease, and must have waited for the whole ISR.
                 load.next_look().await;
-                assert!(
-                    load.fencing_count.get() != fencing_count,
-                    "a broker acknowledges although it is fenced: {}",
-                    self.way.broker
-                );
+                if load.fencing_count.get() == fencing_count && era == load.era.get() {
+                    self.learn_committed(&batch, base);
+                }
             } else if was_calm {
                 // Under min.insync a stopped broker stays eligible, and is owed only what is confirmed: with that it may also rejoin.
                 let has_enough = || load.state(self.topic).elr.is_empty();
@@ -181,6 +185,12 @@ impl Producer {
         }
     }
 
+    fn learn_committed(&self, batch: &Batch, base: i64) {
+        self.learn(batch, base);
+        let mut history = self.load.history(self.topic).borrow_mut();
+        history.on_committed(base + i64::from(batch.header.record_count));
+    }
+
     fn learn(&self, batch: &Batch, base: i64) {
         assert!(
             base >= batch.after,
@@ -211,7 +221,11 @@ impl Producer {
             let leader = answer.current_leader.leader_id;
             match ResponseError::try_from_code(answer.error_code) {
                 None => return Some(answer.base_offset),
-                Some(NotLeaderOrFollower) if leader.0 >= 0 && leader.0 != self.way.broker => {
+                Some(NotLeaderOrFollower) if leader.0 >= 0 => {
+                    assert_ne!(
+                        leader.0, self.way.broker,
+                        "a broker that refuses names itself"
+                    );
                     assert_eq!(
                         response.node_endpoints[0].node_id, leader,
                         "a leader is named with its endpoint"

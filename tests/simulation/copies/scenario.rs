@@ -28,6 +28,8 @@ use crate::ledger::Place;
 use crate::scenario::Report;
 use crate::{faults, struck};
 
+mod majority_loss;
+
 /// Small ones, so that things happen.
 const SETTINGS: [(&str, &str); 8] = [
     ("replica.lag.time.max.ms", "1500"),
@@ -110,6 +112,7 @@ impl Scenario {
         for topic in Topic::ALL {
             clients.push(self.spawn(move |it| Producer::new(it, topic).run_idempotent()));
             clients.push(self.spawn(move |it| Consumer::new(it, topic).run()));
+            clients.push(self.spawn(move |load| Consumer::new(load, topic).list_latest()));
         }
         clients.extend(
             WHOLE_TOPICS.map(|topic| self.spawn(move |it| Producer::new(it, topic).run_plain())),
@@ -149,7 +152,14 @@ impl Scenario {
             machines
                 .iter()
                 .filter_map(|it| it.broker.view())
-                .for_each(|it| load.see(&it.image));
+                .for_each(|view| {
+                    load.see(&view.image);
+                    if view.is_deserted {
+                        load.deserted_at
+                            .borrow_mut()
+                            .insert(view.node.0, load.now());
+                    }
+                });
             load.look_count.update(|it| it + 1);
             for topic in load
                 .image()
@@ -166,6 +176,9 @@ impl Scenario {
     }
 
     fn strike(&mut self) -> Option<()> {
+        if self.stage.rng.random_bool(0.06) {
+            return self.lose_majority();
+        }
         let stage = &mut self.stage;
         let state = self.load.state(Topic::ALL[stage.rng.random_range(0..3)]);
         let aimed_at = [state.leader, state.leader, state.isr.last().copied(), None]

@@ -1,7 +1,11 @@
 use super::*;
 use crate::metadata::{LogEnd, NodeRecord, Registration};
 use crate::model::{BrokerEpoch, LeaderEpoch};
-use crate::shard::test_shard::TestShard;
+use crate::partition::leader::Acks;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{AppendItem, AppendRequest, PartitionError};
+use crate::shard::test_shard::{TestShard, batch};
+use std::time::Duration;
 
 const FOLLOWER: NodeId = NodeId(2);
 
@@ -95,5 +99,117 @@ fn a_log_that_the_follower_has_cut_since_does_not_pass_for_what_its_leader_has_l
         assert!(partition.health.damage().is_none());
         subscribe(&shard, &partition, id(3), Offset(5));
         assert!(partition.health.damage().is_some());
+    });
+}
+
+/// A test shard has no controller, and so no lease. Its follower has subscribed with an empty log.
+async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<Feed>) {
+    let partition = replicated(shard).await;
+    let id = SubscriptionId {
+        life: BrokerEpoch(1),
+        number: 0,
+    };
+    let feed = subscribe(shard, &partition, id, Offset::ZERO);
+    (partition, feed)
+}
+
+/// The follower reports on its only subscription.
+fn report(feed: &Feed, receipt_count: u32, item: Option<FromFollower>) {
+    let ticket = feed.subscriptions.borrow().values().next().unwrap().ticket;
+    let report = Report {
+        window_bytes: 1 << 20,
+        has_clients: false,
+        receipt_count,
+        items: item.map(|item| (ticket, item)).into_iter().collect(),
+    };
+    feed.take_report(report).unwrap();
+}
+
+#[test]
+fn without_a_lease_acks_1_waits_for_the_whole_isr() {
+    TestShard::run(async |shard| {
+        let (partition, feed) = followed(&shard).await;
+        let request = AppendRequest {
+            items: vec![AppendItem {
+                partition: partition.partition,
+                records: batch(10),
+            }],
+            acks: Acks::Leader,
+            timeout: Duration::MAX,
+            sent_at: Monotonic::ZERO,
+        };
+        let (reply, replies) = ReplyTo::outside();
+        shard.parts.intake.append(request, reply);
+        feed.send_live(partition.partition);
+        shard.pass(1).await;
+        assert!(!replies.is_ready());
+        feed.send_live(partition.partition);
+        report(&feed, 0, Some(FromFollower::Acknowledge(Offset(1))));
+        assert!(replies.await.unwrap()[0].is_ok());
+    });
+}
+
+#[test]
+fn a_leader_check_passes_with_a_receipt_unless_the_follower_has_left_the_epoch() {
+    TestShard::run(async |shard| {
+        let (partition, feed) = followed(&shard).await;
+        for item in [None, Some(FromFollower::Cancel)] {
+            let check = partition.begin_leader_check().unwrap();
+            feed.send_live(partition.partition);
+            feed.probes.borrow_mut().take_message().unwrap();
+            report(&feed, 1, item);
+            assert_eq!(check.outcome().await.is_ok(), item.is_none());
+        }
+    });
+}
+
+#[test]
+fn a_report_without_a_receipt_passes_no_leader_check() {
+    TestShard::run(async |shard| {
+        let (partition, feed) = followed(&shard).await;
+        let check = partition.begin_leader_check().unwrap();
+        feed.send_live(partition.partition);
+        feed.probes.borrow_mut().take_message().unwrap();
+        report(&feed, 0, None);
+        assert!(check.outcome().await.is_err());
+    });
+}
+
+#[test]
+fn without_a_lease_a_silent_follower_sends_clients_away_until_it_reports_again() {
+    TestShard::run(async |shard| {
+        let (partition, feed) = followed(&shard).await;
+        (0..SILENT_PULSE_COUNT).for_each(|_| feed.pulse());
+        let refused = shard.produce(&partition, 10).await;
+        assert!(matches!(refused, Err(PartitionError::NotLeader)));
+        assert!(shard.offsets(&partition, 0).await.is_err());
+        report(&feed, 0, None);
+        assert!(shard.offsets(&partition, 0).await.is_ok());
+    });
+}
+
+#[test]
+fn without_a_lease_a_leadership_transfer_holds_no_batches() {
+    TestShard::run(async |shard| {
+        let (partition, feed) = followed(&shard).await;
+        executor::spawn_local(shard.parts.review.clone().run()).detach();
+        shard
+            .change_partition(&partition, |state| state.successor = Some(FOLLOWER))
+            .await;
+        shard.pass(1).await;
+        assert!(
+            partition
+                .replica
+                .borrow()
+                .leader()
+                .unwrap()
+                .hand_over()
+                .is_some()
+        );
+        let produced = shard.produce(&partition, 10);
+        shard.pass(1).await;
+        feed.send_live(partition.partition);
+        report(&feed, 0, Some(FromFollower::Acknowledge(Offset(1))));
+        assert_eq!(produced.await.unwrap(), Offset::ZERO);
     });
 }

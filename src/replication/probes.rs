@@ -1,0 +1,135 @@
+//! How a leader learns that a follower still follows it.
+//!
+//! A probe is an empty item that asks for a receipt. The follower puts the receipt into its next report, together with a `Cancel` for every
+//! subscription whose role has ended. A report has room for `ITEMS_PER_MESSAGE_MAX` items, so only one that is not full is known to have them all.
+//! A subscription that survives such a report was still valid after the probe was sent.
+
+use rustc_hash::FxHashMap;
+
+use crate::model::{LeaderEpoch, Offset, TopicPartition};
+use crate::partition::followers::ProbeRound;
+use crate::peer::copy_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
+
+/// The subscriptions that one probe stands for: at most one for each partition.
+pub type Probed = FxHashMap<TopicPartition, (Ticket, ProbeRound)>;
+
+/// Of one connection. One probe is in flight at a time, and the next one covers all that was requested meanwhile.
+#[derive(Debug, Default)]
+pub struct Probes {
+    requested: Probed,
+    in_flight: Probed,
+    /// Messages with backlog that the follower owes a receipt for.
+    backlog_count: usize,
+    /// While the probe's receipt is outstanding: how many receipts come before it.
+    receipts_ahead: Option<usize>,
+}
+
+impl Probes {
+    pub fn request(&mut self, ticket: Ticket, round: ProbeRound) {
+        self.requested.insert(ticket.partition, (ticket, round));
+    }
+
+    /// The message to send now, if a probe is due.
+    pub fn take_message(&mut self) -> Option<Delivery> {
+        let partition = *self
+            .requested
+            .keys()
+            .next()
+            .filter(|_| self.in_flight.is_empty())?;
+        self.in_flight = std::mem::take(&mut self.requested);
+        self.receipts_ahead = Some(self.backlog_count);
+        // No subscription has this ticket, so the follower only sends the receipt.
+        let ticket = Ticket {
+            partition,
+            leader_epoch: LeaderEpoch::UNKNOWN,
+            number: u64::MAX,
+        };
+        let item = FromLeader::Batches {
+            size_bytes: 0,
+            run_bytes: 0,
+            makes_way: true,
+            high_watermark: Offset::ZERO,
+        };
+        Some(vec![(ticket, item)])
+    }
+
+    pub fn on_backlog_sent(&mut self) {
+        self.backlog_count += 1;
+    }
+
+    /// Returns how many of a report's receipts are for backlog.
+    pub fn on_receipts(&mut self, mut count: usize) -> usize {
+        if let Some(ahead) = self.receipts_ahead {
+            self.receipts_ahead = ahead.checked_sub(count);
+            count -= usize::from(self.receipts_ahead.is_none());
+        }
+        self.backlog_count = self.backlog_count.saturating_sub(count);
+        count
+    }
+
+    /// Call this after the receipts and all `item_count` items of a report have been applied.
+    pub fn take_answered(&mut self, item_count: usize) -> Probed {
+        if self.receipts_ahead.is_some() || item_count >= ITEMS_PER_MESSAGE_MAX {
+            return Probed::default();
+        }
+        std::mem::take(&mut self.in_flight)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{PartitionIndex, TopicId};
+    use crate::peer::copy_message::wants_receipt;
+
+    fn request(probes: &mut Probes, index: i32) {
+        let ticket = Ticket {
+            partition: TopicPartition {
+                topic: TopicId::ZERO,
+                partition: PartitionIndex(index),
+            },
+            leader_epoch: LeaderEpoch::FIRST,
+            number: 0,
+        };
+        probes.request(ticket, ProbeRound::default());
+    }
+
+    #[test]
+    fn receipts_for_earlier_backlog_do_not_answer_a_probe() {
+        let mut probes = Probes::default();
+        probes.on_backlog_sent();
+        probes.on_backlog_sent();
+        request(&mut probes, 0);
+        assert!(wants_receipt(&probes.take_message().unwrap()));
+        probes.on_backlog_sent();
+        assert_eq!(probes.on_receipts(2), 2);
+        assert!(probes.take_answered(0).is_empty());
+        assert_eq!(probes.on_receipts(2), 1);
+        assert_eq!(probes.take_answered(0).len(), 1);
+    }
+
+    #[test]
+    fn a_full_report_may_hold_back_a_cancel_and_answers_no_probe() {
+        let mut probes = Probes::default();
+        request(&mut probes, 0);
+        probes.take_message().unwrap();
+        assert_eq!(probes.on_receipts(1), 0);
+        assert!(probes.take_answered(ITEMS_PER_MESSAGE_MAX).is_empty());
+        assert_eq!(probes.take_answered(ITEMS_PER_MESSAGE_MAX - 1).len(), 1);
+    }
+
+    #[test]
+    fn a_request_after_a_probe_was_sent_waits_for_the_next_probe() {
+        let mut probes = Probes::default();
+        request(&mut probes, 0);
+        probes.take_message().unwrap();
+        request(&mut probes, 1);
+        request(&mut probes, 2);
+        for answered_count in [1, 2] {
+            assert_eq!(probes.take_message().is_some(), answered_count == 2);
+            probes.on_receipts(1);
+            assert_eq!(probes.take_answered(0).len(), answered_count);
+        }
+        assert!(probes.take_message().is_none());
+    }
+}

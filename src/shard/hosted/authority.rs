@@ -1,0 +1,125 @@
+//! What a leader may answer alone, and what needs its followers.
+//!
+//! ```text
+//!                                   with a lease         without a lease
+//! acks=all                          the whole ISR        the whole ISR
+//! acks=1                            the leader alone     the whole ISR
+//! records below the high watermark  the leader alone     the leader alone
+//! "this is the latest" answers      the leader alone     after a leader check
+//! ```
+//!
+//! The high watermark waits for every replica that a clean election can choose, and a follower acknowledges only in its leader's epoch. So
+//! every successor has what the high watermark covers, whether or not this leader has a lease.
+//!
+//! A *leader check* asks the same replicas whether they still follow. If all of them do, no successor had accepted a write when the check began.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::io::planted::Planted;
+use crate::model::LeaderEpoch;
+use crate::partition::followers::{Followers, ProbeRound};
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+
+/// How long a request waits for a leader check. After that the client is told to look for the leader.
+const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// A leader check whose probes are on their way.
+pub struct LeaderCheck {
+    partition: Rc<HostedPartition>,
+    epoch: LeaderEpoch,
+    round: ProbeRound,
+}
+
+impl HostedPartition {
+    /// Whether the controller cannot have fenced this broker for its silence. A single replica has no successor, and needs no lease.
+    pub fn has_lease(&self, context: &ShardContext) -> bool {
+        !self.is_replicated.get() || context.holds_lease()
+    }
+
+    /// Whether another broker may lead by now: the lease has expired, or this leader has begun a leadership transfer.
+    pub fn may_be_replaced(&self, context: &ShardContext) -> bool {
+        !self.has_lease(context) || self.is_transferring()
+    }
+
+    /// Fails for a leader that has neither a lease nor contact with its ISR. Its clients should look for a successor instead of waiting.
+    pub fn check_in_contact(&self, context: &ShardContext) -> Result<(), PartitionError> {
+        (self.has_lease(context) || self.with_followers(Followers::are_reachable))
+            .then_some(())
+            .ok_or(PartitionError::NotLeader)
+    }
+
+    /// Whether a group coordinator on this partition accepts requests. During a leadership transfer its writes would only be held.
+    pub fn may_coordinate(&self, context: &ShardContext) -> bool {
+        if self.has_lease(context) {
+            !self.is_transferring()
+        } else {
+            self.with_followers(Followers::are_reachable)
+        }
+    }
+
+    /// Completes when no successor can have extended the log before this call. Without any controller there is no election to fear.
+    pub async fn check_knows_end(
+        self: &Rc<Self>,
+        context: &ShardContext,
+    ) -> Result<(), PartitionError> {
+        if !self.may_be_replaced(context) || context.is_unrivalled() && !self.is_transferring() {
+            return Ok(());
+        }
+        self.begin_leader_check()?.outcome().await
+    }
+
+    pub fn begin_leader_check(self: &Rc<Self>) -> Result<LeaderCheck, PartitionError> {
+        let mut replica = self.replica.borrow_mut();
+        let leader = replica.leader_mut()?;
+        let check = LeaderCheck {
+            partition: self.clone(),
+            epoch: leader.epoch(),
+            round: leader.followers_mut().begin_probe_round(),
+        };
+        self.streams.call();
+        Ok(check)
+    }
+
+    fn is_transferring(&self) -> bool {
+        self.is_replicated.get()
+            && self
+                .replica
+                .borrow()
+                .leader()
+                .is_ok_and(|leader| leader.hand_over().is_some())
+    }
+
+    /// False unless this replica leads.
+    fn with_followers(&self, holds: impl FnOnce(&Followers) -> bool) -> bool {
+        let replica = self.replica.borrow();
+        replica
+            .leader()
+            .is_ok_and(|leader| holds(leader.followers()))
+    }
+}
+
+impl LeaderCheck {
+    pub async fn outcome(self) -> Result<(), PartitionError> {
+        let Self {
+            partition,
+            epoch,
+            round,
+        } = self;
+        let has_passed = || {
+            Planted::LeaderCheckSkipped.is_here()
+                || partition.leader_epoch() == Ok(epoch)
+                    && partition.with_followers(|followers| followers.have_answered(round))
+        };
+        let decided = partition.until(|partition| {
+            has_passed()
+                || partition.leader_epoch() != Ok(epoch)
+                || !partition.with_followers(Followers::are_reachable)
+        });
+        let _late = executor::timeout(LEADER_CHECK_TIMEOUT, decided).await;
+        has_passed().then_some(()).ok_or(PartitionError::NotLeader)
+    }
+}

@@ -1,0 +1,189 @@
+//! Whether a consumer's position fits the log, and when the leader may say that it does not.
+
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::metadata::LogEnd;
+use crate::shard::command::{PartitionError, ReadItem, ReadReply};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::{PartitionTable, check_epoch};
+
+/// For this long after an election a fetch waits for the new leader's high watermark, even if other partitions have records. Clients back off
+/// much longer after an error.
+const NEW_LEADER_WAIT_MAX: Duration = Duration::from_millis(100);
+
+/// `Some`: the consumer's records diverge from the log, at this end of an epoch at the latest.
+pub fn check_position(
+    partition: &HostedPartition,
+    item: &ReadItem,
+    context: &ShardContext,
+) -> Result<Option<LogEnd>, PartitionError> {
+    let replica = partition.replica.borrow();
+    let epoch = replica.leader()?.epoch();
+    check_epoch(epoch, item.current_epoch)?;
+    let (offset, last_epoch) = (item.offset, item.last_fetched_epoch);
+    let (start, end) = (replica.log().start(), replica.log().end().offset);
+    let common = replica.end_of_epoch(last_epoch, epoch);
+    let diverging = common.filter(|common| common.epoch < last_epoch || common.offset < offset);
+    // As in Kafka, uncommitted records are in range, and an epoch after the leader's is not.
+    if offset < start
+        || offset > end && diverging.is_none()
+        || last_epoch.is_known() && common.is_none()
+    {
+        return Err(PartitionError::OffsetOutOfRange { offset, start, end });
+    }
+    // Else a leader that is cut off would keep its consumers waiting, while its successor takes records.
+    if offset >= replica.high_watermark() && !context.is_unrivalled() {
+        partition.check_in_contact(context)?;
+    }
+    if !replica.can_answer_fetch(offset, context.clock().monotonic()) {
+        return Err(PartitionError::OffsetNotAvailable);
+    }
+    Ok(diverging)
+}
+
+/// Whether [`await_new_leaders`] or [`confirm_rejections`] may change this reply.
+pub fn needs_second_look(reply: &ReadReply) -> bool {
+    is_rejection(reply) || matches!(reply, Err(PartitionError::OffsetNotAvailable))
+}
+
+/// Waits for the high watermarks of leaders that were just elected. Returns whether one has settled, so that another read is worthwhile.
+pub async fn await_new_leaders(
+    context: &ShardContext,
+    table: &PartitionTable,
+    items: &[ReadItem],
+    replies: &[ReadReply],
+) -> bool {
+    let is_settled = |partition: &HostedPartition| {
+        let replica = partition.replica.borrow();
+        replica.settled_high_watermark().is_some()
+    };
+    let began = context.clock().monotonic();
+    let mut has_settled = false;
+    for (item, reply) in items.iter().zip(replies) {
+        if !matches!(reply, Err(PartitionError::OffsetNotAvailable)) {
+            continue;
+        }
+        let Ok(partition) = table.led(item.partition) else {
+            continue;
+        };
+        let elected_at = partition
+            .replica
+            .borrow()
+            .leader()
+            .map_or(began, |leader| leader.elected_at());
+        let wait = (elected_at.min(began) + NEW_LEADER_WAIT_MAX).since(context.clock().monotonic());
+        if !wait.is_zero() {
+            let _late = executor::timeout(wait, partition.until(is_settled)).await;
+        }
+        has_settled |= is_settled(&partition);
+    }
+    has_settled
+}
+
+/// A consumer resets its position when the leader rejects it, but the position may be valid in a successor's log. So a rejection stands only if
+/// the leader knows where the log ends.
+pub async fn confirm_rejections(
+    context: &ShardContext,
+    table: &PartitionTable,
+    items: &[ReadItem],
+    replies: &mut [ReadReply],
+) {
+    for (item, reply) in items.iter().zip(replies) {
+        if !is_rejection(reply) {
+            continue;
+        }
+        let checked = match table.led(item.partition) {
+            Ok(partition) => partition.check_knows_end(context).await,
+            Err(why) => Err(why),
+        };
+        if let Err(why) = checked {
+            *reply = Err(why);
+        }
+        executor::yield_if_needed().await;
+    }
+}
+
+fn is_rejection(reply: &ReadReply) -> bool {
+    match reply {
+        Ok(done) => done.diverging_epoch.is_some(),
+        Err(error) => matches!(error, PartitionError::OffsetOutOfRange { .. }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{LeaderEpoch, NodeId, Offset};
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_new_leader_that_cannot_settle_serves_committed_records_but_reports_no_end() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            shard.add_silent_follower(&partition).await;
+            let _uncommitted = shard.produce(&partition, 10);
+            shard.pass(1).await;
+            shard
+                .change_partition(&partition, |state| {
+                    state.replicas.push(NodeId(2));
+                    state.leader_epoch.0 += 1;
+                })
+                .await;
+            let can_answer = |offset| {
+                let now = shard.parts.context.clock().monotonic();
+                partition
+                    .replica
+                    .borrow()
+                    .can_answer_fetch(Offset(offset), now)
+            };
+            let refused = shard.offsets(&partition, 0).await;
+            assert!(matches!(refused, Err(PartitionError::OffsetNotAvailable)));
+            shard.pass(5).await;
+            assert_eq!([0, 1, 2].map(can_answer), [true, false, false]);
+        });
+    }
+
+    #[test]
+    fn a_position_diverges_if_the_log_lacks_its_epoch_or_ends_that_epoch_earlier() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            // Offset 0 is of epoch 0 and offset 1 of epoch 2. The leader is in epoch 4.
+            for epoch in 0..4 {
+                if epoch % 2 == 0 {
+                    shard.produce(&partition, 10).await.unwrap();
+                }
+                shard.elect(&partition, Some(TestShard::NODE)).await;
+            }
+            let check = |epoch, offset| {
+                let item = ReadItem {
+                    partition: partition.partition,
+                    offset: Offset(offset),
+                    max_bytes: 1,
+                    current_epoch: LeaderEpoch::UNKNOWN,
+                    last_fetched_epoch: LeaderEpoch(epoch),
+                };
+                match check_position(&partition, &item, &shard.parts.context) {
+                    Ok(end) => Ok(end.map(|end| (end.epoch.0, end.offset.0))),
+                    Err(PartitionError::OffsetOutOfRange { .. }) => Err("out of range"),
+                    Err(error) => panic!("{error}"),
+                }
+            };
+            for (epoch, offset) in [(-1, 2), (0, 0), (0, 1), (2, 2), (4, 2)] {
+                assert_eq!(check(epoch, offset), Ok(None), "{epoch} {offset}");
+            }
+            assert_eq!(check(0, 2), Ok(Some((0, 1))));
+            assert_eq!(check(1, 1), Ok(Some((0, 1))));
+            assert_eq!(check(2, 9), Ok(Some((2, 2))));
+            for (epoch, offset) in [(-1, 3), (5, 1), (1, -1)] {
+                assert_eq!(
+                    check(epoch, offset),
+                    Err("out of range"),
+                    "{epoch} {offset}"
+                );
+            }
+        });
+    }
+}

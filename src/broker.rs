@@ -4,6 +4,7 @@
 //! After a crash: the next start finds the data directory as `storage` and `controller` left it.
 
 mod controller_executor;
+pub mod core_plan;
 pub mod descriptor_budget;
 mod leftovers;
 pub mod memory_budget;
@@ -18,24 +19,22 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use crate::admin::{AdminError, AdminServer, Phase, Readiness};
-use crate::config::{BrokerConfig, Cores, HostPort};
+use crate::config::{BrokerConfig, HostPort};
 use crate::controller::{ClusterWatch, ControllerError};
 use crate::io::answer::Answer;
 use crate::io::dir;
 use crate::io::dir_lock::{DirLock, DirLockError};
-use crate::io::executor::{self, Core, ExecutorError};
+use crate::io::executor::ExecutorError;
 use crate::io::file_error::FileError;
 use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::metrics::MetricsRegistry;
 
+use core_plan::CorePlan;
 use descriptor_budget::{DescriptorBudget, TooFewDescriptors};
 use memory_budget::{MemoryBudget, TooLittleMemory};
 use node::{JoiningNode, Node, NodeParts};
 pub use recovery::{Progress, RecoverAllError};
-
-/// From this many cores up the controller has one to itself.
-const CORES_FOR_OWN_CONTROLLER: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
@@ -85,12 +84,6 @@ struct Running {
     ended: Answer<Result<(), StopError>>,
 }
 
-/// Which cores do what.
-struct CorePlan {
-    shards: Vec<Core>,
-    controller: Core,
-}
-
 impl Broker {
     /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered;
     /// `progress` is told how far that is.
@@ -98,7 +91,10 @@ impl Broker {
         let data = config.log_dir.clone();
         dir::create_dir_all(&data)?;
         let lock = DirLock::acquire(&data)?;
-        let plan = CorePlan::of(&config)?;
+        let plan = CorePlan::of_process(&config)?;
+        if plan.quota.is_some() {
+            tracing::info!("cores: {}", plan.describe());
+        }
         let shard_count = if config.cluster.roles.is_broker() {
             plan.shards.len()
         } else {
@@ -221,37 +217,9 @@ pub enum StopError {
     Controller(ControllerError),
 }
 
-impl CorePlan {
-    fn of(config: &BrokerConfig) -> Result<Self, StartError> {
-        let available = executor::available_cores();
-        let mut cores = match &config.cores {
-            Cores::Auto => available.clone(),
-            Cores::List(cores) => cores.clone(),
-        };
-        if let Some(missing) = cores.iter().find(|core| !available.contains(core)) {
-            return Err(StartError::NoSuchCore(*missing));
-        }
-        let controller = match cores.len() >= CORES_FOR_OWN_CONTROLLER {
-            true => cores.pop(),
-            false => None,
-        };
-        let place = |core: usize| {
-            if config.cores_pinned {
-                Core::Pinned(core)
-            } else {
-                Core::Unpinned
-            }
-        };
-        Ok(Self {
-            shards: cores.into_iter().map(place).collect(),
-            controller: controller.map_or(Core::Unpinned, place),
-        })
-    }
-}
-
 /// How many shards a broker with these settings has; 1 where they name a core that is not there, which a start refuses.
 pub fn shard_count(config: &BrokerConfig) -> usize {
-    CorePlan::of(config).map_or(1, |plan| plan.shards.len())
+    CorePlan::of_process(config).map_or(1, |plan| plan.shards.len())
 }
 
 /// The address that a listener's host stands for.

@@ -15,8 +15,8 @@ use prometheus_client::metrics::gauge::ConstGauge;
 use super::disk_growth::DiskGrowth;
 use super::process::ProcessFigures;
 use crate::metrics::{
-    ApiFigures, Counter, Deletion, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardFigures,
-    Stage,
+    ApiFigures, Counter, Deletion, Gauge, LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, Latency,
+    LatencyHistogram, MetricsRegistry, ShardFigures, Stage,
 };
 
 /// The buckets of every latency: powers of two of a nanosecond, 16 us to 69 s, where the counts are exact.
@@ -34,11 +34,32 @@ pub(super) struct Figures {
 impl Collector for Figures {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         self.encode_process(&mut encoder)?;
+        encode_log_lines(&mut encoder)?;
         self.encode_budgets(&mut encoder)?;
         self.encode_directory(&mut encoder)?;
         self.encode_shards(&mut encoder)?;
         self.encode_apis(&mut encoder)
     }
+}
+
+fn encode_log_lines(encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+    let counters = [
+        (
+            "corelog_log_lines_dropped",
+            "Log lines lost because stderr was too slow or could not be written",
+            &LOG_LINES_DROPPED,
+        ),
+        (
+            "corelog_log_lines_suppressed",
+            "Repeated warnings and errors that the rate limit left out of the log",
+            &LOG_LINES_SUPPRESSED,
+        ),
+    ];
+    for (name, help, count) in counters {
+        let metric = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+        ConstCounter::new(count.get()).encode(metric)?;
+    }
+    Ok(())
 }
 
 impl Figures {

@@ -10,6 +10,7 @@
 
 use crate::config::BrokerConfig;
 use crate::io::descriptors::{self, OpenDescriptors};
+use crate::io::disk::OPEN_SPARE_DESCRIPTORS;
 use crate::metrics::BudgetPart;
 use crate::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR};
 
@@ -112,6 +113,7 @@ impl DescriptorBudget {
         let per_shard = EXECUTOR_DESCRIPTORS
             + demand.listener_count as u64
             + BLOCKING_THREADS_PER_EXECUTOR as u64 * BLOCKING_CALL_DESCRIPTORS
+            + OPEN_SPARE_DESCRIPTORS
             + TURNOVER_DESCRIPTORS;
         let reserve = demand.already_open + PROCESS_RESERVE + shards * per_shard;
         let needed = reserve + ADMIN_MIN + CONNECTIONS_MIN + shards * SEGMENTS_PER_SHARD_MIN;

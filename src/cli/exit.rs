@@ -32,6 +32,8 @@ pub(super) enum CliError {
     Config(#[from] LoadError),
     #[error("a broker cannot run here:\n{0}\nsee all checks with: corelog preflight --data {1}")]
     Preflight(String, String),
+    #[error("cannot start logging: {0}")]
+    Logging(#[source] io::Error),
     #[error("signals cannot be received: {0}")]
     Signals(#[source] io::Error),
     #[error(transparent)]
@@ -59,6 +61,7 @@ impl CliError {
         match self {
             Self::Config(_) | Self::Usage(_) => ExitCode::from(2),
             Self::Preflight(..)
+            | Self::Logging(_)
             | Self::Signals(_)
             | Self::Start(_)
             | Self::Stop(_)

@@ -44,10 +44,12 @@ use crate::config::BrokerConfig;
 pub fn main() -> ExitCode {
     let arguments = Arguments::parse();
     match run(arguments.command) {
-        Ok(outcome) => outcome.into(),
+        Ok(outcome) => {
+            logging::finish(None);
+            outcome.into()
+        }
         Err(error) => {
-            // There is nobody left to tell if stderr is closed.
-            let _ = writeln!(io::stderr(), "corelog: {error}");
+            logging::finish(Some(&error.to_string()));
             error.exit_code()
         }
     }

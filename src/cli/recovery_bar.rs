@@ -1,23 +1,31 @@
 //! Recovery's progress on the terminal: a bar where somebody looks, lines where not; and at the end one line of what was found.
 
+use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, OnceLock};
 use std::time::{Duration, Instant};
 
-use indicatif::{ProgressBar, ProgressStyle};
+use indicatif::{DecimalBytes, HumanDuration};
 
+use super::logging;
 use crate::broker::Progress;
 use crate::storage::recovery::recover::Recovered;
 
 /// Shown only once recovery has taken this long: a start after a clean stop should be quiet.
 const SHOWN_AFTER: Duration = Duration::from_millis(500);
 
+const REDRAW_INTERVAL: Duration = Duration::from_millis(100);
+const BAR_COLUMNS: usize = 16;
+
+/// Moves the terminal's cursor to the start of the line and erases the line.
+const ERASE_LINE: &str = "\r\x1b[2K";
+
 /// Cut logs that the summary names.
 const CUTS_SHOWN_MAX: usize = 3;
 
 #[derive(Default)]
 pub(super) struct RecoveryBar {
-    shown: OnceLock<ProgressBar>,
+    drawn_at: Mutex<Option<Instant>>,
     started: OnceLock<Instant>,
     found: Found,
 }
@@ -98,24 +106,49 @@ impl Progress for RecoveryBar {
         if started.elapsed() < SHOWN_AFTER {
             return;
         }
-        let bar = self.shown.get_or_init(|| {
-            let style = ProgressStyle::with_template(
-                "recovering {wide_bar} {pos}/{len} partitions, {msg} read, {eta} left",
-            );
-            ProgressBar::new(all_count as u64)
-                .with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
-        });
-        bar.set_position(done_count as u64);
+        let mut drawn_at = self.drawn_at.lock().expect("no holder of the lock panics");
+        if drawn_at.is_some_and(|at| at.elapsed() < REDRAW_INTERVAL) || !io::stderr().is_terminal()
+        {
+            return;
+        }
+        *drawn_at = Some(Instant::now());
         let scanned_bytes = self.found.scanned_bytes.load(Ordering::Relaxed);
-        bar.set_message(indicatif::DecimalBytes(scanned_bytes).to_string());
+        let bar = bar(done_count, all_count, scanned_bytes, started.elapsed());
+        // Through the log queue: a paused terminal must not stall recovery.
+        logging::print(format!("{ERASE_LINE}{bar}").as_bytes());
     }
 
     fn all_done(&self, open_count: usize) {
-        if let Some(bar) = self.shown.get() {
-            bar.finish_and_clear();
+        let drawn_at = *self.drawn_at.lock().expect("no holder of the lock panics");
+        if drawn_at.is_some() {
+            logging::print(ERASE_LINE.as_bytes());
         }
         if let Some(started) = self.started.get() {
             self.found.tell(open_count, started.elapsed());
         }
+    }
+}
+
+fn bar(done_count: usize, all_count: usize, scanned_bytes: u64, elapsed: Duration) -> String {
+    let filled = "#".repeat(BAR_COLUMNS * done_count / all_count.max(1));
+    let left_count = all_count.saturating_sub(done_count);
+    let left = elapsed.mul_f64(left_count as f64 / done_count.max(1) as f64);
+    format!(
+        "recovering {filled:-<BAR_COLUMNS$} {done_count}/{all_count} partitions, {} read, {:#} left",
+        DecimalBytes(scanned_bytes),
+        HumanDuration(left)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bar_shows_progress_and_estimates_the_time_left() {
+        assert_eq!(
+            bar(25, 100, 2_000_000, Duration::from_secs(10)),
+            "recovering ####------------ 25/100 partitions, 2.00 MB read, 30s left"
+        );
     }
 }

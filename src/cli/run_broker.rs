@@ -10,6 +10,7 @@ use crate::config::{BrokerConfig, Loaded};
 
 /// Runs a broker until it was asked to stop and has done so.
 pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
+    logging::start_writer().map_err(CliError::Logging)?;
     let Loaded {
         config,
         without_effect,
@@ -32,7 +33,10 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     signals::on_stop_signal(move || match asked.get() {
         Some(broker) => broker.stop(),
         // A start may wait for its cluster without end, and may be cut off anywhere.
-        None => std::process::exit(0),
+        None => {
+            logging::finish(None);
+            std::process::exit(0)
+        }
     })
     .map_err(CliError::Signals)?;
     let broker = Broker::start(config, &RecoveryBar::default())?;
@@ -51,6 +55,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         broker.admin_address(),
     );
     broker.wait()?;
+    logging::report_suppressed();
     tracing::info!("stopped cleanly");
     Ok(Outcome::Done)
 }

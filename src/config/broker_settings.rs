@@ -67,10 +67,11 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .doc("The default of the topics' corelog.record.validation. Kafka has no such setting."),
     Setting::string("cores", "auto").check(Check::Form(cores::check_cores)).doc(
         "The cores that run shards: auto is every core that the process may use, less one for the controller from 4 cores up; or \
-         a list such as 0-3,6. Kafka has no such setting.",
+         a list such as 0-3,6. Under a lower CPU quota (cgroup), auto counts the quota rounded up as the cores and pins nothing. \
+         Kafka has no such setting.",
     ),
     Setting::boolean("cores.pinned", "true")
-        .doc("Whether each shard's thread is bound to its core. Off where brokers share a machine. Kafka has no such setting."),
+        .doc("Whether each shard's thread is bound to its core. Off where brokers share a machine. It has no effect when cores=auto follows a CPU quota. Kafka has no such setting."),
     Setting::int("default.replication.factor", "")
         .unset()
         .check(Check::Between(1, MEMBERS_MAX as i64))

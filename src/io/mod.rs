@@ -20,6 +20,8 @@ pub mod boot;
 pub mod checksum_frame;
 pub mod chunk;
 pub mod clock;
+mod control_groups;
+pub mod cpu_quota;
 pub mod descriptors;
 pub mod dir;
 pub mod dir_lock;

@@ -37,11 +37,7 @@ fn after_a_failed_write_nothing_is_confirmed_and_what_was_is_served() {
         let refusal = produce(&mut client, topic, batch_of(&[&value(CONFIRMED)])).unwrap_err();
         assert_eq!(refusal.error_code, KafkaStorageError.code(), "{refusal:?}");
     }
-    assert!(
-        broker.log().contains("log directory is offline"),
-        "{}",
-        broker.log()
-    );
+    broker.await_log("log directory is offline");
 
     assert_eq!(log_end(&mut client, "t"), CONFIRMED);
     for number in 0..CONFIRMED {

@@ -21,6 +21,15 @@ pub fn new_directory() -> TempDir {
     tempfile::tempdir_in(env!("CARGO_TARGET_TMPDIR")).unwrap()
 }
 
+/// Waits until `is_so`, and fails after `WAIT_MAX`.
+pub fn until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let deadline = Instant::now() + WAIT_MAX;
+    while !is_so() {
+        assert!(Instant::now() < deadline, "timed out: {what}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
 /// A running broker, which is killed if the test ends before it stops it.
 pub struct Broker {
     process: Child,
@@ -154,6 +163,11 @@ impl Broker {
     /// What it has said so far.
     pub fn log(&self) -> String {
         fs::read_to_string(self.log.path()).unwrap()
+    }
+
+    /// Waits until the log contains `text`. A line reaches the file a moment after the event that it reports.
+    pub fn await_log(&self, text: &str) {
+        until(text, || self.log().contains(text));
     }
 
     /// A page of the admin listener.

@@ -95,11 +95,7 @@ fn a_log_stays_whole_where_the_disk_has_no_room_to_compact_it_and_is_compacted_l
     wait_for(&broker, FAILURES);
     let mut client = broker.client();
     assert_eq!(offsets(&mut client), all);
-    assert!(
-        broker.log().contains("compaction failed"),
-        "{}",
-        broker.log()
-    );
+    broker.await_log("compaction failed");
 
     drop(file);
     std::fs::remove_file(&ballast).unwrap();

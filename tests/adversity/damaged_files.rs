@@ -96,6 +96,7 @@ fn a_damaged_batch_at_the_end_is_cut_with_all_behind_it_and_the_log_says_so() {
     flip_bit(&last_segment, (damaged - base) as u64 * batch_bytes + 1_000);
 
     let broker = Broker::start(data.path(), &[SEGMENT_BYTES]);
+    broker.await_log("ready: ");
     let log = broker.log();
     assert!(
         log.contains(last_segment.to_str().unwrap()) && log.contains("cut"),

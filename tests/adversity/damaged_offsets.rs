@@ -140,12 +140,13 @@ fn expect_skipped(broker: &Broker, offsets: &[i64]) {
         broker.metric("corelog_group_records_skipped_total"),
         offsets.len() as u64
     );
-    let log = broker.log();
     for offset in offsets {
         let is_named = |line: &str| {
             line.contains("__consumer_offsets") && line.contains(&format!("offset={offset} "))
         };
-        assert!(log.lines().any(is_named), "{offset} is not named in {log}");
+        crate::broker::until("the offset is logged", || {
+            broker.log().lines().any(is_named)
+        });
     }
 }
 

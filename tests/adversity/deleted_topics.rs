@@ -85,6 +85,7 @@ fn a_directory_left_of_a_deleted_topic_is_never_the_next_ones_of_that_name() {
         let broker = Broker::start(data, &[]);
         let mut client = broker.client();
         assert_eq!(directories(data, "-stray").len(), 1, "{}", broker.log());
+        broker.await_log("ready: ");
         let told: Vec<_> = broker.log().lines().map(str::to_owned).collect();
         let told = told.iter().filter(|line| line.contains("stray")).count();
         assert_eq!(told, 1, "told once\n{}", broker.log());

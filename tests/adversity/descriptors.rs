@@ -99,11 +99,7 @@ fn connections_beyond_their_share_are_refused_and_those_that_are_there_notice_no
     for _ in 0..4 {
         produce(&mut client, "small", batch_of(&[&[b'v'; 600_000]])).unwrap();
     }
-    assert!(
-        broker.log().contains("connection refused"),
-        "{}",
-        broker.log()
-    );
+    broker.await_log("connection refused");
     expect_sound(&broker);
     let figure = broker.figure("process_open_fds", "") as usize;
     let really = broker.open_descriptors();

@@ -199,6 +199,7 @@ fn damaged_offset_records_are_skipped_and_named_and_the_rest_loads() {
         let expected = if index == DAMAGED { -1 } else { offset };
         assert_eq!(committed(&mut client, group, "t"), expected, "{group}");
     }
+    broker.await_log(&format!("offset={DAMAGED}"));
     let log = broker.log();
     assert!(
         log.contains("damaged") && log.contains(&format!("offset={DAMAGED}")),

@@ -1,71 +1,17 @@
 //! A broker in a control group with little memory, as in a container: it lives, whatever is written and read.
 
-use std::fs;
-use std::path::{Path, PathBuf};
-use std::process;
 use std::thread;
-use std::time::{Duration, Instant};
 
-use crate::broker::{Broker, Refused, corelog, new_directory};
+use crate::broker::{Broker, corelog, new_directory};
+use crate::control_group::ControlGroup;
 use crate::produce::{batch_of, create_topic, fetch, log_end, produce};
-use crate::small_disk::{as_root, run};
 
 const MIB: u64 = 1024 * 1024;
 
-/// A group of control groups' first version, of which there is one at a time in this process.
-struct MemoryGroup {
-    directory: PathBuf,
-}
-
-impl MemoryGroup {
-    /// `None` where the machine has only version 2, in which nobody may make a group beside those that a service manager made.
-    fn new(name: &str, limit_bytes: u64) -> Option<Self> {
-        let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap();
-        let mount = mounts.lines().find_map(|line| {
-            let (mount, kind) = line.split_once(" - ")?;
-            let is_it = kind.starts_with("cgroup ") && kind.ends_with(",memory");
-            is_it.then(|| PathBuf::from(mount.split(' ').nth(4).unwrap()))
-        })?;
-        let directory = mount.join(format!("corelog-test-{name}-{}", process::id()));
-        run(as_root("mkdir").arg(&directory));
-        let group = Self { directory };
-        let line = format!(
-            "echo {limit_bytes} > {}",
-            group.file("memory.limit_in_bytes").display()
-        );
-        run(as_root("sh").args(["-c", &line]));
-        run(as_root("chmod").arg("666").arg(group.file("cgroup.procs")));
-        Some(group)
-    }
-
-    fn file(&self, name: &str) -> PathBuf {
-        self.directory.join(name)
-    }
-
-    fn start(&self, data: &Path, settings: &[&str]) -> Result<Broker, Refused> {
-        let enter = format!("echo $$ > {}", self.file("cgroup.procs").display());
-        Broker::try_start_limited(&enter, data, settings)
-    }
-}
-
-impl Drop for MemoryGroup {
-    fn drop(&mut self) {
-        // A killed process leaves its group a moment later.
-        let deadline = Instant::now() + Duration::from_secs(10);
-        while as_root("rmdir")
-            .arg(&self.directory)
-            .output()
-            .unwrap()
-            .status
-            .code()
-            != Some(0)
-        {
-            if Instant::now() > deadline {
-                return;
-            }
-            thread::sleep(Duration::from_millis(20));
-        }
-    }
+fn memory_group(name: &str, limit_bytes: u64) -> Option<ControlGroup> {
+    let group = ControlGroup::new("memory", name)?;
+    group.set("memory.limit_in_bytes", limit_bytes);
+    Some(group)
 }
 
 #[test]
@@ -74,7 +20,7 @@ fn a_broker_in_a_small_container_lives_however_much_is_written_and_read() {
     const WRITTEN_BYTES: u64 = 600 * MIB;
     const BATCH_BYTES: usize = 1_000_000;
     const WRITERS: u64 = 4;
-    let Some(group) = MemoryGroup::new("lives", LIMIT_BYTES) else {
+    let Some(group) = memory_group("lives", LIMIT_BYTES) else {
         eprintln!("not tested: this machine has no control groups of version 1");
         return;
     };
@@ -111,7 +57,7 @@ fn a_broker_in_a_small_container_lives_however_much_is_written_and_read() {
 
 #[test]
 fn a_container_that_is_too_small_for_a_broker_is_refused_with_what_is_needed() {
-    let Some(group) = MemoryGroup::new("small", 128 * MIB) else {
+    let Some(group) = memory_group("small", 128 * MIB) else {
         eprintln!("not tested: this machine has no control groups of version 1");
         return;
     };
@@ -129,13 +75,7 @@ fn a_tail_cache_that_does_not_fit_into_the_memory_is_told() {
     let directory = new_directory();
     let setting = "log.tail.cache.bytes=9000000000000";
     let broker = Broker::start(directory.path(), &[setting]);
-    assert!(
-        broker
-            .log()
-            .contains("log.tail.cache.bytes=9000000000000 does not fit"),
-        "{}",
-        broker.log()
-    );
+    broker.await_log("log.tail.cache.bytes=9000000000000 does not fit");
     broker.stop();
 }
 

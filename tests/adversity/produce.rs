@@ -18,6 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use crate::broker::Broker;
 use crate::wire::Client;
 
 /// The versions that the helpers here use: the last ones that name topics by their names.
@@ -55,6 +56,14 @@ pub fn try_create_topic(
         .with_topics(vec![topic])
         .with_timeout_ms(30_000);
     client.ask(5, &request).topics[0].error_code
+}
+
+/// Creates a topic, writes a record and reads it back.
+pub fn expect_to_store_records(broker: &Broker) {
+    let mut client = broker.client();
+    create_topic(&mut client, "stored", 1, &[]);
+    produce(&mut client, "stored", batch_of(&[b"value"])).unwrap();
+    expect_value(&mut client, "stored", 0, b"value");
 }
 
 pub fn now() -> TimestampMs {

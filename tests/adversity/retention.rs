@@ -220,11 +220,7 @@ fn a_timestamp_in_the_future_keeps_its_segment_and_all_behind_it_unless_they_go_
     produce_aged(&mut client, "t", &[-DAY_MS, 9 * DAY_MS, 8 * DAY_MS]);
     await_two_looks(&broker, &mut client);
     assert_eq!(log_start(&mut client, "t"), 0);
-    assert!(
-        broker.log().contains("timestamp in the future"),
-        "{}",
-        broker.log()
-    );
+    broker.await_log("timestamp in the future");
     alter_topic(&mut client, "t", &[("retention.bytes", "1200000")]);
     // What is behind it is old, so that it follows at once.
     await_log_start(&broker, &mut client, "t", 3);

@@ -1,17 +1,14 @@
-use std::fs::{self, File, OpenOptions};
+use std::fs::{self, File};
 use std::io;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{OFlags, StatFs, fcntl_getfl, fstatfs};
+use rustix::fs::{StatFs, fstatfs};
 
 use super::discard;
 use super::report::Finding;
 use crate::io::disk::FileSystemSpace;
-use crate::model::limits::PAGE_BYTES;
 
 const DIRECTORY: &str = "data directory";
-const DIRECT: &str = "O_DIRECT";
 const FILE_SYSTEM: &str = "file system";
 const FREE_SPACE: &str = "free space";
 
@@ -47,8 +44,13 @@ enum Kind {
     Remote,
 }
 
-/// `high_watermark` is the used share of the file system from which a broker refuses produce.
-pub(super) fn checks(data: &Path, high_watermark: f64) -> Vec<Finding> {
+/// `high_watermark` is the used share of the file system from which a broker refuses produce. `check_log_file` is given a
+/// writable directory on that file system.
+pub(super) fn checks(
+    data: &Path,
+    high_watermark: f64,
+    check_log_file: impl FnOnce(&Path) -> Finding,
+) -> Vec<Finding> {
     let place = nearest_existing(data);
     if !place.is_dir() {
         let found = format!("{} is no directory", place.display());
@@ -61,7 +63,7 @@ pub(super) fn checks(data: &Path, high_watermark: f64) -> Vec<Finding> {
             ),
         )];
     }
-    let probe = match ProbeFile::open(&place, OFlags::empty()) {
+    let probe = match unnamed_file(&place) {
         Ok(probe) => probe,
         // A full disk must not keep a broker from starting: it still serves what it has.
         Err(error) if is_disk_full(&error) => return vec![disk_full(&place)],
@@ -74,11 +76,11 @@ pub(super) fn checks(data: &Path, high_watermark: f64) -> Vec<Finding> {
         }
     };
     let mut findings = vec![directory(data, &place)];
-    findings.extend(discard::check(&probe.file));
-    match fstatfs(&probe.file) {
+    findings.extend(discard::check(&probe));
+    match fstatfs(&probe) {
         Ok(stat) => findings.extend([
             file_system(&stat, data),
-            direct_io(&place, &stat),
+            check_log_file(&place),
             free_space(FileSystemSpace::of(&place), &place, high_watermark),
         ]),
         Err(error) => findings.push(Finding::fail(
@@ -136,47 +138,6 @@ fn file_system(stat: &StatFs, data: &Path) -> Finding {
     }
 }
 
-/// Whether O_DIRECT is really on: the open must keep the flag, the file system must be one where it means something, and an
-/// aligned write must go through in full.
-fn direct_io(place: &Path, stat: &StatFs) -> Finding {
-    const ELSEWHERE: &str = "put the data on a local ext4 or xfs: --data DIR";
-    let buffered = |why: String| {
-        let found =
-            format!("{why}: writes go through the page cache, which costs memory and speed");
-        Finding::warn(DIRECT, found, ELSEWHERE)
-    };
-    let probe = match ProbeFile::open(place, OFlags::DIRECT) {
-        Ok(probe) => probe,
-        Err(error) if is_disk_full(&error) => return not_checked(place),
-        Err(error) => return buffered(format!("refused by the file system ({error})")),
-    };
-    let kept = fcntl_getfl(&probe.file).is_ok_and(|flags| flags.contains(OFlags::DIRECT));
-    let magic = magic_of(stat);
-    let in_memory = FILE_SYSTEMS
-        .iter()
-        .any(|(known, _, kind)| *known == magic && *kind == Kind::Memory);
-    if !kept || in_memory {
-        return buffered("silently off".to_owned());
-    }
-    match write_aligned_page(&probe.file) {
-        Ok(PAGE_BYTES) => Finding::ok(
-            DIRECT,
-            format!("on; writes of {PAGE_BYTES} bytes are taken"),
-        ),
-        Ok(written) => Finding::fail(
-            DIRECT,
-            format!("a write of {PAGE_BYTES} bytes came back with {written}"),
-            ELSEWHERE,
-        ),
-        Err(error) if is_disk_full(&error) => not_checked(place),
-        Err(error) => Finding::fail(
-            DIRECT,
-            format!("an aligned write of {PAGE_BYTES} bytes failed: {error}"),
-            ELSEWHERE,
-        ),
-    }
-}
-
 fn free_space(space: io::Result<FileSystemSpace>, place: &Path, high_watermark: f64) -> Finding {
     let space = match space {
         Ok(space) => space,
@@ -215,11 +176,7 @@ fn disk_full(place: &Path) -> Finding {
     )
 }
 
-fn not_checked(place: &Path) -> Finding {
-    Finding::warn(DIRECT, "cannot be checked on a full disk", room(place))
-}
-
-fn room(place: &Path) -> String {
+pub(super) fn room(place: &Path) -> String {
     format!(
         "make room (see what is large: sudo du -xh -d 2 '{}' | sort -h | tail), or move: --data DIR",
         place.display()
@@ -252,39 +209,16 @@ fn nearest_existing(data: &Path) -> PathBuf {
 }
 
 /// A file that has no name any more once it is open, so that nothing is left behind however this process ends.
-struct ProbeFile {
-    file: File,
-}
-
-impl ProbeFile {
-    fn open(directory: &Path, flags: OFlags) -> io::Result<Self> {
-        let name = format!(".corelog-preflight-{}-{}", std::process::id(), flags.bits());
-        let path = directory.join(name);
-        let opened = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create(true)
-            .truncate(true)
-            .custom_flags(flags.bits() as i32)
-            .open(&path);
-        // ext4 makes the name before it refuses the flag.
-        match (opened, fs::remove_file(&path)) {
-            (Ok(file), Ok(())) => Ok(Self { file }),
-            (Ok(_), Err(error)) => Err(error),
-            (Err(error), _) => Err(error),
-        }
-    }
-}
-
-/// Writes one page from memory that is aligned to one.
-fn write_aligned_page(file: &File) -> io::Result<usize> {
-    let memory = vec![0; 2 * PAGE_BYTES];
-    let start = memory.as_ptr().align_offset(PAGE_BYTES);
-    file.write_at(&memory[start..start + PAGE_BYTES], 0)
+fn unnamed_file(directory: &Path) -> io::Result<File> {
+    let path = directory.join(format!(".corelog-preflight-{}", uuid::Uuid::new_v4()));
+    let file = File::create_new(&path)?;
+    fs::remove_file(&path)?;
+    Ok(file)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::log_file;
     use super::super::report::Status;
     use super::*;
 
@@ -298,10 +232,10 @@ mod tests {
 
     #[test]
     fn a_file_system_in_memory_is_told_to_have_no_direct_io() {
-        let findings = checks(Path::new("/dev/shm"), 0.95);
+        let findings = checks(Path::new("/dev/shm"), 0.95, log_file::check);
         assert_eq!(finding(&findings, FILE_SYSTEM).status, Status::Warn);
         assert_eq!(
-            finding(&findings, DIRECT).status,
+            finding(&findings, "O_DIRECT").status,
             Status::Warn,
             "a flag that is kept and means nothing is not on"
         );
@@ -309,7 +243,7 @@ mod tests {
 
     #[test]
     fn a_place_where_no_file_can_be_made_fails_with_the_reason() {
-        let findings = checks(Path::new("/proc/corelog-data"), 0.95);
+        let findings = checks(Path::new("/proc/corelog-data"), 0.95, log_file::check);
         assert_eq!(findings.len(), 1);
         assert_eq!(
             (findings[0].status, findings[0].check),

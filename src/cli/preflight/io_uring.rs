@@ -50,7 +50,15 @@ pub(super) fn rings_and_operations() -> Finding {
         return Finding::fail(
             CHECK,
             format!("its operations cannot be asked for: {error}"),
-            UPGRADE,
+            fix_for(&error),
+        );
+    }
+    // A seccomp filter may allow io_uring_setup and still refuse io_uring_enter.
+    if let Err(error) = ring.submit() {
+        return Finding::fail(
+            CHECK,
+            format!("nothing can be submitted to a ring: {error}"),
+            fix_for(&error),
         );
     }
     let missing: Vec<&str> = OPERATIONS
@@ -76,12 +84,18 @@ pub(super) fn rings_and_operations() -> Finding {
 
 const UPGRADE: &str = "install a kernel of 5.15 or newer, such as: sudo apt-get install linux-image-generic && sudo reboot";
 
+const ALLOW_IN_SECCOMP: &str = "allow io_uring_setup, io_uring_enter and io_uring_register in the seccomp profile \
+     (docker or podman: --security-opt seccomp=unconfined; Kubernetes: securityContext.seccompProfile; systemd: SystemCallFilter)";
+
 fn fix_for(error: &std::io::Error) -> String {
     match error.raw_os_error() {
-        // io_uring_disabled, or a seccomp filter as containers have it.
-        Some(libc::EPERM | libc::EACCES) => "sudo sysctl -w kernel.io_uring_disabled=0 \
-             (in a container: start it with --security-opt seccomp=unconfined)"
-            .to_owned(),
+        Some(libc::EPERM | libc::EACCES) => {
+            format!("sudo sysctl -w kernel.io_uring_disabled=0; in a container, {ALLOW_IN_SECCOMP}")
+        }
+        // Many seccomp profiles answer as if the kernel lacked the system call.
+        Some(libc::ENOSYS) => {
+            format!("in a container, {ALLOW_IN_SECCOMP}; if the kernel has no io_uring, {UPGRADE}")
+        }
         Some(libc::ENOMEM) => {
             "ulimit -l unlimited (needs root; for a systemd service: LimitMEMLOCK=infinity)"
                 .to_owned()
@@ -102,9 +116,10 @@ mod tests {
             denied.contains("kernel.io_uring_disabled") && denied.contains("seccomp"),
             "{denied}"
         );
-        assert_eq!(
-            fix_for(&std::io::Error::from_raw_os_error(libc::ENOSYS)),
-            UPGRADE
+        let missing = fix_for(&std::io::Error::from_raw_os_error(libc::ENOSYS));
+        assert!(
+            missing.contains("seccomp") && missing.contains(UPGRADE),
+            "{missing}"
         );
     }
 }

@@ -7,6 +7,7 @@
 mod data_directory;
 mod discard;
 mod io_uring;
+mod log_file;
 mod machine;
 mod report;
 mod resource_limits;
@@ -20,12 +21,31 @@ pub use report::{Finding, Report, Status};
 /// Runs every check for a broker with these settings. It raises this process's soft limits to the hard ones on its way, since a broker
 /// wants them so.
 pub fn run(data: &Path, config: &BrokerConfig) -> Report {
-    let mut findings = vec![machine::kernel(), io_uring::rings_and_operations()];
-    findings.extend(data_directory::checks(data, config.disk_high_watermark));
+    // First, because they raise the limits that the other checks run under.
+    let locked_memory = resource_limits::locked_memory();
+    let open_files = resource_limits::open_files(config);
+    let rings = io_uring::rings_and_operations();
+    let can_run_executor = [&locked_memory, &open_files, &rings]
+        .iter()
+        .all(|finding| finding.status != Status::Fail);
+    let check_log_file = |directory: &Path| {
+        if can_run_executor {
+            log_file::check(directory)
+        } else {
+            log_file::not_checked()
+        }
+    };
+    let mut findings = vec![machine::kernel(), rings];
+    findings.extend(data_directory::checks(
+        data,
+        config.disk_high_watermark,
+        check_log_file,
+    ));
     findings.extend([
-        resource_limits::locked_memory(),
-        resource_limits::open_files(config),
+        locked_memory,
+        open_files,
         resource_limits::memory(config),
+        resource_limits::cores(config),
         machine::congestion_control(),
     ]);
     Report::new(data, findings)

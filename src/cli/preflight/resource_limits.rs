@@ -1,10 +1,11 @@
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::report::Finding;
+use crate::broker::core_plan::CorePlan;
 use crate::broker::descriptor_budget::DescriptorBudget;
 use crate::broker::memory_budget::MemoryBudget;
 use crate::broker::shard_count;
-use crate::config::BrokerConfig;
+use crate::config::{BrokerConfig, Cores};
 
 /// What an executor insists on for its rings.
 const LOCKED_MEMORY_BYTES_MIN: u64 = 512 * 1024;
@@ -68,6 +69,22 @@ pub(super) fn memory(config: &BrokerConfig) -> Finding {
             let found = format!("{}; with more the caches would be larger", budget.told());
             Finding::warn(CHECK, found, RAISE)
         }
+    }
+}
+
+pub(super) fn cores(config: &BrokerConfig) -> Finding {
+    const CHECK: &str = "cores";
+    const AUTO: &str = "set cores=auto, or list fewer cores";
+    match CorePlan::of_process(config) {
+        Err(error) => Finding::fail(CHECK, error.to_string(), AUTO),
+        Ok(plan) if plan.quota.is_some() && config.cores != Cores::Auto => {
+            let found = format!(
+                "{}: the kernel will throttle a busy broker",
+                plan.describe()
+            );
+            Finding::warn(CHECK, found, AUTO)
+        }
+        Ok(plan) => Finding::ok(CHECK, plan.describe()),
     }
 }
 

@@ -3,15 +3,14 @@
 use std::cell::RefCell;
 use std::fmt;
 use std::io;
-use std::os::fd::{AsRawFd, BorrowedFd};
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
 
-use glommio::io::{DmaFile, OpenOptions};
+use glommio::io::DmaFile;
 use rustix::fs::OFlags;
 
+use super::dma_open::{self, descriptor_of};
 use super::error::Cause;
-use super::polled_io;
 use super::{DiskError, DiskOperation, ReadBytes};
 use crate::io::chunk::Chunk;
 use crate::io::executor;
@@ -59,8 +58,7 @@ enum Handle {
 }
 
 impl LogFile {
-    /// The path must not be removed or renamed while this is under way (glommio looks it up again and panics if it is
-    /// gone).
+    /// Fails if the path is removed or renamed meanwhile: glommio looks it up a second time.
     pub async fn open(path: &Path, mode: OpenMode) -> Result<Self, DiskError> {
         let failed = |cause: Cause| DiskError::file(DiskOperation::Open, path, cause);
         #[cfg(feature = "simulation")]
@@ -80,31 +78,7 @@ impl LogFile {
                 is_direct: true,
             })));
         }
-        let directory = match path.parent() {
-            Some(directory) if !directory.as_os_str().is_empty() => directory,
-            _ => Path::new("."),
-        };
-        polled_io::ask_device_of(directory)
-            .await
-            .map_err(|error| failed(error.into()))?;
-        let mut options = OpenOptions::new();
-        options.read(true);
-        match mode {
-            OpenMode::ReadOnly => {}
-            OpenMode::Existing => {
-                options.write(true);
-            }
-            OpenMode::CreateNew => {
-                options.write(true).create_new(true);
-            }
-            OpenMode::Create => {
-                options.write(true).create(true);
-            }
-        }
-        let file = options
-            .dma_open(path)
-            .await
-            .map_err(|error| failed(error.into()))?;
+        let file = dma_open::open(path, mode).await.map_err(failed)?;
         let is_direct = has_o_direct(&file).map_err(|error| failed(error.into()))?;
         Ok(Self(Rc::new(OpenFile {
             file: Handle::Real(file),
@@ -113,7 +87,7 @@ impl LogFile {
         })))
     }
 
-    /// Whether O_DIRECT is really on. Memory file systems run without it, in silence.
+    /// Whether O_DIRECT is really on. It is off on tmpfs and on file systems that refuse it.
     pub fn is_direct(&self) -> bool {
         self.0.is_direct
     }
@@ -357,11 +331,6 @@ impl ReadResult {
             Self::Simulated(bytes) => bytes.len(),
         }
     }
-}
-
-fn descriptor_of(file: &DmaFile) -> BorrowedFd<'_> {
-    // SAFETY: the descriptor is open as long as `file`.
-    unsafe { BorrowedFd::borrow_raw(file.as_raw_fd()) }
 }
 
 fn has_o_direct(file: &DmaFile) -> io::Result<bool> {

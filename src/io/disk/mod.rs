@@ -3,14 +3,15 @@
 //! A `Result` of [`LogFile::write`] means: all bytes have left for the device and it has answered. Whether they
 //! survive a power cut is what [`LogFile::fdatasync`] decides.
 
+mod dma_open;
 mod error;
 mod file_system;
 mod log_file;
-mod polled_io;
 mod read_bytes;
 #[cfg(test)]
 mod tests;
 
+pub use dma_open::OPEN_SPARE_DESCRIPTORS;
 pub use error::{DiskError, DiskOperation};
 pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};

@@ -33,7 +33,7 @@ async fn new_file(directory: &tempfile::TempDir) -> LogFile {
 
 #[test]
 fn the_first_file_of_an_executor_may_be_empty() {
-    // On a thread of its own: `polled_io` guards against what only the first file of a thread meets.
+    // On a thread of its own: glommio's own `dma_open` would decide from this file to poll the device.
     let thread = spawn("first", Core::Unpinned, || async {
         let directory = test_directory();
         let file = new_file(&directory).await;
@@ -50,6 +50,26 @@ fn the_first_file_of_an_executor_may_be_empty() {
         thread.expect("an executor").join().expect("no error"),
         b"first"
     );
+}
+
+#[test]
+fn many_files_opened_at_once_each_get_their_own_descriptor() {
+    block_on(async {
+        let directory = test_directory();
+        let path_of = |number: u64| directory.path().join(number.to_string());
+        let opens = (0..10 * OPEN_SPARE_DESCRIPTORS).map(|number| {
+            let path = path_of(number);
+            spawn_local(async move {
+                let file = LogFile::open(&path, OpenMode::CreateNew).await?;
+                file.truncate(number).await?;
+                file.close().await
+            })
+        });
+        for (number, open) in (0..).zip(opens.collect::<Vec<_>>()) {
+            open.await.expect("no error");
+            assert_eq!(fs::metadata(path_of(number)).expect("a file").len(), number);
+        }
+    });
 }
 
 #[test]

@@ -1,0 +1,112 @@
+//! Which cores run the shards and the controller.
+
+use super::StartError;
+use crate::config::{BrokerConfig, Cores};
+use crate::io::cpu_quota::CpuQuota;
+use crate::io::executor::{self, Core};
+
+/// From this many cores up the controller has one to itself.
+const CORES_FOR_OWN_CONTROLLER: usize = 4;
+
+#[derive(Debug, PartialEq)]
+pub struct CorePlan {
+    /// At least one.
+    pub shards: Vec<Core>,
+    pub controller: Core,
+    /// The CPU quota, if it is lower than the number of cores that `cores` stands for.
+    pub quota: Option<CpuQuota>,
+}
+
+impl CorePlan {
+    pub fn of_process(config: &BrokerConfig) -> Result<Self, StartError> {
+        Self::new(config, &executor::available_cores(), CpuQuota::in_force())
+    }
+
+    fn new(
+        config: &BrokerConfig,
+        available: &[usize],
+        quota: Option<CpuQuota>,
+    ) -> Result<Self, StartError> {
+        let wanted = match &config.cores {
+            Cores::Auto => available,
+            Cores::List(cores) => cores,
+        };
+        if let Some(missing) = wanted.iter().find(|core| !available.contains(core)) {
+            return Err(StartError::NoSuchCore(*missing));
+        }
+        let quota = quota.filter(|quota| quota.cpus < wanted.len() as f64);
+        let mut cores: Vec<Core> = match (&config.cores, &quota) {
+            // A quota reserves no core. Pinned, the shards of every container on the host would compete for the first cores.
+            (Cores::Auto, Some(quota)) => vec![Core::Unpinned; quota.cpus.ceil() as usize],
+            // The affinity mask could not be read.
+            _ if wanted.is_empty() => vec![Core::Unpinned],
+            _ if config.cores_pinned => wanted.iter().copied().map(Core::Pinned).collect(),
+            _ => vec![Core::Unpinned; wanted.len()],
+        };
+        let has_own_controller = cores.len() >= CORES_FOR_OWN_CONTROLLER;
+        let controller = cores.pop_if(|_| has_own_controller);
+        Ok(Self {
+            shards: cores,
+            controller: controller.unwrap_or(Core::Unpinned),
+            quota,
+        })
+    }
+
+    /// For the log and for preflight.
+    pub fn describe(&self) -> String {
+        let count = self.shards.len();
+        let plural = if count == 1 { "" } else { "s" };
+        let pinning = match self.shards[0] {
+            Core::Pinned(_) => "pinned",
+            Core::Unpinned => "not pinned",
+        };
+        let quota = self.quota.as_ref().map(|CpuQuota { cpus, source }| {
+            format!(", under a quota of {cpus:.2} CPUs ({})", source.display())
+        });
+        let quota = quota.unwrap_or_default();
+        format!("{count} shard{plural}, {pinning}{quota}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Core::{Pinned, Unpinned};
+    use super::*;
+
+    fn plan(cores: &str, available: &[usize], cpus: Option<f64>) -> (Vec<Core>, Core) {
+        let mut config = BrokerConfig::default();
+        config.cores = Cores::parse(cores).unwrap();
+        let source = "cpu.max".into();
+        let quota = cpus.map(|cpus| CpuQuota { cpus, source });
+        let plan = CorePlan::new(&config, available, quota).unwrap();
+        (plan.shards, plan.controller)
+    }
+
+    #[test]
+    fn auto_rounds_a_cpu_quota_up_and_pins_nothing() {
+        let host: Vec<usize> = (0..64).collect();
+        for (cpus, shards) in [(0.01, 1), (0.5, 1), (1.0, 1), (1.5, 2), (3.0, 3), (8.0, 7)] {
+            let expected = (vec![Unpinned; shards], Unpinned);
+            assert_eq!(plan("auto", &host, Some(cpus)), expected, "{cpus}");
+        }
+    }
+
+    #[test]
+    fn auto_pins_to_the_cpuset_unless_the_quota_is_lower() {
+        for cpus in [None, Some(4.0), Some(16.0)] {
+            let expected = (vec![Pinned(2), Pinned(3), Pinned(6)], Pinned(7));
+            assert_eq!(plan("auto", &[2, 3, 6, 7], cpus), expected, "{cpus:?}");
+        }
+    }
+
+    #[test]
+    fn a_list_of_cores_is_used_whatever_the_quota() {
+        let expected = (vec![Pinned(0), Pinned(2)], Unpinned);
+        assert_eq!(plan("0,2", &[0, 1, 2], Some(0.5)), expected);
+    }
+
+    #[test]
+    fn an_unreadable_affinity_mask_gives_one_shard() {
+        assert_eq!(plan("auto", &[], None), (vec![Unpinned], Unpinned));
+    }
+}

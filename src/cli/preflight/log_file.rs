@@ -1,0 +1,88 @@
+//! Uses a file in the data directory the way a shard uses a segment: on an executor, through `LogFile`.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::report::Finding;
+use crate::io::chunk::ChunkPool;
+use crate::io::disk::{DiskError, LogFile, OpenMode};
+use crate::io::executor::{self, Core};
+use crate::io::os_error::{OsErrorKind, Shortage};
+use crate::model::FilePosition;
+use crate::model::limits::PAGE_BYTES;
+
+const DIRECT: &str = "O_DIRECT";
+const LOG_FILE: &str = "log file";
+const ELSEWHERE: &str = "put the data on a local ext4 or xfs: --data DIR";
+
+/// What a successful trial found.
+struct Trial {
+    is_direct: bool,
+    is_read_back: bool,
+}
+
+/// io_uring must have passed its check: glommio panics or exits where it is missing.
+pub(super) fn check(directory: &Path) -> Finding {
+    let path = directory.join(format!(".corelog-preflight-{}", uuid::Uuid::new_v4()));
+    let trial = match executor::spawn("preflight", Core::Unpinned, move || try_file(path)) {
+        Ok(executor) => executor.join(),
+        Err(error) => {
+            let fix = "raise the limits on locked memory (ulimit -l), open files (ulimit -n) and threads (ulimit -u)";
+            return Finding::fail(LOG_FILE, error.to_string(), fix);
+        }
+    };
+    match trial {
+        Ok(trial) if !trial.is_read_back => Finding::fail(
+            LOG_FILE,
+            "a read returned other bytes than were written",
+            ELSEWHERE,
+        ),
+        Ok(trial) if trial.is_direct => Finding::ok(
+            DIRECT,
+            "on; a file was opened, preallocated, written and read as a shard does it",
+        ),
+        Ok(_) => Finding::warn(
+            DIRECT,
+            "not supported by the file system: writes go through the page cache, which costs memory and speed",
+            ELSEWHERE,
+        ),
+        // A full disk must not keep a broker from starting: it still serves what it has.
+        Err(error) if error.kind() == OsErrorKind::Shortage(Shortage::Space) => Finding::warn(
+            DIRECT,
+            "cannot be checked on a full disk",
+            super::data_directory::room(directory),
+        ),
+        Err(error) => Finding::fail(
+            LOG_FILE,
+            error.to_string(),
+            format!("if the file system is the cause, {ELSEWHERE}"),
+        ),
+    }
+}
+
+/// In place of `check` where no executor can run.
+pub(super) fn not_checked() -> Finding {
+    Finding::warn(
+        DIRECT,
+        "not checked, because no shard can start",
+        "fix the failed checks first",
+    )
+}
+
+async fn try_file(path: PathBuf) -> Result<Trial, DiskError> {
+    let opened = LogFile::open(&path, OpenMode::Create).await;
+    // At once, so that nothing is left however the process ends. There is no name to remove if the open failed.
+    let _ = fs::remove_file(&path);
+    let file = opened?;
+    let page = [0xC5; PAGE_BYTES];
+    let mut chunk = ChunkPool::new(0).take(PAGE_BYTES);
+    chunk.append(&page);
+    file.allocate(PAGE_BYTES as u64).await?;
+    file.write(&chunk.freeze(), FilePosition::ZERO).await?;
+    let trial = Trial {
+        is_direct: file.is_direct(),
+        is_read_back: *file.read(FilePosition::ZERO, PAGE_BYTES).await? == page,
+    };
+    file.close().await?;
+    Ok(trial)
+}

@@ -1,0 +1,163 @@
+//! Finds the control groups (cgroups(7)) whose limits apply to this process.
+//!
+//! A group's limit applies to all groups below it, so every directory from the process's own up to the mount point counts. Where a
+//! container sees only a part of the hierarchy, the top of that part is the mount point.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Hierarchy {
+    V1,
+    V2,
+}
+
+/// A process's own group in a hierarchy, and where that hierarchy is mounted.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Group {
+    pub(super) hierarchy: Hierarchy,
+    mount_point: PathBuf,
+    directory: PathBuf,
+}
+
+impl Group {
+    /// The groups of this process that may have `controller`, such as `memory`: one per mounted hierarchy.
+    pub(super) fn of_this_process(controller: &str) -> Vec<Self> {
+        // Where these cannot be read there are no control groups.
+        let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
+        let (cgroup, mountinfo) = (read("/proc/self/cgroup"), read("/proc/self/mountinfo"));
+        groups_of(controller, &cgroup, &mountinfo)
+    }
+
+    pub(super) fn new(hierarchy: Hierarchy, mount_point: &Path, below: impl AsRef<Path>) -> Self {
+        Self {
+            hierarchy,
+            mount_point: mount_point.to_owned(),
+            directory: mount_point.join(below),
+        }
+    }
+
+    /// The group's own directory, then those of its ancestors.
+    pub(super) fn directories(&self) -> impl Iterator<Item = &Path> {
+        let own = if self.directory.is_dir() {
+            &self.directory
+        } else {
+            &self.mount_point
+        };
+        own.ancestors()
+            .take_while(|directory| directory.starts_with(&self.mount_point))
+    }
+}
+
+/// `None` where there is no limit: no such file, the word `max`, or -1.
+pub(super) fn limit_in(file: &Path) -> Option<u64> {
+    fs::read_to_string(file).ok()?.trim().parse().ok()
+}
+
+/// From `/proc/self/cgroup` and `/proc/self/mountinfo` (proc(5)):
+///
+/// ```text
+/// 4:memory:/docker/f00          hierarchy, its controllers, the group's path within it
+/// 0::/user.slice                version 2 has no controllers here
+///
+/// 35 31 0:32 /docker/f00 /sys/fs/cgroup/memory rw,relatime shared:9 - cgroup cgroup rw,memory
+///            what is mounted, where                                   type         options
+/// ```
+fn groups_of(controller: &str, cgroup: &str, mountinfo: &str) -> Vec<Group> {
+    let path_of = |hierarchy| {
+        cgroup.lines().find_map(|line| {
+            let mut fields = line.splitn(3, ':').skip(1);
+            let (controllers, path) = (fields.next()?, fields.next()?);
+            let is_it = match hierarchy {
+                Hierarchy::V1 => controllers.split(',').any(|name| name == controller),
+                Hierarchy::V2 => controllers.is_empty(),
+            };
+            is_it.then_some(path)
+        })
+    };
+    let groups = mountinfo.lines().filter_map(|line| {
+        let (mount, file_system) = line.split_once(" - ")?;
+        let mut mount = mount.split(' ').skip(3);
+        let (root, mount_point) = (mount.next()?, mount.next()?);
+        let mut file_system = file_system.split(' ');
+        let (kind, options) = (file_system.next()?, file_system.nth(1)?);
+        let hierarchy = match kind {
+            "cgroup" if options.split(',').any(|name| name == controller) => Hierarchy::V1,
+            "cgroup2" => Hierarchy::V2,
+            _ => return None,
+        };
+        let mount_point = PathBuf::from(unescaped(mount_point));
+        let path = Path::new(path_of(hierarchy)?);
+        // What is mounted may be another part of the hierarchy than the group's; then its top is all that is known.
+        let below = path.strip_prefix(unescaped(root)).unwrap_or(Path::new(""));
+        Some(Group::new(hierarchy, &mount_point, below))
+    });
+    groups.collect()
+}
+
+/// A blank in a path, as the kernel writes it there.
+fn unescaped(path: &str) -> String {
+    path.replace("\\040", " ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn groups_are_found_where_they_are_mounted() {
+        let v1 = groups_of(
+            "memory",
+            "4:memory:/a/b\n1:name=systemd:/x\n0::/\n",
+            "35 31 0:32 / /sys/fs/cgroup/memory rw,relatime - cgroup cgroup rw,memory\n\
+             36 31 0:33 / /sys/fs/cgroup/cpu rw,relatime shared:9 - cgroup cgroup rw,cpu\n",
+        );
+        let mount = Path::new("/sys/fs/cgroup/memory");
+        assert_eq!(v1, [Group::new(Hierarchy::V1, mount, "a/b")]);
+        let v2 = groups_of(
+            "memory",
+            "0::/user.slice/one\n",
+            "30 23 0:26 / /sys/fs/cgroup rw,nosuid shared:4 master:1 - cgroup2 cgroup2 rw,nsdelegate\n",
+        );
+        let mount = Path::new("/sys/fs/cgroup");
+        assert_eq!(v2, [Group::new(Hierarchy::V2, mount, "user.slice/one")]);
+    }
+
+    #[test]
+    fn in_a_container_the_mount_point_is_the_top() {
+        let mounted = "35 31 0:32 /docker/f00 /sys/fs/cgroup/memory ro - cgroup cgroup ro,memory\n";
+        let mount = Path::new("/sys/fs/cgroup/memory");
+        for (path, below) in [
+            ("/docker/f00", ""),
+            ("/docker/f00/inner", "inner"),
+            ("/elsewhere", ""),
+        ] {
+            let groups = groups_of("memory", &format!("4:memory:{path}\n"), mounted);
+            assert_eq!(groups, [Group::new(Hierarchy::V1, mount, below)], "{path}");
+        }
+    }
+
+    #[test]
+    fn strange_lines_are_passed_over() {
+        for (cgroup, mountinfo) in [
+            ("", ""),
+            ("memory", "35 31"),
+            ("4:memory", "35 31 0:32 / /x rw - cgroup"),
+            (":::", " - - - "),
+        ] {
+            assert_eq!(groups_of("memory", cgroup, mountinfo), []);
+        }
+    }
+
+    #[test]
+    fn a_controller_is_found_in_a_shared_hierarchy_and_not_by_a_prefix() {
+        let groups = groups_of(
+            "cpu",
+            "5:cpuset:/other\n3:cpu,cpuacct:/pod\n",
+            "35 31 0:32 / /cg/cpuset rw - cgroup cgroup rw,cpuset\n\
+             36 31 0:33 / /cg/cpu,cpuacct rw - cgroup cgroup rw,cpu,cpuacct\n",
+        );
+        let mount = Path::new("/cg/cpu,cpuacct");
+        assert_eq!(groups, [Group::new(Hierarchy::V1, mount, "pod")]);
+    }
+}

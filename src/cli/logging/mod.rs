@@ -118,12 +118,12 @@ pub(super) fn report_suppressed() {
 /// Replaces the standard hook, which would block on a stalled stderr and so keep a broker with a dead shard alive.
 fn report_panic(panic: &PanicHookInfo<'_>) {
     let thread = thread::current();
-    let mut text = format!("thread '{}' {panic}\n", thread.name().unwrap_or("unnamed"));
+    let name = thread.name().unwrap_or("unnamed");
+    QUEUE.push_beyond_limit(format!("thread '{name}' {panic}\n").as_bytes());
     let backtrace = Backtrace::capture();
     if backtrace.status() == BacktraceStatus::Captured {
-        text.push_str(&format!("stack backtrace:\n{backtrace}"));
+        QUEUE.push_beyond_limit(format!("stack backtrace:\n{backtrace}").as_bytes());
     }
-    QUEUE.push_beyond_limit(text.as_bytes());
     QUEUE.flush(FLUSH_WAIT_MAX);
 }
 

@@ -8,6 +8,7 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement, PoolPlacement};
 use super::task::Queues;
 use super::thread::{Core, ExecutorError};
 use super::{outside_work, tick, time};
+use crate::io::disk;
 use crate::model::limits::{
     BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS,
 };
@@ -91,6 +92,8 @@ pub(super) fn run<T>(
         // Tasks that were cancelled have yet to be dropped, and files that were dropped have yet to be closed: both
         // happen in the executor's next turns.
         time::sleep(Duration::from_millis(1)).await;
+        // A read buffer that was dropped after the last tick would keep all of the executor's read memory allocated.
+        disk::collect_returned_reads();
         result
     })
 }

@@ -269,8 +269,8 @@ impl<'a> Verifier<'a> {
             ..
         } = *header;
         let is_next = found == expected;
-        let is_whole =
-            record_count > 0 && i64::from(record_count) == i64::from(last_offset_delta) + 1;
+        // Also an active segment may lack records: a follower receives the batches that its leader has compacted.
+        let is_whole = header.counts_fit();
         if is_next && is_whole {
             return Ok(());
         }

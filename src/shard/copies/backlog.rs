@@ -14,6 +14,7 @@ use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::read_batches;
+use crate::storage::recovery::sealed_scan::has_compaction_gaps;
 
 /// Where a new copy begins: with a batch, at the log's start or before it.
 pub fn first_offset(partition: &HostedPartition) -> Offset {
@@ -35,7 +36,7 @@ pub async fn read(
     let (run, end) = read_stored(context, partition, from, max_bytes).await?;
     let made = Gapless::of(&run, from, end, partition.replica.borrow().log().epochs());
     if let Some(made) = made
-        && (!made.had_gap || was_compacted(partition).await?)
+        && (!made.had_gap || was_compacted(partition, from).await?)
     {
         return Some(made);
     }
@@ -141,25 +142,56 @@ async fn read_stored(
     Some((run.unwrap_or(ByteRun::starting_at(FilePosition::ZERO)), end))
 }
 
-async fn was_compacted(partition: &HostedPartition) -> Option<bool> {
-    if partition.config.get().cleanup_policy.compact {
+/// Whether compaction explains a gap in the segment that holds `offset`. `None`: it cannot be determined now.
+///
+/// Without the cleaner's checkpoint the segment itself decides: earlier releases left logs with gaps and no checkpoint when a first
+/// cleaning was interrupted, and a truncation on a full disk removes the file.
+async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Option<bool> {
+    let health = &partition.health;
+    if partition.config.get().cleanup_policy.compact || health.is_known_compacted() {
         return Some(true);
     }
+    let segment = {
+        let replica = partition.replica.borrow();
+        let sealed = replica.log().sealed().find(offset);
+        sealed.map(|it| (it.path().to_owned(), it.base_offset()..it.next_offset()))
+    };
+    // A segment that is known to be damaged is not scanned again at every retry.
+    let segment = segment.filter(|(_, offsets)| {
+        health
+            .damage()
+            .is_none_or(|damage| !offsets.contains(&damage.from))
+    });
     let directory = partition.directory.path().to_owned();
-    Some(
-        blocking::run(move || cleaner::checkpoint::read(&directory))
-            .await
-            .ok()?
-            .is_some(),
-    )
+    let found = blocking::run(move || {
+        if cleaner::checkpoint::read(&directory)?.is_some() {
+            return Ok(true);
+        }
+        segment.map_or(Ok(false), |(path, offsets)| {
+            has_compaction_gaps(&path, offsets)
+        })
+    });
+    match found.await {
+        Ok(true) => {
+            health.set_known_compacted();
+            Some(true)
+        }
+        Ok(false) => Some(false),
+        Err(error) => {
+            tracing::warn!(%error, "cannot determine whether a gap in the log comes from compaction");
+            None
+        }
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::fs;
+    use crate::io::{executor, fs};
+    use crate::metrics::Counter;
     use crate::model::NodeId;
     use crate::shard::test_shard::TestShard;
+    use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 
     #[test]
     fn a_segment_that_is_gone_is_damage_whoever_reads_it() {
@@ -182,6 +214,33 @@ mod tests {
             assert_eq!(partition.health.damage().unwrap().from, Offset(1));
             assert!(shard.offsets(&partition, 0).await.is_err());
             assert_eq!(partition.health.damage().unwrap().from, Offset(0));
+        });
+    }
+
+    #[test]
+    fn gaps_of_a_compaction_that_left_no_checkpoint_are_not_damage() {
+        TestShard::run(async |shard| {
+            let written = shard.create("t", &[("cleanup.policy", "compact")]).await;
+            for _ in 0..3 {
+                shard.produce(&written, 10).await.unwrap();
+            }
+            shard.fill_segments(&written, 3).await;
+            let cleaner = executor::spawn_local(shard.parts.cleaner.clone().run());
+            while shard.figures.counter(Counter::CleanerRuns) == 0 {
+                shard.pass(1).await;
+            }
+            drop(cleaner);
+            shard.configure(&written, &[]).await;
+            fs::remove_file(written.directory.path().join(CLEANER_CHECKPOINT_FILE)).unwrap();
+
+            let shard = shard.restart().await;
+            let partition = shard.parts.table.get(written.partition).unwrap();
+            shard
+                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
+                .await;
+            let first = read(&shard.parts.context, &partition, Offset(0), 1).await;
+            assert!(first.unwrap().had_gap);
+            assert!(partition.health.damage().is_none());
         });
     }
 }

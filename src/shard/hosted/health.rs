@@ -14,6 +14,7 @@ const REST: Duration = Duration::from_millis(500);
 pub struct Health {
     damage: Cell<Option<Damage>>,
     readable_from: Cell<Offset>,
+    is_known_compacted: Cell<bool>,
     setback_count: Cell<u64>,
     rests_until: Cell<Monotonic>,
     is_full: Cell<bool>,
@@ -62,6 +63,15 @@ impl Health {
 
     pub fn readable_from(&self) -> Offset {
         self.readable_from.get()
+    }
+
+    /// Gaps between the log's batches are not damage.
+    pub fn set_known_compacted(&self) {
+        self.is_known_compacted.set(true);
+    }
+
+    pub fn is_known_compacted(&self) -> bool {
+        self.is_known_compacted.get()
     }
 
     /// Batches that it was sent were dropped, which ends its subscription.

@@ -436,4 +436,24 @@ mod tests {
             assert_eq!(time(), TimestampMs::NONE);
         });
     }
+
+    #[test]
+    fn a_cleaning_that_a_policy_change_interrupts_has_marked_the_log_as_compacted() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", COMPACT).await;
+            shard.fill_segments(&partition, 8).await;
+            let size_bytes = || partition.replica.borrow().log().size_bytes();
+            let (before_bytes, cleaner) = (size_bytes(), shard.parts.cleaner.clone());
+            let round = executor::spawn_local(async move { cleaner.round().await });
+            partition
+                .until(|_| size_bytes() < before_bytes)
+                .await
+                .unwrap();
+            shard.configure(&partition, &[]).await;
+            round.await;
+            assert_eq!(shard.figures.counter(Counter::CleanerRuns), 0);
+            let stored = checkpoint::read(partition.directory.path()).unwrap();
+            assert_eq!(stored, Some(Ok(Offset::ZERO)));
+        });
+    }
 }

@@ -16,6 +16,7 @@ use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::{HostedPartition, HostedReplica};
 use crate::shard::hosted::replies::Replies;
 use crate::shard::upkeep::remover::Remover;
+use crate::storage::cleaner::checkpoint;
 use crate::storage::cleaner::cleaned_file::CleanedSegment;
 use crate::storage::cleaner::cleaning::CleaningError;
 use crate::storage::cleaner::segment_group::SegmentGroup;
@@ -70,7 +71,10 @@ impl Swapper {
             return Err(CleaningError::Ended);
         }
         let index_tail = cleaned.index_tail();
-        let stored = turn.change(move |dir| index_tail.write_with_suffix(dir, CLEANED_SUFFIX));
+        let stored = turn.change(move |dir| {
+            checkpoint::mark_compacted(dir)?;
+            index_tail.write_with_suffix(dir, CLEANED_SUFFIX)
+        });
         if let Err(error) = stored.await {
             self.give_up_swap(partition, group, turn).await;
             return Err(error.into());

@@ -23,7 +23,7 @@ const FILE_BYTES_MAX: u64 = 4096;
 /// | checksum frame "CLCC", 16 bytes | first dirty offset i64, big-endian |
 /// ```
 ///
-/// It is written behind the segments that it speaks of. Lost or damaged, it costs another cleaning from the log's start.
+/// The offset is raised only after the segments below it were replaced. Lost or damaged, it costs another cleaning from the log's start.
 pub fn write(dir: &Path, first_dirty: Offset) -> Result<(), FileError> {
     atomic_file::replace(
         &dir.join(CLEANER_CHECKPOINT_FILE),
@@ -31,7 +31,16 @@ pub fn write(dir: &Path, first_dirty: Offset) -> Result<(), FileError> {
     )
 }
 
-/// `None` if the log was never cleaned.
+/// Creates the file if it is missing, with the whole log dirty. Its presence says that the log may have gaps, whatever `cleanup.policy`
+/// becomes, so it must be durable before the first segment is replaced.
+pub fn mark_compacted(dir: &Path) -> Result<(), FileError> {
+    match read(dir)? {
+        Some(_) => Ok(()),
+        None => write(dir, Offset::ZERO),
+    }
+}
+
+/// `None` does not prove that the log has no gaps: earlier releases created the file only after a complete pass.
 pub fn read(dir: &Path) -> Result<Option<Result<Offset, FrameDamage>>, FileError> {
     let file = atomic_file::read(&dir.join(CLEANER_CHECKPOINT_FILE), FILE_BYTES_MAX)?;
     Ok(file.map(|file| decode(&file)))

@@ -1,8 +1,9 @@
 //! Reading a sealed segment forward, whether it lies as it was appended or as compaction left it.
 
+use std::ops::Range;
 use std::path::Path;
 
-use crate::model::{FilePosition, Offset};
+use crate::model::{FilePosition, LeaderEpoch, Offset};
 use crate::record::RecordBatchHeader;
 
 use super::scan::{BadBatch, ScanEnd, ScanStart, ScanStop, scan_cleaned_file, scan_file};
@@ -38,6 +39,17 @@ pub fn scan_sealed(
     })
 }
 
+/// Whether the sealed segment holding `offsets` has gaps, and `scan_sealed` would take them for compaction's. Reads the whole file.
+pub fn has_compaction_gaps(path: &Path, offsets: Range<Offset>) -> Result<bool, FileError> {
+    let start = ScanStart::of_segment(offsets.start, LeaderEpoch::UNKNOWN);
+    let (mut expected, mut has_gap) = (offsets.start, false);
+    let end = scan_cleaned_file(path, start, Some(offsets.end), |header, _| {
+        has_gap |= header.base_offset > expected;
+        expected = header.next_offset();
+    })?;
+    Ok(has_gap && end.next_offset == offsets.end)
+}
+
 fn may_be_gap(stop: ScanStop) -> bool {
     match stop {
         ScanStop::BadBatch(BadBatch::BaseOffset { expected, found }) => found > expected,
@@ -51,7 +63,7 @@ fn may_be_gap(stop: ScanStop) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, TimestampMs};
+    use crate::model::TimestampMs;
     use crate::record::InflateBounds;
     use crate::record::encode::BatchBuilder;
     use crate::record::kept_records::KeptRecords;
@@ -122,6 +134,25 @@ mod tests {
             let (seen, end) = scan(&flipped, 6);
             assert_eq!(seen.len(), at / second);
             assert_eq!(end.position.0, at as u64);
+        }
+    }
+
+    #[test]
+    fn a_segment_shows_by_itself_whether_compaction_made_its_gaps() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("log");
+        for (bases, end, expected) in [
+            ([0, 2, 4], 6, false),
+            ([0, 5, 9], 11, true),
+            ([3, 5, 7], 9, true),
+            // A base offset was raised, or the end of the file is lost.
+            ([0, 3, 4], 6, false),
+            ([0, 2, 5], 6, false),
+            ([0, 5, 9], 12, false),
+        ] {
+            std::fs::write(&path, bases.map(|base| batch(base, 2)).concat()).unwrap();
+            let found = has_compaction_gaps(&path, Offset(0)..Offset(end)).unwrap();
+            assert_eq!(found, expected, "{bases:?}");
         }
     }
 }

@@ -32,6 +32,7 @@ use crate::storage::index::offset_index::SegmentEnd;
 use crate::storage::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
 use crate::storage::producers::producer_snapshot;
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState};
+use crate::storage::recovery::sealed_scan::has_compaction_gaps;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
@@ -80,7 +81,7 @@ struct End {
 
 /// Makes the log in `dir` end at `to`, or before the batch that holds it; returns that offset. The log is synced, and `producers` are those
 /// of its present end. What was cut off is gone for good when this returns. Blocks; of the log it reads the batch headers after the last
-/// index entry that stays.
+/// index entry that stays, and a whole segment if the cut lies below the high watermark.
 ///
 /// A segment that compaction may have cleaned goes as a whole, since an active segment has no gaps. Only a cut below the high watermark
 /// reaches one, and the leader has its records.
@@ -118,14 +119,18 @@ pub fn truncate_to(
     let later = files.segments.range(segment.plus(1)..);
     let first_dirty = cleaner::checkpoint::read(dir)?;
     // The cleaner stores the high watermark before it begins, and stays below it.
-    let is_confirmed = checkpoint.is_some_and(|it| {
+    let committed_end = checkpoint.and_then(|it| {
         let next = later
             .clone()
             .next()
             .map_or(it.recovery_point.segment, |(base_offset, _)| *base_offset);
-        segment < next && next <= it.high_watermark.offset
+        (segment < next && next <= it.high_watermark.offset).then_some(next)
     });
-    let may_have_gaps = is_confirmed && (rules.is_compacted || first_dirty.is_some());
+    let may_have_gaps = match committed_end.filter(|_| to > segment) {
+        None => false,
+        Some(_) if rules.is_compacted || first_dirty.is_some() => true,
+        Some(end) => has_compaction_gaps(&log_path(dir, segment), segment..end)?,
+    };
     let to = if may_have_gaps { segment } else { to };
     let point = checkpoint.map(|it| it.recovery_point);
     let indexes = saved_indexes_below(dir, &files, point, segment, to, rules)?;

@@ -5,6 +5,7 @@
 //! After a crash: nothing here survives; it is made anew from what `log` has saved.
 
 mod raft_node;
+mod snapshot_transfers;
 mod store;
 mod wire;
 

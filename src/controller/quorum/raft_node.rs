@@ -6,14 +6,14 @@
 //! - an entry is applied when it is saved *as committed*, so that a node never starts from an older image than its shards have acted on;
 //! - Raft's voters and learners are always those of the applied image.
 
-use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft::eraftpb::{ConfChange, ConfChangeType, Entry, Message, MessageType};
-use raft::{INVALID_ID, RawNode, SnapshotStatus, StateRole};
+use raft::{INVALID_ID, RawNode, StateRole};
 
+use super::snapshot_transfers::SnapshotTransfers;
 use super::store::Store;
 use super::wire;
 use crate::controller::error::ControllerError;
@@ -28,9 +28,6 @@ const HEARTBEAT_TICKS: usize = 2;
 
 /// When a save takes longer, heartbeats wait for it too: a leader whose disk hangs is replaced.
 const SAVE_TICKS_MAX: u64 = 60;
-
-/// A snapshot that is not confirmed by then is sent again.
-const SNAPSHOT_TICKS_MAX: u64 = 60;
 
 /// Entries in one message, save that one is sent whole; and such messages that a follower has not answered.
 const APPEND_BYTES_MAX: u64 = 256 * 1024;
@@ -69,7 +66,7 @@ pub struct Quorum {
     /// Its campaigns since it last knew a leader. Each waits longer for the votes, which slow disks may be saving.
     campaign_count: u64,
     awaits_votes_until_tick: u64,
-    snapshots_sent_at_tick: BTreeMap<u64, u64>,
+    snapshots: SnapshotTransfers,
     events: Vec<QuorumEvent>,
 }
 
@@ -110,7 +107,7 @@ impl Quorum {
             campaign_at_tick: None,
             campaign_count: 0,
             awaits_votes_until_tick: 0,
-            snapshots_sent_at_tick: BTreeMap::new(),
+            snapshots: SnapshotTransfers::default(),
             events: Vec::new(),
         }
     }
@@ -240,13 +237,7 @@ impl Quorum {
 
     pub fn tick(&mut self) {
         self.tick_count += 1;
-        self.snapshots_sent_at_tick.retain(|to, sent_at| {
-            let is_over = self.tick_count - *sent_at > SNAPSHOT_TICKS_MAX;
-            if is_over {
-                self.node.report_snapshot(*to, SnapshotStatus::Failure);
-            }
-            !is_over
-        });
+        self.snapshots.tick(&mut self.node);
         // The crate lets only a node campaign whose log is saved.
         if self.node.raft.state != StateRole::Leader
             && (self.saving.is_some() || self.node.has_ready())
@@ -321,7 +312,8 @@ impl Quorum {
         for entry in after.committed {
             self.apply(&entry).map_err(unfollowable(entry.index))?;
         }
-        self.node.mut_store().compact(snapshot_index);
+        let compactable_index = self.snapshots.compactable_index(snapshot_index);
+        self.node.mut_store().compact(compactable_index);
         if Planted::CommitWithoutMajority.is_here() && self.leads() {
             let log = &mut self.node.raft.raft_log;
             log.commit_to(log.persisted);
@@ -411,17 +403,17 @@ impl Quorum {
                 )
         };
         let heartbeats = self.node.raft.msgs.extract_if(.., passes).collect();
-        self.node.raft.msgs.truncate(WAITING_MAX);
+        let waiting = &mut self.node.raft.msgs;
+        for dropped in waiting.split_off(WAITING_MAX.min(waiting.len())) {
+            SnapshotTransfers::on_dropped(&mut self.node, &dropped);
+        }
         self.node.raft.read_states.truncate(WAITING_MAX);
         self.send(heartbeats);
     }
 
     fn send(&mut self, messages: Vec<Message>) {
         for message in messages {
-            if message.msg_type == MessageType::MsgSnapshot {
-                self.snapshots_sent_at_tick
-                    .insert(message.to, self.tick_count);
-            }
+            self.snapshots.on_sent(&message);
             self.events
                 .push(QuorumEvent::Send(wire::from_raft(&message)));
         }
@@ -479,3 +471,6 @@ impl Quorum {
         }
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,161 @@
+use std::collections::VecDeque;
+
+use super::*;
+use crate::config::HostPort;
+use crate::controller::log::founded;
+use crate::metadata::{ClusterId, Member, NodeRecord, Seat};
+use crate::model::NodeId;
+use crate::peer::RaftKind;
+
+const LEADER: DirectoryId = DirectoryId(1);
+const LEARNER: DirectoryId = DirectoryId(2);
+
+/// The only voter, and a learner that is too far behind for the leader's log.
+struct Pair {
+    leader: Quorum,
+    learner: Quorum,
+    /// Ordered, like a connection; each with the tick before which it does not arrive.
+    to_learner: VecDeque<(u64, RaftMessage)>,
+    snapshot_ticks: u64,
+    snapshots_to_lose: usize,
+    snapshot_count: usize,
+}
+
+fn start(directory: DirectoryId) -> Quorum {
+    let member = |directory: DirectoryId, seat| Member {
+        node: NodeId(directory.0 as i32),
+        directory,
+        address: HostPort::parse("node.example:9093").unwrap(),
+        seat,
+        may_vote: true,
+    };
+    let members = [member(LEADER, Seat::Voter), member(LEARNER, Seat::Observer)];
+    let snapshot = founded(&MetadataImage::new(ClusterId::from_bits(1)), members).unwrap();
+    let image = Arc::new(image_of(&snapshot).unwrap());
+    let state = NodeState {
+        directory,
+        ..Save::of_new_directory(NodeId(directory.0 as i32)).state
+    };
+    Quorum::new(&Save::of_first_snapshot(state, snapshot), image, 1_000)
+}
+
+/// Completes every save at once, each with a snapshot of the applied image, and returns the messages to send.
+fn settle(quorum: &mut Quorum) -> Vec<RaftMessage> {
+    while quorum.saving.is_some() || quorum.advance().unwrap().is_some() {
+        quorum.on_saved(quorum.image().version().0).unwrap();
+    }
+    let sent = |event| match event {
+        QuorumEvent::Send(message) => Some(message),
+        _ => None,
+    };
+    quorum.take_events().into_iter().filter_map(sent).collect()
+}
+
+impl Pair {
+    fn new(snapshot_ticks: u64, snapshots_to_lose: usize) -> Self {
+        let mut pair = Self {
+            leader: start(LEADER),
+            learner: start(LEARNER),
+            to_learner: VecDeque::new(),
+            snapshot_ticks,
+            snapshots_to_lose,
+            snapshot_count: 0,
+        };
+        for _ in 0..40 {
+            settle(&mut pair.leader);
+            pair.append();
+        }
+        settle(&mut pair.leader);
+        pair
+    }
+
+    fn append(&mut self) {
+        let records = vec![NodeRecord::ControllerElected(NodeId(1)).into()];
+        self.leader
+            .append(Change { id: 0, records }.encode())
+            .unwrap();
+    }
+
+    /// The metadata changes at every tick.
+    fn run(&mut self, ticks: u64) {
+        for _ in 0..ticks {
+            self.leader.tick();
+            self.learner.tick();
+            if self.leader.may_append() {
+                self.append();
+            }
+            let now = self.leader.tick_count;
+            for message in settle(&mut self.leader) {
+                let is_snapshot = matches!(message.kind, RaftKind::Snapshot(_));
+                self.snapshot_count += usize::from(is_snapshot);
+                if !is_snapshot {
+                    self.to_learner.push_back((now, message));
+                } else if self.snapshot_count > self.snapshots_to_lose {
+                    self.to_learner
+                        .push_back((now + self.snapshot_ticks, message));
+                }
+            }
+            while self.to_learner.front().is_some_and(|(due, _)| *due <= now) {
+                let (_, message) = self.to_learner.pop_front().unwrap();
+                self.learner.receive(LEADER, message).unwrap();
+            }
+            for message in settle(&mut self.learner) {
+                self.leader.receive(LEARNER, message).unwrap();
+            }
+        }
+    }
+
+    fn assert_caught_up(&self) {
+        let lag = self.leader.last_index() - self.learner.image().version().0;
+        assert!(
+            lag <= 3,
+            "{lag} entries behind after {} snapshots",
+            self.snapshot_count
+        );
+    }
+}
+
+#[test]
+fn a_slow_snapshot_is_sent_once_although_the_log_is_compacted_meanwhile() {
+    for snapshot_ticks in [1, 59, 61, 400] {
+        let mut pair = Pair::new(snapshot_ticks, 0);
+        pair.run(snapshot_ticks + 100);
+        pair.assert_caught_up();
+        assert_eq!(pair.snapshot_count, 1);
+    }
+}
+
+#[test]
+fn a_lost_snapshot_is_sent_again() {
+    let mut pair = Pair::new(1, 2);
+    pair.run(200);
+    pair.assert_caught_up();
+    assert_eq!(pair.snapshot_count, 3);
+}
+
+#[test]
+fn a_snapshot_that_is_dropped_while_a_save_is_in_flight_is_sent_again() {
+    let mut pair = Pair::new(1, 0);
+    (0..HEARTBEAT_TICKS).for_each(|_| pair.leader.tick());
+    for heartbeat in settle(&mut pair.leader) {
+        pair.learner.receive(LEADER, heartbeat).unwrap();
+    }
+    pair.append();
+    assert!(pair.leader.advance().unwrap().is_some());
+    let mut filler = Message::default();
+    filler.set_msg_type(MessageType::MsgAppendResponse);
+    pair.leader.node.raft.msgs.resize(WAITING_MAX, filler);
+    for response in settle(&mut pair.learner) {
+        pair.leader.receive(LEARNER, response).unwrap();
+    }
+    let has_snapshot = |leader: &Quorum| {
+        let mut waiting = leader.node.raft.msgs.iter();
+        waiting.any(|message| message.msg_type == MessageType::MsgSnapshot)
+    };
+    assert!(has_snapshot(&pair.leader));
+    pair.leader.advance().unwrap();
+    assert!(!has_snapshot(&pair.leader));
+    pair.leader.node.raft.msgs.clear();
+    pair.run(20);
+    pair.assert_caught_up();
+}

@@ -168,6 +168,11 @@ impl ControllerExecutor {
     }
 
     fn act(self: &Rc<Self>, action: Action, now: Monotonic) {
+        if let Action::Publish(image) = &action {
+            let brokers = image.nodes().brokers();
+            let shard_count = brokers.map(|broker| usize::from(broker.shard_count)).sum();
+            self.network.borrow().set_cluster_shard_count(shard_count);
+        }
         match (action, self.publisher.get()) {
             (Action::Send(to, message), _) => self.network.borrow_mut().send(to, &message, now),
             (Action::Save(save, image), _) => {

@@ -33,8 +33,10 @@ pub(super) struct Acceptor {
     connections: RefCell<BTreeMap<u64, Open>>,
     unfinished_bytes: Cell<usize>,
     shards: RefCell<Vec<ForeignSender<ShardStream>>>,
-    /// For the connections that were passed on to shards: `connections_max` for each shard. One more is refused.
+    /// For the connections that were passed on to shards. One more than `streams_max` is refused.
     shard_streams: DescriptorShare,
+    /// Of all registered brokers together.
+    cluster_shard_count: Cell<usize>,
 }
 
 struct Open {
@@ -52,11 +54,22 @@ impl Acceptor {
             unfinished_bytes: Cell::new(0),
             shards: RefCell::default(),
             shard_streams: DescriptorShare::new(usize::MAX),
+            cluster_shard_count: Cell::new(0),
         })
     }
 
     pub fn set_shards(&self, shards: Vec<ForeignSender<ShardStream>>) {
         self.shards.replace(shards);
+    }
+
+    pub fn set_cluster_shard_count(&self, count: usize) {
+        self.cluster_shard_count.set(count);
+    }
+
+    /// Every shard of the cluster may follow every local shard, and may reconnect before its previous connection is seen to be closed.
+    /// `connections_max` more per shard are for brokers whose registration has not arrived here yet.
+    fn streams_max(&self) -> usize {
+        self.shards.borrow().len() * (2 * self.cluster_shard_count.get() + self.connections_max)
     }
 
     /// Runs as long as the executor does.
@@ -104,8 +117,7 @@ impl Acceptor {
                 from,
             }) => {
                 let lane = self.shards.borrow().get(usize::from(shard)).cloned();
-                let streams_max = self.shards.borrow().len() * self.connections_max;
-                if let Some((lane, place)) = lane.zip(self.shard_streams.take(streams_max)) {
+                if let Some((lane, place)) = lane.zip(self.shard_streams.take(self.streams_max())) {
                     self.connections.borrow_mut().remove(&number);
                     if let Ok(socket) = reader.release(writer) {
                         // Where the lane is full the connection is closed, and the peer comes again.

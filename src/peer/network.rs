@@ -69,6 +69,11 @@ impl PeerNetwork {
         self.acceptor.set_shards(shards);
     }
 
+    /// The shards of all registered brokers. The limit on connections from followers grows with it.
+    pub fn set_cluster_shard_count(&self, count: usize) {
+        self.acceptor.set_cluster_shard_count(count);
+    }
+
     /// A node that has got a cluster says hello anew.
     pub fn set_identity(&mut self, identity: &Identity) {
         if self.local.identity().cluster != identity.cluster {
@@ -97,5 +102,68 @@ impl PeerNetwork {
     pub fn close_unused(&mut self, now: Monotonic) {
         self.links
             .retain(|_, it| now.since(it.used_at) < UNUSED_MAX);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::io::mesh::foreign_lane;
+    use crate::io::net::bind;
+    use crate::io::simulation::run_alone;
+    use crate::metadata::{ClusterId, DirectoryId};
+    use crate::metrics::MetricsRegistry;
+    use crate::model::{BrokerEpoch, NodeId, ShardId};
+    use crate::peer::StreamEnd;
+
+    #[test]
+    fn a_shard_accepts_a_connection_from_every_shard_of_a_large_cluster_but_not_without_limit() {
+        const CONNECTIONS_MAX: usize = 128;
+        const CLUSTER_SHARD_COUNT: usize = 192;
+        run_alone(async |_| {
+            let listener = bind(([127, 0, 0, 1], 9093).into(), 1).unwrap().remove(0);
+            let identity = |node| Identity {
+                cluster: Some(ClusterId::from_bits(1)),
+                node: NodeId(node),
+                directory: DirectoryId(node as u128),
+                incarnation: node as u128,
+                last_epoch: BrokerEpoch(0),
+                epoch: None,
+                address: HostPort::parse("node.example:9093").unwrap(),
+                may_vote: false,
+            };
+            let refusals = RefusalCounts::default();
+            let network = PeerNetwork::start(
+                identity(1),
+                Some(listener),
+                CONNECTIONS_MAX,
+                refusals.clone(),
+                |_| {},
+            );
+            let (lane, mut streams) = foreign_lane(1);
+            network.set_shards(vec![lane]);
+            network.set_cluster_shard_count(CLUSTER_SHARD_COUNT);
+            let metrics = MetricsRegistry::new(1).shard(ShardId(0));
+            let shard_metrics = metrics.clone();
+            let _shard = executor::spawn_local(async move {
+                let mut served = Vec::new();
+                while let Some(stream) = streams.recv().await {
+                    let (metrics, refusals) = (shard_metrics.clone(), refusals.clone());
+                    served.push(executor::spawn_local(async move {
+                        let hold = async |_, _flow| std::future::pending::<StreamEnd>().await;
+                        stream.serve(&metrics, &refusals, hold).await;
+                    }));
+                }
+            });
+            let address = HostPort::parse("127.0.0.1:9093").unwrap();
+            let mut flows = Vec::new();
+            while let Ok(flow) =
+                ShardStream::connect(identity(2), address.clone(), ShardId(0), &metrics).await
+            {
+                flows.push(flow);
+                assert!(flows.len() < 1_000);
+            }
+            assert_eq!(flows.len(), 2 * CLUSTER_SHARD_COUNT + CONNECTIONS_MAX);
+        });
     }
 }

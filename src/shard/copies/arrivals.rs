@@ -24,8 +24,16 @@ const TOGETHER_BYTES_MAX: usize = 256 * 1024;
 /// Receive buffers that a connection keeps for reuse.
 const FREE_BUFFERS_BYTES: usize = 512 * 1024;
 
+/// A run is one batch of any size, or batches of up to 1 MiB together with an empty batch for each gap between them.
+const RUN_OVERHEAD_BYTES: usize = 4 * 1024 * 1024;
+
+/// The default of `socket.request.max.bytes`. A follower with a lower value still replicates what leaders accept by default.
+const BATCH_BYTES_ALWAYS_ACCEPTED: usize = 100 * 1024 * 1024;
+
 pub struct Arrivals {
     inflow: Inflow,
+    /// A run is held in memory until it is complete. A leader that announces a larger one is disconnected.
+    run_bytes_max: usize,
     buffers: RecvPool,
     chunks: ChunkPool,
     /// What is still to be taken after the last message.
@@ -55,9 +63,12 @@ impl Announced {
 }
 
 impl Arrivals {
-    pub fn new(inflow: Inflow, chunks: &ChunkPool) -> Self {
+    /// `request_bytes_max` bounds a batch. A topic's `max.message.bytes` does not: it may have been lowered since the batch was written.
+    pub fn new(inflow: Inflow, chunks: &ChunkPool, request_bytes_max: usize) -> Self {
+        let batch_bytes_max = request_bytes_max.max(BATCH_BYTES_ALWAYS_ACCEPTED);
         Self {
             inflow,
+            run_bytes_max: (batch_bytes_max + RUN_OVERHEAD_BYTES).min(i32::MAX as usize),
             buffers: RecvPool::new(FREE_BUFFERS_BYTES),
             chunks: chunks.clone(),
             announced: VecDeque::new(),
@@ -84,7 +95,18 @@ impl Arrivals {
             }),
             _ => None,
         });
-        self.announced.extend(announced);
+        for item in announced {
+            if item.run_bytes > self.run_bytes_max {
+                tracing::error!(
+                    partition = %item.ticket.partition,
+                    run_bytes = item.run_bytes,
+                    limit_bytes = self.run_bytes_max,
+                    "the leader announced more batch bytes than this follower accepts at once; use the same socket.request.max.bytes on all brokers"
+                );
+                return Err(Refusal::Size(item.run_bytes as u64).into());
+            }
+            self.announced.push_back(item);
+        }
         Ok(delivery)
     }
 
@@ -176,7 +198,7 @@ mod tests {
     async fn taken_count(shard: &TestShard, items: &[(i32, u64, u32, u32)]) -> usize {
         let context = &shard.parts.context;
         let (mut outflow, inflow) = Flow::example(context.metrics()).await;
-        let mut arrivals = Arrivals::new(inflow, context.pool());
+        let mut arrivals = Arrivals::new(inflow, context.pool(), 1024);
         for (count, &(index, number, size_bytes, run_bytes)) in items.iter().enumerate() {
             let partition = TopicPartition {
                 topic: TopicId::ZERO,
@@ -204,7 +226,10 @@ mod tests {
                     .await
                     .is_ok()
             );
-            assert!(arrivals.delivery().await.is_ok());
+            if let Err(end) = arrivals.delivery().await {
+                assert!(matches!(end, StreamEnd::Refused(Refusal::Size(_))));
+                return count;
+            }
             let check = RunCheck::new(Offset::ZERO, leader_epoch..=leader_epoch);
             if let Err(end) = arrivals.batches(check, FilePosition::ZERO).await {
                 assert!(matches!(end, StreamEnd::Refused(_)));
@@ -229,6 +254,15 @@ mod tests {
                 assert_eq!(taken_count(&shard, &[first, next]).await, 1, "{next:?}");
             }
             assert_eq!(taken_count(&shard, &[(0, 1, 301, 300)]).await, 0);
+        });
+    }
+
+    #[test]
+    fn a_run_larger_than_any_batch_is_refused_before_its_bytes_are_read() {
+        TestShard::run(async |shard| {
+            for (run_bytes, count) in [(100 << 20, 1), (105 << 20, 0), (u32::MAX, 0)] {
+                assert_eq!(taken_count(&shard, &[(0, 1, 100, run_bytes)]).await, count);
+            }
         });
     }
 }

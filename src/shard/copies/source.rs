@@ -273,7 +273,8 @@ impl Source {
     }
 
     async fn receive(self: Rc<Self>, inflow: Inflow) -> UntilEnd {
-        let mut arrivals = Arrivals::new(inflow, self.context.pool());
+        let request_bytes_max = self.context.config().request_max_bytes;
+        let mut arrivals = Arrivals::new(inflow, self.context.pool(), request_bytes_max);
         loop {
             let delivery = arrivals.delivery().await?;
             for &(ticket, item) in &delivery {

@@ -237,7 +237,7 @@ mod tests {
                 ResponseError::InvalidConfig,
             ),
             (
-                topic("a").with_configs(vec![config("compression.type", "zstd")]),
+                topic("a").with_configs(vec![config("compression.type", "brotli")]),
                 ResponseError::InvalidConfig,
             ),
             (

@@ -240,7 +240,9 @@ fn of_batch(invalid: &InvalidBatch) -> ResponseError {
         | InvalidBatch::Crc { .. }
         | InvalidBatch::Inflate(_)
         | InvalidBatch::BytesBehindStream { .. } => ResponseError::CorruptMessage,
+        InvalidBatch::Recompress(_) => ResponseError::UnknownServerError,
         InvalidBatch::TooLarge { .. }
+        | InvalidBatch::TooLargeRecompressed { .. }
         | InvalidBatch::InflatesTooLarge { .. }
         | InvalidBatch::InflatingTakesTooMuch { .. } => ResponseError::MessageTooLarge,
         InvalidBatch::Codec(_) => ResponseError::UnsupportedCompressionType,

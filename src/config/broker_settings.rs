@@ -3,7 +3,9 @@ use super::cluster::{ProcessRoles, parse_voters};
 use super::cores;
 use super::listener;
 use super::setting::{Setting, Synonym, Unit};
-use super::topic_settings::{INFLATION_BOUND, NO_RECOMPRESSION};
+use super::topic_settings::{
+    COMPRESSION_TYPES, GZIP_LEVELS, INFLATION_BOUND, LZ4_LEVELS, ZSTD_LEVELS,
+};
 use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 
 /// The settings of a broker: those that this broker honours, under Kafka's names where Kafka has one. The defaults are Kafka's
@@ -33,20 +35,20 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .doc("How long a broker may be silent before the controller fences it. Kafka's default is 9000."),
     Setting::int("compression.gzip.level", "-1")
-        .fixed(NO_RECOMPRESSION)
+        .check(GZIP_LEVELS)
         .online()
         .doc("The default of the topics' compression.gzip.level."),
     Setting::int("compression.lz4.level", "9")
-        .fixed(NO_RECOMPRESSION)
+        .check(LZ4_LEVELS)
         .online()
         .doc("The default of the topics' compression.lz4.level."),
     Setting::string("compression.type", "producer")
         .high()
-        .fixed(NO_RECOMPRESSION)
+        .check(COMPRESSION_TYPES)
         .online()
         .doc("The default of the topics' compression.type."),
     Setting::int("compression.zstd.level", "3")
-        .fixed(NO_RECOMPRESSION)
+        .check(ZSTD_LEVELS)
         .online()
         .doc("The default of the topics' compression.zstd.level."),
     Setting::long("connections.max.idle.ms", "600000")
@@ -258,6 +260,17 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1)
         .unit(Unit::Hours)
         .doc("The default of log.roll.ms, in hours."),
+    Setting::int("log.roll.jitter.hours", "0")
+        .at_least(0)
+        .unit(Unit::Hours)
+        .doc("The default of log.roll.jitter.ms, in hours."),
+    Setting::long("log.roll.jitter.ms", "")
+        .unset()
+        .at_least(0)
+        .ms()
+        .online()
+        .synonyms(&[Synonym::in_hours("log.roll.jitter.hours")])
+        .doc("The default of the topics' segment.jitter.ms. Unset: log.roll.jitter.hours."),
     Setting::long("log.roll.ms", "")
         .unset()
         .high()
@@ -359,7 +372,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1)
         .ms()
         .online()
-        .doc("How long a partition remembers the batches of an idempotent producer that has gone silent."),
+        .doc("How long a partition remembers an idempotent producer, counted from the timestamp of its last batch."),
     Setting::long("replica.lag.time.max.ms", "30000")
         .high()
         .at_least(1000)

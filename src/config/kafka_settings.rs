@@ -69,7 +69,6 @@ const KAFKA_SETTINGS: &[(&str, Meaning)] = &[
     ("log.initial.task.delay.ms", NoEffect),
     ("log.local.", NoEffect),
     ("log.remote.", NoEffect),
-    ("log.roll.jitter.", NoEffect),
     ("max.connection.creation.rate", NoEffect),
     ("max.connections.per.ip", NoEffect),
     ("max.connections.per.ip.overrides", NoEffect),

@@ -40,5 +40,5 @@ pub use overrides::Overrides;
 pub use properties::parse_properties;
 pub use replication::ReplicationConfig;
 pub use setting::{Importance, Setting, Unit, Update, ValueType};
-pub use topic::{CleanupPolicy, RecordValidation, TimestampType, TopicConfig};
+pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};
 pub use topic_settings::TOPIC_SETTINGS;

@@ -10,6 +10,18 @@ pub struct CleanupPolicy {
     pub compact: bool,
 }
 
+/// The codec in which a topic stores its batches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CompressionType {
+    /// Whichever the producer used.
+    Producer,
+    Uncompressed,
+    Gzip,
+    Snappy,
+    Lz4,
+    Zstd,
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TimestampType {
     CreateTime,
@@ -28,6 +40,10 @@ pub enum RecordValidation {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct TopicConfig {
     pub cleanup_policy: CleanupPolicy,
+    pub compression_gzip_level: i32,
+    pub compression_lz4_level: i32,
+    pub compression_type: CompressionType,
+    pub compression_zstd_level: i32,
     pub delete_retention_ms: u64,
     pub file_delete_delay_ms: u64,
     /// `flush.messages`: fdatasync after this many records.
@@ -50,6 +66,7 @@ pub struct TopicConfig {
     pub retention_ms: Option<u64>,
     pub segment_bytes: u64,
     pub segment_index_bytes: u64,
+    pub segment_jitter_ms: u64,
     pub segment_ms: u64,
     pub unclean_leader_election: bool,
 }
@@ -98,6 +115,19 @@ impl TopicConfig {
                     compact: has("compact"),
                 };
             }
+            "compression.gzip.level" => self.compression_gzip_level = parse_int(raw)?,
+            "compression.lz4.level" => self.compression_lz4_level = parse_int(raw)?,
+            "compression.type" => {
+                self.compression_type = match raw {
+                    "uncompressed" => CompressionType::Uncompressed,
+                    "gzip" => CompressionType::Gzip,
+                    "snappy" => CompressionType::Snappy,
+                    "lz4" => CompressionType::Lz4,
+                    "zstd" => CompressionType::Zstd,
+                    _ => CompressionType::Producer,
+                };
+            }
+            "compression.zstd.level" => self.compression_zstd_level = parse_int(raw)?,
             "corelog.record.validation" => {
                 self.record_validation = match raw {
                     "header" => RecordValidation::Header,
@@ -130,6 +160,7 @@ impl TopicConfig {
             "retention.ms" => self.retention_ms = limit(raw)?,
             "segment.bytes" => self.segment_bytes = unsigned(raw)?,
             "segment.index.bytes" => self.segment_index_bytes = unsigned(raw)?,
+            "segment.jitter.ms" => self.segment_jitter_ms = unsigned(raw)?,
             "unclean.leader.election.enable" => self.unclean_leader_election = parse_boolean(raw)?,
             "segment.ms" => self.segment_ms = unsigned(raw)?,
             _ => {}
@@ -146,6 +177,10 @@ impl Default for TopicConfig {
                 delete: true,
                 compact: false,
             },
+            compression_gzip_level: 0,
+            compression_lz4_level: 0,
+            compression_type: CompressionType::Producer,
+            compression_zstd_level: 0,
             delete_retention_ms: 0,
             file_delete_delay_ms: 0,
             flush_message_count: 0,
@@ -164,6 +199,7 @@ impl Default for TopicConfig {
             retention_ms: None,
             segment_bytes: 0,
             segment_index_bytes: 0,
+            segment_jitter_ms: 0,
             segment_ms: 0,
             unclean_leader_election: false,
         };
@@ -241,6 +277,10 @@ mod tests {
             }
             let other = match setting.name {
                 "cleanup.policy" => "compact",
+                "compression.gzip.level" | "compression.lz4.level" | "compression.zstd.level" => {
+                    "5"
+                }
+                "compression.type" => "zstd",
                 "corelog.record.validation" => "header",
                 "message.timestamp.type" => "LogAppendTime",
                 "min.cleanable.dirty.ratio" => "0.75",
@@ -300,7 +340,6 @@ mod tests {
     #[test]
     fn what_the_broker_does_not_do_is_refused_with_the_reason() {
         let refused = [
-            ("compression.type", "zstd"),
             ("remote.storage.enable", "true"),
             ("preallocate", "true"),
             ("local.retention.ms", "1000"),
@@ -313,7 +352,36 @@ mod tests {
                 "{error}"
             );
         }
-        assert!(overridden(&[("compression.type", "producer")]).is_ok());
+    }
+
+    #[test]
+    fn compression_and_jitter_accept_the_values_that_kafka_accepts() {
+        for (name, accepted, refused) in [
+            (
+                "compression.type",
+                &["uncompressed", "snappy"],
+                &["none", "GZIP", ""],
+            ),
+            ("compression.gzip.level", &["-1", "9"], &["0", "10", "-2"]),
+            ("compression.lz4.level", &["1", "17"], &["0", "18", "x"]),
+            (
+                "compression.zstd.level",
+                &["-131072", "22"],
+                &["-131073", "23", ""],
+            ),
+            (
+                "segment.jitter.ms",
+                &["0", "9223372036854775807"],
+                &["-1", "1.5", ""],
+            ),
+        ] {
+            for value in accepted {
+                assert!(overridden(&[(name, value)]).is_ok(), "{name}={value}");
+            }
+            for value in refused {
+                assert!(overridden(&[(name, value)]).is_err(), "{name}={value}");
+            }
+        }
     }
 
     #[test]

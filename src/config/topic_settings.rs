@@ -1,7 +1,15 @@
-use super::check::Check;
+use super::check::{Check, parse_int};
 use super::setting::{Setting, Synonym};
 
-pub(super) const NO_RECOMPRESSION: &str = "a batch is stored as its producer compressed it";
+pub(super) const COMPRESSION_TYPES: Check =
+    Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
+pub(super) const GZIP_LEVELS: Check = Check::Form(|raw| match parse_int(raw)? {
+    -1 | 1..=9 => Ok(()),
+    _ => Err("must be from 1 to 9, or -1 for the default".into()),
+});
+pub(super) const LZ4_LEVELS: Check = Check::Between(1, 17);
+pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
+
 pub(super) const INFLATION_BOUND: &str = "the bound is the same for all topics";
 const NO_TIERS: &str = "there is no remote storage";
 const NO_THROTTLE: &str = "a copy that refills gives way to producers by itself";
@@ -17,28 +25,31 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
              key, so records without a key are refused; both do both; an empty list keeps everything.",
         ),
     topic(Setting::int("compression.gzip.level", "-1"))
-        .fixed(NO_RECOMPRESSION)
+        .check(GZIP_LEVELS)
         .synonyms(&[Synonym::of("compression.gzip.level")])
-        .doc("The level at which gzip would compress if compression.type were gzip."),
+        .doc("The level at which the broker recompresses with compression.type=gzip: 1 to 9, or -1 for the default of the codec."),
     topic(Setting::int("compression.lz4.level", "9"))
-        .fixed(NO_RECOMPRESSION)
+        .check(LZ4_LEVELS)
         .synonyms(&[Synonym::of("compression.lz4.level")])
-        .doc("The level at which lz4 would compress if compression.type were lz4."),
+        .doc("The level at which the broker recompresses with compression.type=lz4: 1 to 17. As in Kafka, 9 selects the fast compressor."),
     topic(Setting::string("compression.type", "producer"))
-        .fixed(NO_RECOMPRESSION)
+        .check(COMPRESSION_TYPES)
         .synonyms(&[Synonym::of("compression.type")])
-        .doc("The compression of stored batches: producer keeps what the producer chose."),
+        .doc(
+            "The codec of stored batches: gzip, snappy, lz4, zstd or uncompressed. The leader recompresses a batch only if its producer used \
+             another codec. With producer every batch is stored as it was sent.",
+        ),
     topic(Setting::int("compression.zstd.level", "3"))
-        .fixed(NO_RECOMPRESSION)
+        .check(ZSTD_LEVELS)
         .synonyms(&[Synonym::of("compression.zstd.level")])
-        .doc("The level at which zstd would compress if compression.type were zstd."),
+        .doc("The level at which the broker recompresses with compression.type=zstd: -131072 to 22."),
     topic(Setting::string("corelog.record.validation", "full"))
         .check(Check::OneOf(&["full", "header"]))
         .synonyms(&[Synonym::of("corelog.record.validation")])
         .doc(
             "Whether the records of a compressed batch are looked at before it is taken (full), which costs the CPU time of inflating them, or \
-             only its header (header), so that a broken batch is found by the consumers. Batches that are not compressed, and those of compacted \
-             topics, are always looked at. Kafka has no such setting.",
+             only its header (header), so that a broken batch is found by the consumers. Batches that are not compressed, those that the broker \
+             recompresses, and those of compacted topics are always looked at. Kafka has no such setting.",
         ),
     topic(Setting::long("delete.retention.ms", "86400000"))
         .at_least(0)
@@ -108,7 +119,7 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         .at_least(0)
         .bytes()
         .synonyms(&[Synonym::of("message.max.bytes")])
-        .doc("The largest record batch, as compressed by its producer."),
+        .doc("The largest record batch, both as its producer sent it and after the broker has recompressed it."),
     topic(Setting::long("message.timestamp.after.max.ms", "3600000"))
         .at_least(0)
         .ms()
@@ -186,8 +197,9 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
         .synonyms(&[Synonym::of("log.index.size.max.bytes")])
         .doc("The largest offset index; a segment whose index is full is sealed."),
     topic(Setting::long("segment.jitter.ms", "0"))
+        .at_least(0)
         .ms()
-        .fixed("segments are sealed at their own age, which differs by itself")
+        .synonyms(&[Synonym::of("log.roll.jitter.ms"), Synonym::in_hours("log.roll.jitter.hours")])
         .doc("The longest time, drawn at random, by which segments are sealed earlier than segment.ms says."),
     topic(Setting::long("segment.ms", "604800000"))
         .at_least(1)

@@ -18,7 +18,7 @@ use super::view::{ClusterView, ClusterWatch};
 use crate::config::{BrokerConfig, HostPort};
 use crate::io::clock::Monotonic;
 use crate::io::random;
-use crate::metadata::MetadataImage;
+use crate::metadata::{MetadataImage, Registration};
 use crate::model::BrokerEpoch;
 use crate::peer::{
     Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
@@ -66,7 +66,7 @@ impl Controller {
             cluster: image.as_ref().map(MetadataImage::cluster_id),
             node: config.node_id,
             directory: saved.state.directory,
-            incarnation: random::uuid().as_u128(),
+            incarnation: Registration::new_incarnation(random::uuid().as_u128()),
             last_epoch: saved.state.epoch,
             epoch: None,
             address: config.cluster.advertised_peer_listener.clone(),

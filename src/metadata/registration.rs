@@ -48,7 +48,21 @@ pub enum Ending {
     NewDirectory,
 }
 
+/// Where a UUID has its version (RFC 9562).
+const UUID_VERSION_SHIFT: u32 = 76;
+
 impl Registration {
+    /// An incarnation of this release. The layout has no field for what a broker supports, and earlier releases draw a version 4 UUID
+    /// that nobody looks into, so this release identifies itself by version 8, the one for custom formats.
+    pub fn new_incarnation(random: u128) -> u128 {
+        random & !(0xf << UUID_VERSION_SHIFT) | 8 << UUID_VERSION_SHIFT
+    }
+
+    /// Whether the broker runs a release without `compression.type` and `segment.jitter.ms`.
+    pub fn predates_recompression(&self) -> bool {
+        self.incarnation >> UUID_VERSION_SHIFT & 0xf == 4
+    }
+
     pub fn listener(&self, name: &str) -> Option<&HostPort> {
         self.listeners
             .iter()

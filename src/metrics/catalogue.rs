@@ -56,6 +56,7 @@ catalogue! {
         GroupRebalances => ("group_rebalances", "Generations that consumer groups have begun"),
         GroupRecordsSkipped => ("group_records_skipped", "Damaged or unreadable records of the topic of committed offsets that loading skipped"),
         ClockSteps => ("clock_steps", "Times that the wall clock was seen to jump, ahead or back"),
+        BatchesRecompressed => ("batches_recompressed", "Produced batches that were converted to the compression.type of their topic"),
         CleanerRuns => ("cleaner_runs", "Logs that were compacted up to their first uncleanable offset"),
         CleanerFailures => ("cleaner_failures", "Compactions that failed; their logs stay as they were and are tried again"),
         CleanerReadBytes => ("cleaner_read_bytes", "Bytes that compaction read from segments"),

@@ -78,7 +78,8 @@ pub const SLOW_CHECKS_PER_SHARD_MAX: usize = 2;
 pub const CLEANED_BATCH_WINDOWS: usize = 4;
 
 /// What everything that inflates in one shard holds at the most, in windows: checks and lookups as above, and the one compaction at a time
-/// with its window, its largest record and what it keeps.
+/// with its window, its largest record and what it keeps. A recompression holds two, its decoder and its encoder; the third windows of
+/// the checks cover what recompression has added to batches that are not written yet, which is at most one window in all.
 pub const INFLATE_WINDOWS_PER_SHARD: usize =
     3 * SLOW_CHECKS_PER_SHARD_MAX + 2 + CLEANED_BATCH_WINDOWS;
 

@@ -32,6 +32,11 @@ impl Follower {
         self.leader_high_watermark.is_some()
     }
 
+    /// Whether the leader had committed `offset` before sending it, so that receiving it is catch-up.
+    pub(super) fn is_committed(&self, offset: Offset) -> bool {
+        self.leader_high_watermark.is_some_and(|end| offset < end)
+    }
+
     pub(super) fn hear(&mut self, high_watermark: Offset) {
         self.leader_high_watermark = Some(high_watermark);
     }

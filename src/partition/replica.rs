@@ -260,13 +260,15 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         now: TimestampMs,
         now_ns: u64,
     ) -> Result<(), CopiedRun> {
-        assert!(self.follower().is_some(), "only a follower copies");
+        let follower = self.follower().expect("only a follower copies");
         if self.log.admission(run.extent(), now) != Admission::Now {
             return Err(run);
         }
         self.log.append_copied(run, now, |header, end| {
             self.confirmed_end.on_appended(end);
-            if let Some(producer) = ProducerBatch::of(header) {
+            if follower.is_committed(header.base_offset) {
+                self.producers.record_replayed(header, now_ns);
+            } else if let Some(producer) = ProducerBatch::of(header) {
                 self.producers.record(
                     &producer,
                     header.base_offset,

@@ -52,6 +52,79 @@ impl Codec {
     }
 }
 
+/// The level with which Kafka's lz4 uses the fast compressor. Every other level selects the high-compression one.
+const LZ4_FAST_LEVEL: i32 = 9;
+
+/// The lowest level at which the lz4 library uses its high-compression compressor.
+const LZ4_HIGH_LEVEL_MIN: i32 = 3;
+
+/// Above this level a full zstd block of 128 KiB takes tens of milliseconds, so blocks are ended early.
+const ZSTD_FAST_LEVEL_MAX: i32 = 9;
+
+/// A zstd encoder takes up to this many times its window: the window, and two tables of 8 bytes per byte of it.
+const ZSTD_MEMORY_PER_WINDOW: usize = 17;
+
+/// 64 KiB to 2 MiB. Every broker has the memory to decompress with the larger window.
+const ZSTD_WINDOW_LOGS: (u32, u32) = (16, 21);
+
+/// A codec with its level, as Kafka's `compression.*.level` configs count it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Compression {
+    None,
+    Gzip { level: i32 },
+    Snappy,
+    Lz4 { level: i32 },
+    Zstd { level: i32 },
+}
+
+impl Compression {
+    /// At the default level.
+    pub fn of(codec: Codec) -> Self {
+        match codec {
+            Codec::None => Self::None,
+            Codec::Gzip => Self::Gzip { level: -1 },
+            Codec::Snappy => Self::Snappy,
+            Codec::Lz4 => Self::Lz4 {
+                level: LZ4_FAST_LEVEL,
+            },
+            Codec::Zstd => Self::Zstd {
+                level: zstd::DEFAULT_COMPRESSION_LEVEL,
+            },
+        }
+    }
+
+    pub fn codec(self) -> Codec {
+        match self {
+            Self::None => Codec::None,
+            Self::Gzip { .. } => Codec::Gzip,
+            Self::Snappy => Codec::Snappy,
+            Self::Lz4 { .. } => Codec::Lz4,
+            Self::Zstd { .. } => Codec::Zstd,
+        }
+    }
+
+    /// How much to compress before other tasks get their turn.
+    pub fn step_bytes(self) -> usize {
+        if self.is_slow_zstd() {
+            16 * 1024
+        } else {
+            32 * 1024
+        }
+    }
+
+    /// The most that `input_bytes` can become. Snappy has the worst bound: a sixth more, and some bytes per block.
+    pub fn output_bytes_max(self, input_bytes: usize) -> usize {
+        match self {
+            Self::None => input_bytes,
+            _ => input_bytes + input_bytes / 5 + 128,
+        }
+    }
+
+    fn is_slow_zstd(self) -> bool {
+        matches!(self, Self::Zstd { level } if level > ZSTD_FAST_LEVEL_MAX)
+    }
+}
+
 /// Compresses piece by piece, as [`Codec::compress`] does at once.
 pub struct Compressor(Encoder);
 
@@ -65,21 +138,68 @@ enum Encoder {
 
 impl Compressor {
     pub fn new(codec: Codec) -> io::Result<Self> {
-        let out = Vec::new();
-        Ok(Self(match codec {
-            Codec::None => Encoder::None(out),
-            Codec::Gzip => Encoder::Gzip(flate2::write::GzEncoder::new(
-                out,
-                flate2::Compression::default(),
-            )),
-            Codec::Snappy => Encoder::Snappy(Box::new(FramedSnappy::new())),
-            Codec::Lz4 => Encoder::Lz4(
-                lz4::EncoderBuilder::new()
-                    .block_mode(lz4::BlockMode::Independent)
-                    .build(out)?,
-            ),
-            Codec::Zstd => Encoder::Zstd(zstd::Encoder::new(out, zstd::DEFAULT_COMPRESSION_LEVEL)?),
+        Self::appending_to(Vec::new(), Compression::of(codec))
+    }
+
+    /// For exactly `input_bytes`, whose compressed form is appended to `out`. Unbounded, zstd's highest levels take hundreds of MiB.
+    pub fn bounded(
+        out: Vec<u8>,
+        compression: Compression,
+        input_bytes: usize,
+        memory_bytes_max: usize,
+    ) -> io::Result<Self> {
+        let mut compressor = Self::appending_to(out, compression)?;
+        if let Encoder::Zstd(encoder) = &mut compressor.0 {
+            let window_log = (memory_bytes_max / ZSTD_MEMORY_PER_WINDOW).max(1).ilog2();
+            encoder.window_log(window_log.clamp(ZSTD_WINDOW_LOGS.0, ZSTD_WINDOW_LOGS.1))?;
+            // Only with a known size does zstd shrink its tables to the window.
+            encoder.set_pledged_src_size(Some(input_bytes as u64))?;
+        }
+        Ok(compressor)
+    }
+
+    fn appending_to(out: Vec<u8>, compression: Compression) -> io::Result<Self> {
+        Ok(Self(match compression {
+            Compression::None => Encoder::None(out),
+            Compression::Gzip { level } => {
+                let level = u32::try_from(level)
+                    .map_or(flate2::Compression::default(), flate2::Compression::new);
+                Encoder::Gzip(flate2::write::GzEncoder::new(out, level))
+            }
+            Compression::Snappy => Encoder::Snappy(Box::new(FramedSnappy::appending_to(out))),
+            Compression::Lz4 { level } => {
+                let level = match level {
+                    LZ4_FAST_LEVEL => 0,
+                    level => level.max(LZ4_HIGH_LEVEL_MIN),
+                };
+                Encoder::Lz4(
+                    lz4::EncoderBuilder::new()
+                        .block_mode(lz4::BlockMode::Independent)
+                        .level(level.unsigned_abs())
+                        .build(out)?,
+                )
+            }
+            Compression::Zstd { level } => Encoder::Zstd(zstd::Encoder::new(out, level)?),
         }))
+    }
+
+    /// What has been written so far; the codec may still hold a block.
+    pub fn output(&self) -> &[u8] {
+        match &self.0 {
+            Encoder::None(out) => out,
+            Encoder::Gzip(encoder) => encoder.get_ref(),
+            Encoder::Snappy(encoder) => encoder.output(),
+            Encoder::Lz4(encoder) => encoder.writer(),
+            Encoder::Zstd(encoder) => encoder.get_ref(),
+        }
+    }
+
+    /// Compresses now what a slow level would otherwise collect into one long step.
+    pub fn end_step(&mut self, compression: Compression) -> io::Result<()> {
+        match &mut self.0 {
+            Encoder::Zstd(encoder) if compression.is_slow_zstd() => encoder.flush(),
+            _ => Ok(()),
+        }
     }
 
     pub fn write(&mut self, piece: &[u8]) -> io::Result<()> {

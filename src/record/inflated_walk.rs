@@ -85,13 +85,14 @@ impl<'a> InflatedWalk<'a> {
         }
     }
 
-    /// To be called after everything was walked over: nothing may stand there that no consumer would see.
-    pub fn finish(mut self, record_count: i32) -> Result<(), InvalidBatch> {
+    /// To be called after everything was walked over: nothing may stand there that no consumer would see. Returns the decompressed size.
+    pub fn finish(mut self, record_count: i32) -> Result<usize, InvalidBatch> {
         if !self.inflater.is_at_end().map_err(refused)? {
             return Err(InvalidBatch::RecordsBehindLast { record_count });
         }
+        let inflated_bytes = self.inflater.inflated_bytes();
         match self.inflater.bytes_after_stream().map_err(refused)? {
-            0 => Ok(()),
+            0 => Ok(inflated_bytes),
             behind_bytes => Err(InvalidBatch::BytesBehindStream { behind_bytes }),
         }
     }
@@ -239,7 +240,7 @@ fn nullable(length: i32, left_bytes: usize) -> Option<usize> {
     }
 }
 
-fn refused(error: InflateError) -> InvalidBatch {
+pub(super) fn refused(error: InflateError) -> InvalidBatch {
     match error {
         InflateError::TooLarge {
             inflated_bytes_max, ..

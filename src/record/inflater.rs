@@ -144,6 +144,11 @@ impl<'a> Inflater<'a> {
         self.codec
     }
 
+    /// The decompressed size so far, consumed or not.
+    pub fn inflated_bytes(&self) -> usize {
+        self.inflated_bytes
+    }
+
     /// What was done so far, in bytes that are inflated: data in many small parts costs more than it gives.
     pub fn work_bytes(&self) -> usize {
         self.work_bytes

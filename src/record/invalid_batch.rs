@@ -113,6 +113,14 @@ pub enum InvalidBatch {
          and so does a lower compression level"
     )]
     InflatingTakesTooMuch { window_bytes_max: usize },
+    /// MESSAGE_TOO_LARGE
+    #[error(
+        "in the topic's compression.type the batch is larger than max.message.bytes, which is {batch_bytes_max}"
+    )]
+    TooLargeRecompressed { batch_bytes_max: usize },
+    /// UNKNOWN_SERVER_ERROR
+    #[error("the batch could not be recompressed: {0}")]
+    Recompress(String),
     /// CORRUPT_MESSAGE
     #[error("{behind_bytes} bytes stand behind the end of the compressed records")]
     BytesBehindStream { behind_bytes: usize },

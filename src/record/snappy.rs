@@ -23,8 +23,7 @@ pub struct FramedSnappy {
 }
 
 impl FramedSnappy {
-    pub fn new() -> Self {
-        let mut out = Vec::new();
+    pub fn appending_to(mut out: Vec<u8>) -> Self {
         out.extend_from_slice(XERIAL_MAGIC);
         out.extend_from_slice(&XERIAL_VERSION.to_be_bytes());
         out.extend_from_slice(&XERIAL_VERSION.to_be_bytes());
@@ -44,6 +43,10 @@ impl FramedSnappy {
             self.out.extend_from_slice(&length.to_be_bytes());
             self.out.extend_from_slice(&compressed);
         }
+    }
+
+    pub fn output(&self) -> &[u8] {
+        &self.out
     }
 
     pub fn finish(self) -> Vec<u8> {

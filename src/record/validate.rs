@@ -58,6 +58,16 @@ pub struct ValidBatch {
 }
 
 impl ValidBatch {
+    /// The same batch with its records in another codec, which `header` describes.
+    pub(super) fn recompressed(self, header: RecordBatchHeader, codec: Codec) -> Self {
+        Self {
+            header,
+            codec,
+            bytes: header.to_array(),
+            ..self
+        }
+    }
+
     pub fn size_bytes(&self) -> usize {
         self.header.size_bytes()
     }
@@ -153,6 +163,7 @@ pub struct Validation<'a> {
     stage: Stage<'a>,
     /// What was done of the work, but for what was inflated.
     done_bytes: usize,
+    plain_bytes: Option<usize>,
 }
 
 enum Stage<'a> {
@@ -194,7 +205,13 @@ impl<'a> Validation<'a> {
             header,
             stage,
             done_bytes: 0,
+            plain_bytes: None,
         })
+    }
+
+    /// The size of the records without compression, once the batch has passed. `None` if only its header was checked.
+    pub fn plain_bytes(&self) -> Option<usize> {
+        self.plain_bytes
     }
 
     /// Does the next `work_bytes` of the work, about, where a byte is one of the CRC or of what is inflated; gives the batch once it has passed.
@@ -218,7 +235,10 @@ impl<'a> Validation<'a> {
                     record_count: batch.header.record_count,
                     behind_bytes: rest.len(),
                 }),
-                Walked::Everything => Ok(Some(self.stamped(batch, checks.finish()?))),
+                Walked::Everything => {
+                    self.plain_bytes = Some(batch.size_bytes() - RECORD_BATCH_HEADER_BYTES);
+                    Ok(Some(self.stamped(batch, checks.finish()?)))
+                }
             },
             Stage::Inflated {
                 batch,
@@ -234,7 +254,7 @@ impl<'a> Validation<'a> {
                     Ok(None)
                 }
                 Walked::Everything => {
-                    walk.finish(checks.record_count())?;
+                    self.plain_bytes = Some(walk.finish(checks.record_count())?);
                     Ok(Some(self.stamped(batch, checks.finish()?)))
                 }
             },

@@ -21,6 +21,7 @@ use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
 use crate::shard::retention_clock::{ClockStep, RetentionClock};
 use crate::shard::router::Router;
+use crate::storage::producers::producer_state::Expiry;
 use crate::storage::reading::open_files::OpenFiles;
 use crate::storage::reading::read_ahead::ReadAhead;
 
@@ -242,6 +243,14 @@ impl ShardContext {
     pub(super) fn judging_time(&self) -> TimestampMs {
         self.watch_clock();
         self.retention_clock.borrow().judging()
+    }
+
+    pub(super) fn producer_expiry(&self) -> Expiry {
+        Expiry {
+            now: self.judging_time(),
+            now_ns: self.clock.monotonic().as_ns(),
+            after_ms: self.config().producer_id_expiration_ms,
+        }
     }
 
     /// What is written down now, to be judged by later.

@@ -17,6 +17,7 @@ pub mod context;
 mod copies;
 pub mod disk_guard;
 mod groups;
+mod growth_budget;
 mod hosted;
 mod housekeeping;
 mod lease;

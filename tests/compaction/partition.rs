@@ -290,6 +290,7 @@ impl OpenLog {
             roll: RollRules {
                 segment_bytes: SEGMENT_BYTES,
                 segment_ms: u64::MAX,
+                jitter_ms: 0,
                 index_entries_max: usize::MAX,
             },
             index_interval_bytes: RULES.index_interval_bytes,

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use super::upgrade_gate;
 use crate::config::{AlterOperation, AlterScope, Alteration, BrokerConfig, Overrides, alter};
 use crate::controller::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::controller::error::AlterConfigError;
@@ -35,6 +36,7 @@ fn plan_change(
                 .topic(name)
                 .ok_or_else(|| AlterConfigError::UnknownTopic(name.clone()))?;
             let changed = changed(
+                image,
                 AlterScope::Topic,
                 config,
                 &topic.overrides,
@@ -51,6 +53,7 @@ fn plan_change(
         }
         ConfigResource::Broker(node) => {
             let changed = changed(
+                image,
                 AlterScope::Broker,
                 config,
                 &image.broker_settings(Some(*node)),
@@ -65,6 +68,7 @@ fn plan_change(
         }
         ConfigResource::AllBrokers => {
             let changed = changed(
+                image,
                 AlterScope::Broker,
                 config,
                 &image.broker_settings(None),
@@ -82,6 +86,7 @@ fn plan_change(
 
 /// What is set after the change; `None` if that is what was set before.
 fn changed(
+    image: &MetadataImage,
     scope: AlterScope,
     config: &BrokerConfig,
     before: &Overrides,
@@ -101,6 +106,7 @@ fn changed(
             alter(scope, &Overrides::default(), &sets, config)?
         }
     };
+    upgrade_gate::check(image.nodes(), &after)?;
     Ok((after != *before).then(|| {
         after
             .iter()

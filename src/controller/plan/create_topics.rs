@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use super::placement::Placement;
+use super::upgrade_gate;
 use crate::config::{BrokerConfig, ConfigError, Overrides, check_topic_overrides};
 use crate::controller::command::{NewTopic, NewTopicLayout};
 use crate::controller::error::{CreateTopicError, LayoutError};
@@ -46,6 +47,7 @@ pub(super) fn plan(
         };
         let partitions = layout(config, default_factor, &topic.layout, &placement)?;
         let overrides = overrides(&topic.settings)?;
+        upgrade_gate::check(image.nodes(), &overrides)?;
         placement.count(&partitions);
         dotted.add(&topic.name);
         Ok(MetadataRecord::TopicCreated {

@@ -15,6 +15,7 @@ mod lone_planner;
 mod offsets_copies;
 mod placement;
 mod planner;
+mod upgrade_gate;
 
 #[cfg(test)]
 pub(crate) use lone_planner::LonePlanner;

@@ -7,6 +7,7 @@ use crate::model::api_key::PRODUCE;
 use crate::partition::leader::Acks;
 use crate::shard::command::{AppendReply, PartitionError};
 use crate::shard::context::ShardContext;
+use crate::shard::growth_budget::Growth;
 use crate::shard::reply_group::ReplySlot;
 
 /// One batch's place in its command, and what it will be answered.
@@ -20,6 +21,8 @@ pub struct AppendToken {
     confirm_at: Offset,
     /// It waits no longer for followers.
     deadline: Monotonic,
+    /// The memory that recompression has added to its batch, until the batch is appended.
+    growth: Option<Growth>,
 }
 
 impl AppendToken {
@@ -37,7 +40,16 @@ impl AppendToken {
             acks,
             confirm_at: Offset::ZERO,
             deadline,
+            growth: None,
         }
+    }
+
+    pub fn with_growth(self, growth: Option<Growth>) -> Self {
+        Self { growth, ..self }
+    }
+
+    pub fn take_growth(&mut self) -> Option<Growth> {
+        self.growth.take()
     }
 
     pub fn acks(&self) -> Acks {

@@ -275,6 +275,7 @@ pub(super) fn log_settings(config: &TopicConfig) -> LogSettings {
         roll: RollRules {
             segment_bytes: config.segment_bytes,
             segment_ms: config.roll_ms(),
+            jitter_ms: config.segment_jitter_ms,
             index_entries_max: config.segment_index_bytes as usize / OFFSET_INDEX_ENTRY_BYTES,
         },
         index_interval_bytes: config.index_interval_bytes,

@@ -231,7 +231,14 @@ impl Lookups {
 
     pub fn active_producers(&self, id: TopicPartition) -> ProducersReply {
         let partition = self.table.led(id)?;
-        Ok(partition.replica.borrow().producers().active_producers())
+        let (replica, expiry) = (partition.replica.borrow(), self.context.producer_expiry());
+        let mut active = replica.producers().active_producers();
+        active.retain(|producer| {
+            !replica
+                .producers()
+                .has_expired(producer.producer_id, expiry)
+        });
+        Ok(active)
     }
 }
 

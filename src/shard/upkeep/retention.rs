@@ -88,12 +88,7 @@ impl Retention {
 
     /// Forgets the producers that have expired, and begins to delete what is due, in every partition.
     pub async fn expire_everywhere(self: &Rc<Self>) {
-        let now = self.context.clock().monotonic();
-        let expiration_ns = self
-            .context
-            .config()
-            .producer_id_expiration_ms
-            .saturating_mul(1_000_000);
+        let expiry = self.context.producer_expiry();
         let told = self.held_by_future.take();
         for partition in self.table.all() {
             executor::yield_if_needed().await;
@@ -101,7 +96,7 @@ impl Retention {
                 .replica
                 .borrow_mut()
                 .producers_mut()
-                .expire(now.as_ns(), expiration_ns);
+                .expire(expiry);
             self.tell_of_future(&partition, &told);
             self.ask_for_due_start(&partition);
             self.delete_due_segments(&partition);

@@ -1,19 +1,25 @@
-//! Whether a batch may be appended: at once where that takes little time, else in steps between which others run.
+//! Whether a batch may be appended: at once where that takes little time, else in steps between which others run. A batch that is not in
+//! its topic's codec is recompressed after it has passed.
 
 use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::config::{self, TopicConfig};
+use crate::config::{self, CompressionType, TopicConfig};
 use crate::io::executor;
+use crate::metrics::Counter;
 use crate::model::limits::CHECK_STEP_BYTES;
 use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
+use crate::record::recompress::{Recompression, RecompressionPlan};
 use crate::record::validate::{Validation, validate_within};
-use crate::record::{RecordValidation, TimestampType, ValidBatch, ValidationRules};
+use crate::record::{
+    Compression, RecordBatchHeader, RecordValidation, TimestampType, ValidBatch, ValidationRules,
+};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
+use crate::shard::growth_budget::{Growth, GrowthBudget};
 use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::slots::Slots;
@@ -38,6 +44,7 @@ const OWN_BATCHES: ValidationRules = ValidationRules {
 pub struct Checker {
     context: Rc<ShardContext>,
     slots: Slots,
+    growth: GrowthBudget,
 }
 
 impl Checker {
@@ -45,6 +52,7 @@ impl Checker {
         Self {
             context: context.clone(),
             slots: Slots::new(SLOW_CHECKS_PER_SHARD_MAX),
+            growth: GrowthBudget::new(context.inflate_bounds().window_bytes_max),
         }
     }
 
@@ -98,7 +106,11 @@ impl Checker {
         batch: &UncheckedBatch,
         at_once_bytes: &mut usize,
     ) -> Result<Option<ValidBatch>, PartitionError> {
-        let rules = rules_for(&partition.config.get(), batch.source);
+        let config = partition.config.get();
+        if recompression_for(&config, batch.source, &batch.records).is_some() {
+            return Ok(None);
+        }
+        let rules = rules_for(&config, batch.source);
         validate_within(
             &batch.records,
             rules,
@@ -108,19 +120,77 @@ impl Checker {
         .map_err(PartitionError::InvalidBatch)
     }
 
-    /// The batch, if it passed and may be appended now.
+    /// The batch to store, if it passed and may be appended now, with the memory that recompression has added to it.
     pub async fn check_in_steps(
         &self,
         partition: &HostedPartition,
         records: Bytes,
         source: BatchSource,
-    ) -> Result<CheckedBatch, PartitionError> {
+    ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
+        let config = partition.config.get();
+        let target = recompression_for(&config, source, &records);
+        let mut rules = rules_for(&config, source);
+        if target.is_some() {
+            rules.records = RecordValidation::Full;
+        }
+        let (batch, plain_bytes) = self.validate(partition, &records, source, rules).await?;
+        let Some(target) = target else {
+            return Ok((CheckedBatch::of(batch, records), None));
+        };
+        let plan = RecompressionPlan {
+            batch,
+            plain_bytes: plain_bytes.expect("all records were validated"),
+            target,
+            batch_bytes_max: rules.batch_bytes_max,
+            bounds: self.context.inflate_bounds(),
+        };
+        self.recompress(partition, &records, plan).await
+    }
+
+    async fn recompress(
+        &self,
+        partition: &HostedPartition,
+        records: &[u8],
+        plan: RecompressionPlan,
+    ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
+        // Memory first: a task that holds a slot never waits for anything but its turn to run.
+        let growth = self.growth.reserve(plan.growth_bytes_max()).await;
+        let _slot = if plan.is_one_step() {
+            None
+        } else {
+            Some(self.slots.take().await)
+        };
+        executor::yield_if_needed().await;
+        self.check_takes(partition, BatchSource::Producer)?;
+        let mut recompression =
+            Recompression::begin(plan, records).map_err(PartitionError::InvalidBatch)?;
+        while !recompression.step().map_err(PartitionError::InvalidBatch)? {
+            executor::yield_if_needed().await;
+            self.check_takes(partition, BatchSource::Producer)?;
+        }
+        let (batch, bytes) = recompression
+            .finish()
+            .map_err(PartitionError::InvalidBatch)?;
+        self.context
+            .metrics()
+            .count(Counter::BatchesRecompressed, 1);
+        let growth = growth.keep(bytes.len().saturating_sub(records.len()));
+        Ok((CheckedBatch::of(batch, bytes.into()), growth))
+    }
+
+    /// The valid batch, and its [`Validation::plain_bytes`].
+    async fn validate(
+        &self,
+        partition: &HostedPartition,
+        records: &[u8],
+        source: BatchSource,
+        rules: ValidationRules,
+    ) -> Result<(ValidBatch, Option<usize>), PartitionError> {
         let epoch = partition.leader_epoch()?;
         let mut slot = None;
         loop {
-            let rules = rules_for(&partition.config.get(), source);
             let mut validation = Validation::begin(
-                &records,
+                records,
                 rules,
                 self.context.inflate_bounds(),
                 self.context.clock().now(),
@@ -138,7 +208,7 @@ impl Checker {
                     .step(step_bytes)
                     .map_err(PartitionError::InvalidBatch)?;
                 if let Some(valid) = passed {
-                    return Ok(CheckedBatch::of(valid, records.clone()));
+                    return Ok((valid, validation.plain_bytes()));
                 }
                 step_bytes = CHECK_STEP_BYTES;
                 if slot.is_none() {
@@ -153,6 +223,34 @@ impl Checker {
             slot = Some(self.slots.take().await);
         }
     }
+}
+
+/// `None`: the batch is stored as it was sent. As in Kafka, a difference in level alone causes no recompression.
+fn recompression_for(
+    config: &TopicConfig,
+    source: BatchSource,
+    records: &[u8],
+) -> Option<Compression> {
+    let target = match config.compression_type {
+        CompressionType::Producer => return None,
+        CompressionType::Uncompressed => Compression::None,
+        CompressionType::Gzip => Compression::Gzip {
+            level: config.compression_gzip_level,
+        },
+        CompressionType::Snappy => Compression::Snappy,
+        CompressionType::Lz4 => Compression::Lz4 {
+            level: config.compression_lz4_level,
+        },
+        CompressionType::Zstd => Compression::Zstd {
+            level: config.compression_zstd_level,
+        },
+    };
+    let sent = RecordBatchHeader::parse(records)
+        .ok()?
+        .attributes
+        .codec()
+        .ok()?;
+    (source == BatchSource::Producer && sent != target.codec()).then_some(target)
 }
 
 fn rules_for(config: &TopicConfig, source: BatchSource) -> ValidationRules {
@@ -179,8 +277,9 @@ fn rules_for(config: &TopicConfig, source: BatchSource) -> ValidationRules {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::record::Codec;
     use crate::shard::disk_guard::Room;
-    use crate::shard::test_shard::{TestShard, batch};
+    use crate::shard::test_shard::{TestShard, batch, builder};
 
     #[test]
     fn a_topics_limits_and_the_first_mark_of_the_disk_hold_for_producers_only() {
@@ -199,6 +298,37 @@ mod tests {
                     .is_err()
             );
             assert!(check(BatchSource::Broker).await.is_ok());
+        });
+    }
+
+    #[test]
+    fn a_batch_is_recompressed_only_if_its_codec_differs_from_the_topics() {
+        TestShard::run(async |shard| {
+            let checker = Checker::new(&shard.parts.context);
+            for (name, stored) in [
+                ("producer", None),
+                ("uncompressed", Some(Codec::None)),
+                ("gzip", Some(Codec::Gzip)),
+                ("snappy", Some(Codec::Snappy)),
+                ("lz4", Some(Codec::Lz4)),
+                ("zstd", Some(Codec::Zstd)),
+            ] {
+                let configs = [
+                    ("compression.type", name),
+                    ("compression.gzip.level", "1"),
+                    ("corelog.record.validation", "header"),
+                ];
+                let partition = shard.create(name, &configs).await;
+                for codec in Codec::ALL {
+                    let sent = Bytes::from(builder(50_000).codec(codec).build());
+                    let checked =
+                        checker.check_in_steps(&partition, sent.clone(), BatchSource::Producer);
+                    let (batch, _) = checked.await.unwrap();
+                    let stored = stored.unwrap_or(codec);
+                    assert_eq!(batch.header().attributes.codec(), Ok(stored));
+                    assert_eq!(*batch.bytes() == sent, stored == codec);
+                }
+            }
         });
     }
 }

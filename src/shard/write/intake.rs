@@ -10,6 +10,7 @@ use bytes::Bytes;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metrics::{Counter, Stage};
+use crate::model::Offset;
 use crate::model::api_key::PRODUCE;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
@@ -17,6 +18,7 @@ use crate::partition::replica::{Outcome, ProducerRefusal};
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, PartitionError};
 use crate::shard::context::ShardContext;
+use crate::shard::growth_budget::Growth;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
@@ -216,14 +218,18 @@ impl Intake {
         &self,
         partition: &Rc<HostedPartition>,
         batch: CheckedBatch,
-        token: AppendToken,
+        mut token: AppendToken,
     ) -> bool {
         let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
         let outcome = if partition.preparation.is_rolling.get() {
             Outcome::NotNow(Admission::AfterRoll)
         } else {
-            self.cache
-                .counting(partition, |it| it.append(&batch, wall, now.as_ns()))
+            self.cache.counting(partition, |replica| {
+                replica
+                    .producers_mut()
+                    .forget_if_expired(batch.header(), || self.context.producer_expiry());
+                replica.append(&batch, wall, now.as_ns())
+            })
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica.borrow_mut();
@@ -237,6 +243,7 @@ impl Intake {
                 return true;
             }
             Outcome::HandingOver => {
+                drop(token.take_growth());
                 replica
                     .leader_mut()
                     .expect("a leader hands over")
@@ -279,9 +286,13 @@ impl Intake {
         } else {
             token.acks()
         };
+        let growth = token.take_growth();
         let token = token.with_acks(acks).appended(answer, confirm_at, now);
         let ready = replica.wait_for_ack(acks, confirm_at, token);
         drop(replica);
+        if let Some(growth) = growth {
+            release_when_written(growth, partition.clone(), confirm_at);
+        }
         partition.last_append.set(now);
         self.flusher.mark_dirty(partition);
         if let Some(token) = ready {
@@ -323,8 +334,8 @@ impl Intake {
                     .check_in_steps(&partition, records, source)
                     .await
                 {
-                    Ok(batch) => {
-                        intake.append_checked(&partition, batch, token);
+                    Ok((batch, growth)) => {
+                        intake.append_checked(&partition, batch, token.with_growth(growth));
                     }
                     Err(why) => {
                         intake.replies.refuse(token, why.clone());
@@ -384,12 +395,25 @@ impl Intake {
     }
 }
 
+/// Does not wait for followers, so that a stalled one cannot hold up the recompression of other topics.
+fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Offset) {
+    executor::spawn_local(async move {
+        let is_written =
+            |partition: &HostedPartition| partition.replica.borrow().log().written().offset >= end;
+        // After an error nothing more is written.
+        let _unusable = partition.until(is_written).await;
+        drop(growth);
+    })
+    .detach();
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::metrics::Gauge;
-    use crate::model::Offset;
+    use crate::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
     use crate::record::Codec;
+    use crate::record::encode::BatchBuilder;
     use crate::shard::disk_guard::Room;
     use crate::shard::test_shard::{TestShard, batch, builder};
 
@@ -440,6 +464,85 @@ mod tests {
                 shard.produce(&partition, 10).await,
                 Err(PartitionError::NotEnoughReplicas { .. })
             ));
+        });
+    }
+
+    #[test]
+    fn recovery_does_not_revive_a_producer_whose_last_batch_has_expired() {
+        TestShard::run(async |shard| {
+            let two_days_ago = TimestampMs(shard.parts.context.clock().now().0 - 2 * 86_400_000);
+            let old_batch = |sequence| {
+                let builder = BatchBuilder::new().record(two_days_ago, None, None);
+                let builder = builder.producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence));
+                Bytes::from(builder.build())
+            };
+            let written = shard.create("t", &[]).await;
+            shard.append(&written, old_batch(0)).await.unwrap();
+            assert!(shard.append(&written, old_batch(5)).await.is_err());
+
+            let shard = shard.restart().await;
+            let partition = shard.parts.table.get(written.partition).unwrap();
+            assert_eq!(
+                shard
+                    .parts
+                    .lookups
+                    .active_producers(written.partition)
+                    .unwrap(),
+                []
+            );
+            for (sequence, offset) in [(0, 0), (5, 1)] {
+                let appended = shard.append(&partition, old_batch(sequence)).await;
+                assert_eq!(appended.unwrap(), Offset(offset));
+            }
+        });
+    }
+
+    #[test]
+    fn recompressed_batches_keep_their_order_and_their_retries_are_recognised() {
+        TestShard::run(async |shard| {
+            let partition = shard
+                .create("t", &[("compression.type", "uncompressed")])
+                .await;
+            // Together they grow by more than the shard's budget.
+            let send = |sequence: i32| {
+                let builder = builder([900_000, 10][sequence as usize % 2])
+                    .codec([Codec::Lz4, Codec::None, Codec::Zstd][sequence as usize % 3])
+                    .producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence));
+                (sequence, shard.append(&partition, builder.build().into()))
+            };
+            let acks: Vec<_> = (0..32).chain(28..32).map(send).collect();
+            for (sequence, ack) in acks {
+                assert_eq!(ack.await.unwrap(), Offset(sequence.into()));
+            }
+            assert!(partition.replica.borrow().log().size_bytes() > 16 * 900_000);
+            assert_eq!(shard.figures.counter(Counter::BatchesRecompressed), 23);
+        });
+    }
+
+    #[test]
+    fn jitter_rolls_segments_early_and_at_different_ages() {
+        TestShard::run(async |shard| {
+            let configs = [("segment.ms", "1000"), ("segment.jitter.ms", "500")];
+            let partition = shard.create("t", &configs).await;
+            let start = shard.parts.context.clock().now().0;
+            for step in 0..200 {
+                let builder =
+                    BatchBuilder::new().record(TimestampMs(start + 50 * step), None, None);
+                shard
+                    .append(&partition, builder.build().into())
+                    .await
+                    .unwrap();
+            }
+            let replica = partition.replica.borrow();
+            let sealed = replica.log().sealed().iter();
+            let counts: Vec<_> = sealed
+                .map(|segment| segment.next_offset().since(segment.base_offset()))
+                .collect();
+            assert!(
+                counts.iter().all(|count| (11..=21).contains(count)),
+                "{counts:?}"
+            );
+            assert!(counts.iter().any(|count| *count != counts[0]), "{counts:?}");
         });
     }
 }

@@ -84,7 +84,7 @@ pub fn encode(state: &ProducerState, offset: Offset) -> Vec<u8> {
     FRAME.wrap(&bytes)
 }
 
-/// Reads the bytes of a file that is named after `offset`. Every producer counts as seen `now_ns`.
+/// Reads the bytes of a file that is named after `offset`. Every producer counts as replayed at `now_ns`.
 pub fn decode(file: &[u8], offset: Offset, now_ns: u64) -> Result<ProducerState, SnapshotDamage> {
     let body = FRAME.unwrap(file)?;
     let body =

@@ -15,6 +15,18 @@ pub const PRODUCER_BATCHES_REMEMBERED: usize = 5;
 /// A sequence's distance is told apart from its repeat after the wrap up to here: half of the 2^31 sequences.
 const SEQUENCES_KNOWN_MAX: u32 = 1 << 30;
 
+/// How long after it was read from the log a producer that has expired by its timestamp is kept to recognise retries. Clients give up
+/// sooner by default (`delivery.timeout.ms`); Kafka keeps such a producer until its next check, every 10 minutes.
+const RETRY_WINDOW_MS: u64 = 10 * 60 * 1000;
+
+/// The two clocks, and `producer.id.expiration.ms`.
+#[derive(Clone, Copy, Debug)]
+pub struct Expiry {
+    pub now: TimestampMs,
+    pub now_ns: u64,
+    pub after_ms: u64,
+}
+
 /// What a batch says of its idempotent producer (KIP-98).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ProducerBatch {
@@ -89,15 +101,22 @@ pub(in crate::storage) struct ProducerEntry {
     pub(in crate::storage) batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
     /// How many sequences up to the last one were appended without a gap.
     pub(in crate::storage) sequences_known: u32,
+    /// When this replica learned of the last batch, by the monotonic clock.
     seen_ns: u64,
+    /// The producer had just sent that batch then. Otherwise it came from recovery or catch-up, and only its timestamp tells its age.
+    is_live: bool,
 }
 
 /// What one partition knows of its idempotent producers.
 ///
 /// Rules: a batch counts from its append on, written or not, so that a repeat in flight is recognised. A producer that is
 /// unknown (never seen, expired, or forgotten at the limit) may start at any sequence, as in Kafka, but on a log that was never
-/// written only at 0. A new epoch starts at 0. Sequences go from 2^31 - 1 to 0. Time is the monotonic clock's: a jump of the
-/// wall clock expires nobody; a restart counts as seen.
+/// written only at 0. A new epoch starts at 0. Sequences go from 2^31 - 1 to 0.
+///
+/// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree: compaction may then remove that batch,
+/// and a replica that is rebuilt afterwards must not hold the producer to the sequence of an older one. Two exceptions protect producers
+/// that write old timestamps from duplicates: a producer that was seen live must also have been silent for the expiration time, and a
+/// retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerState {
     producers: FxHashMap<ProducerId, ProducerEntry>,
@@ -150,7 +169,7 @@ impl ProducerState {
         }
     }
 
-    /// Remembers a batch that was appended (or is read back by recovery: then nothing is asked, since it was asked then).
+    /// Remembers a batch that its producer has just sent.
     pub fn record(
         &mut self,
         batch: &ProducerBatch,
@@ -180,15 +199,68 @@ impl ProducerState {
             batches,
             sequences_known,
             seen_ns: now_ns,
+            is_live: true,
         };
         self.producers.insert(batch.producer_id, entry);
     }
 
-    /// Forgets the producers that were not seen for `producer.id.expiration.ms`; returns how many.
-    pub fn expire(&mut self, now_ns: u64, expiration_ns: u64) -> usize {
-        let before = self.producers.len();
+    /// Remembers a batch that was written earlier and is now read by recovery or catch-up.
+    pub fn record_replayed(&mut self, header: &RecordBatchHeader, now_ns: u64) {
+        let Some(batch) = ProducerBatch::of(header) else {
+            return;
+        };
+        let (base_offset, last_offset) = (header.base_offset, header.last_offset());
+        self.record(
+            &batch,
+            base_offset,
+            last_offset,
+            header.max_timestamp,
+            now_ns,
+        );
+        let entry = self.producers.get_mut(&batch.producer_id);
+        entry.expect("it was just recorded").is_live = false;
+    }
+
+    /// To be called before [`Self::check`]: forgets the batch's producer if it was replayed and has expired, unless the batch is a retry
+    /// or continues the known sequence.
+    pub fn forget_if_expired(
+        &mut self,
+        header: &RecordBatchHeader,
+        expiry: impl FnOnce() -> Expiry,
+    ) {
+        let Some(batch) = ProducerBatch::of(header) else {
+            return;
+        };
+        let Some(entry) = self
+            .producers
+            .get(&batch.producer_id)
+            .filter(|entry| !entry.is_live)
+        else {
+            return;
+        };
+        let is_retry = entry.batches.iter().any(|known| {
+            (known.first_sequence, known.timestamp) == (batch.first_sequence, header.max_timestamp)
+        });
+        let is_next = entry.last().last_sequence.plus(1) == batch.first_sequence;
+        let continues = batch.epoch == entry.epoch && (is_retry || is_next);
+        if !continues && entry.has_expired(expiry()) {
+            self.producers.remove(&batch.producer_id);
+        }
+    }
+
+    /// True also for an unknown producer.
+    pub fn has_expired(&self, producer_id: ProducerId, expiry: Expiry) -> bool {
         self.producers
-            .retain(|_, entry| now_ns.saturating_sub(entry.seen_ns) < expiration_ns);
+            .get(&producer_id)
+            .is_none_or(|entry| entry.has_expired(expiry))
+    }
+
+    /// Forgets the producers that have expired and from which no retry is expected; returns how many.
+    pub fn expire(&mut self, expiry: Expiry) -> usize {
+        let before = self.producers.len();
+        let kept_ms = RETRY_WINDOW_MS.min(expiry.after_ms);
+        self.producers
+            .retain(|_, entry| !entry.has_expired(expiry) || entry.silent_ms(expiry) < kept_ms);
         if self.producers.is_empty() {
             self.producers = FxHashMap::default();
         }
@@ -275,7 +347,20 @@ impl ProducerEntry {
             batches,
             sequences_known,
             seen_ns: now_ns,
+            is_live: false,
         }
+    }
+
+    fn has_expired(&self, expiry: Expiry) -> bool {
+        let age_ms = expiry.now.0.saturating_sub(self.last().timestamp.0);
+        let is_old = u64::try_from(age_ms).is_ok_and(|age_ms| age_ms >= expiry.after_ms);
+        // A placeholder has no timestamp, and stands for a batch that is about to be retried.
+        let must_be_silent = self.is_live || self.is_placeholder();
+        is_old && (!must_be_silent || self.silent_ms(expiry) >= expiry.after_ms)
+    }
+
+    fn silent_ms(&self, expiry: Expiry) -> u64 {
+        expiry.now_ns.saturating_sub(self.seen_ns) / 1_000_000
     }
 
     fn last(&self) -> &RememberedBatch {
@@ -295,7 +380,7 @@ impl ProducerEntry {
             self.batches.remove(0);
         }
         self.epoch = epoch;
-        self.seen_ns = now_ns;
+        (self.seen_ns, self.is_live) = (now_ns, true);
         self.sequences_known =
             (self.sequences_known + batch.sequence_count()).min(SEQUENCES_KNOWN_MAX);
         self.batches.push(batch);

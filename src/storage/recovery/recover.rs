@@ -35,7 +35,7 @@ use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 pub struct RecoveryRules {
     /// `index.interval.bytes`
     pub index_interval_bytes: u64,
-    /// The monotonic clock: every producer that is found counts as seen now.
+    /// The monotonic clock: every producer that is found counts as replayed now.
     pub now_ns: u64,
     /// Otherwise a log that ends below its recovery point is left as it is, so that the next recovery finds the same.
     pub may_lack_synced: bool,

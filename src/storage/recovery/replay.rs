@@ -13,7 +13,7 @@ use crate::storage::directory::partition_files::{PartitionFiles, written_at};
 use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::leader_epochs::LeaderEpochs;
-use crate::storage::producers::producer_state::{ProducerBatch, ProducerState};
+use crate::storage::producers::producer_state::ProducerState;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// The log as reading it forward from a start shows it. Nothing is cut or removed yet: the whole indexes of segments that
@@ -68,16 +68,8 @@ impl Replay {
             let on_batch = |header: &RecordBatchHeader, position: FilePosition| {
                 indexes.on_batch(header.last_offset(), header.newest_record(), position);
                 epochs.assign(header.leader_epoch, header.base_offset);
-                if let Some(batch) =
-                    ProducerBatch::of(header).filter(|_| header.base_offset >= producers_known_to)
-                {
-                    producers.record(
-                        &batch,
-                        header.base_offset,
-                        header.last_offset(),
-                        header.max_timestamp,
-                        rules.now_ns,
-                    );
+                if header.base_offset >= producers_known_to {
+                    producers.record_replayed(header, rules.now_ns);
                 }
             };
             let end = scan_segment(dir, scan, size_bytes, next_segment, on_batch)?;

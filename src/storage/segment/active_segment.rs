@@ -1,7 +1,9 @@
 //! The active segment: the one file of a log that grows.
 
+use std::cell::OnceCell;
 use std::path::PathBuf;
 
+use crate::io::random;
 use crate::model::{FilePosition, Offset, TimestampMs};
 use crate::record::header::RecordBatchHeader;
 use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
@@ -14,8 +16,17 @@ use crate::storage::segment::space::PreparedSpace;
 pub struct RollRules {
     pub segment_bytes: u64,
     pub segment_ms: u64,
+    /// `segment.jitter.ms`
+    pub jitter_ms: u64,
     /// `segment.index.bytes`, in entries.
     pub index_entries_max: usize,
+}
+
+impl RollRules {
+    /// The exclusive bound on how much earlier than `segment_ms` a segment rolls. Kafka draws from a 32-bit range too.
+    fn jitter_bound_ms(self) -> u64 {
+        self.jitter_ms.min(self.segment_ms).min(1 << 31)
+    }
 }
 
 pub struct ActiveSegment {
@@ -26,6 +37,8 @@ pub struct ActiveSegment {
     /// How much of the indexes their files hold.
     saved: IndexLengths,
     times: SegmentTimes,
+    /// Drawn once, and reduced to the range that the topic's present config allows.
+    jitter_draw: OnceCell<u64>,
     pub space: PreparedSpace,
 }
 
@@ -47,6 +60,7 @@ impl ActiveSegment {
             indexes,
             saved,
             times: SegmentTimes::EMPTY,
+            jitter_draw: OnceCell::new(),
             space,
         }
     }
@@ -81,7 +95,18 @@ impl ActiveSegment {
 
     /// Whether its first batch was appended longer ago than `segment_ms` allows.
     pub fn is_aged(&self, rules: RollRules, now: TimestampMs) -> bool {
-        u64::try_from(self.times.age_ms(now)).is_ok_and(|age| age > rules.segment_ms)
+        u64::try_from(self.times.age_ms(now)).is_ok_and(|age| age > self.roll_ms(rules))
+    }
+
+    /// `segment_ms` less this segment's jitter.
+    fn roll_ms(&self, rules: RollRules) -> u64 {
+        match rules.jitter_bound_ms() {
+            0 => rules.segment_ms,
+            bound_ms => {
+                let draw = self.jitter_draw.get_or_init(|| random::up_to(1 << 48));
+                rules.segment_ms - draw % bound_ms
+            }
+        }
     }
 
     pub fn saved(&self) -> IndexLengths {
@@ -109,7 +134,7 @@ impl ActiveSegment {
             return false;
         }
         let span_ms = self.times.span_ms(max_timestamp, now);
-        let aged = u64::try_from(span_ms).is_ok_and(|span| span > rules.segment_ms);
+        let aged = u64::try_from(span_ms).is_ok_and(|span| span > self.roll_ms(rules));
         self.size.0 + batch_bytes > rules.segment_bytes.min(i32::MAX as u64)
             || aged
             || last_offset.since(self.base_offset) > i64::from(i32::MAX)

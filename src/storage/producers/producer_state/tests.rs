@@ -223,31 +223,86 @@ fn producers_do_not_know_each_other() {
     );
 }
 
-#[test]
-fn a_producer_expires_by_the_time_it_was_last_seen() {
+const DAY_MS: u64 = 86_400_000;
+
+/// The monotonic clock started when the wall clock showed day 10.
+fn expiry_after(passed_ms: u64) -> Expiry {
+    Expiry {
+        now: TimestampMs((10 * DAY_MS + passed_ms) as i64),
+        now_ns: passed_ms * 1_000_000,
+        after_ms: DAY_MS,
+    }
+}
+
+/// One record of producer 7, at the offset of its sequence.
+fn header(sequence: i32, day: u64) -> RecordBatchHeader {
+    RecordBatchHeader {
+        producer_id: ProducerId(7),
+        producer_epoch: ProducerEpoch(0),
+        base_sequence: Sequence(sequence),
+        max_timestamp: TimestampMs((day * DAY_MS) as i64),
+        ..RecordBatchHeader::filler(Offset(sequence.into()), 1, crate::model::LeaderEpoch::FIRST)
+    }
+}
+
+fn verdict_after_replay(replayed: RecordBatchHeader, sent: RecordBatchHeader) -> Verdict {
     let mut state = ProducerState::default();
-    state.record(
-        &batch_of(1, 0, 0, 1),
-        Offset(0),
-        Offset(0),
-        TimestampMs(i64::MAX),
-        100,
-    );
-    state.record(
-        &batch_of(2, 0, 0, 1),
-        Offset(1),
-        Offset(1),
-        TimestampMs(0),
-        200,
-    );
-    assert_eq!(state.expire(299, 200), 0);
-    assert_eq!(state.expire(300, 200), 1);
-    assert_eq!(state.active_producers()[0].producer_id, ProducerId(2));
+    state.record_replayed(&replayed, 0);
+    state.expire(expiry_after(1));
+    state.forget_if_expired(&sent, || expiry_after(1));
+    state.check(&ProducerBatch::of(&sent).unwrap(), WRITTEN)
+}
+
+#[test]
+fn a_live_producer_expires_once_it_is_silent_and_its_timestamp_is_old() {
+    for (stamped_day, kept_ms) in [(0, DAY_MS), (10, DAY_MS), (12, 3 * DAY_MS)] {
+        let mut state = ProducerState::default();
+        let timestamp = header(0, stamped_day).max_timestamp;
+        state.record(&batch(0, 1), Offset(0), Offset(0), timestamp, 0);
+        assert_eq!(state.expire(expiry_after(kept_ms - 1)), 0);
+        assert_eq!(state.expire(expiry_after(kept_ms)), 1);
+    }
+}
+
+#[test]
+fn a_replayed_producer_expires_by_its_timestamp() {
+    let out_of_order = Verdict::OutOfOrder {
+        expected: Sequence(4),
+    };
     assert_eq!(
-        state.expire(0, 200),
-        0,
-        "a clock that went back expires nobody"
+        verdict_after_replay(header(3, 10), header(9, 10)),
+        out_of_order
     );
+    for sequence in [0, 3, 9] {
+        assert_eq!(
+            verdict_after_replay(header(3, 9), header(sequence, 10)),
+            Verdict::Append
+        );
+    }
+}
+
+#[test]
+fn a_retry_with_an_old_timestamp_is_recognised_for_a_while_after_replay() {
+    let verdict = verdict_after_replay(header(3, 0), header(3, 0));
+    assert!(matches!(verdict, Verdict::Duplicate { .. }), "{verdict:?}");
+    let mut state = ProducerState::default();
+    state.record_replayed(&header(3, 0), 0);
+    assert!(state.has_expired(ProducerId(7), expiry_after(0)));
+    assert_eq!(state.expire(expiry_after(RETRY_WINDOW_MS - 1)), 0);
+    assert_eq!(state.expire(expiry_after(RETRY_WINDOW_MS)), 1);
+}
+
+#[test]
+fn a_producer_whose_batches_were_all_truncated_does_not_expire_for_lack_of_a_timestamp() {
+    let mut state = ProducerState::default();
+    state.record_replayed(&header(3, 10), 0);
+    state.truncate_from_end(
+        Offset(3),
+        &[(ProducerId(7), batch(3, 1))].into_iter().collect(),
+    );
+    assert_eq!(state.expire(expiry_after(DAY_MS - 1)), 0);
+    assert!(!state.has_expired(ProducerId(7), expiry_after(DAY_MS - 1)));
+    assert_eq!(state.expire(expiry_after(DAY_MS)), 1);
 }
 
 #[test]

@@ -83,6 +83,20 @@ fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
                 ["700", "3000", "60000"][rng.random_range(0..3)],
             ),
             ("segment.bytes", "1048576"),
+            ("segment.jitter.ms", ["0", "500"][rng.random_range(0..2)]),
+            (
+                "compression.type",
+                [
+                    "producer",
+                    "producer",
+                    "producer",
+                    "uncompressed",
+                    "gzip",
+                    "snappy",
+                    "lz4",
+                    "zstd",
+                ][rng.random_range(0..8)],
+            ),
             (
                 "index.interval.bytes",
                 ["1", "4096"][rng.random_range(0..2)],

@@ -25,12 +25,18 @@ pub async fn create_topics(load: Rc<Load>) {
             Topic::Deleting => ("retention.ms", ["-1", "2000"][up_to(1) as usize]),
             Topic::Compacted => ("cleanup.policy", "compact"),
         };
-        let settings =
-            [own, ("segment.ms", ["500", "3000"][up_to(1) as usize])].map(|(name, value)| {
-                CreatableTopicConfig::default()
-                    .with_name(text(name))
-                    .with_value(Some(text(value)))
-            });
+        let settings = [
+            own,
+            ("segment.ms", ["500", "3000"][up_to(1) as usize]),
+            ("segment.jitter.ms", ["0", "400"][up_to(1) as usize]),
+            // Whatever codec a producer uses, the checks know the stored batch byte for byte.
+            ("compression.type", "uncompressed"),
+        ]
+        .map(|(name, value)| {
+            CreatableTopicConfig::default()
+                .with_name(text(name))
+                .with_value(Some(text(value)))
+        });
         let factor = [
             -1,
             -1,
@@ -64,8 +70,30 @@ pub async fn run(load: Rc<Load>) {
     }
 }
 
+/// One attempt to set a config of the topic, or with `None` of all brokers. Returns the error code.
+pub async fn set_config(
+    load: &Load,
+    topic: Option<Topic>,
+    name: &'static str,
+    value: &'static str,
+) -> Option<i16> {
+    let config = AlterableConfig::default()
+        .with_name(text(name))
+        .with_value(Some(text(value)));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(if topic.is_some() { 2 } else { 4 })
+        .with_resource_name(text(topic.map_or("", Topic::name)))
+        .with_configs(vec![config]);
+    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    Some(load.any_broker().ask(1, &request).await?.responses[0].error_code)
+}
+
 /// Its error code.
 async fn step(load: &Load) -> Option<i16> {
+    if up_to(7) == 0 {
+        let policy = ["delete", "compact", "compact"][up_to(2) as usize];
+        return set_config(load, Some(Topic::Compacted), "cleanup.policy", policy).await;
+    }
     let mut way = load.any_broker();
     Some(match up_to(9) {
         0 => {

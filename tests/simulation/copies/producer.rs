@@ -7,9 +7,9 @@ use std::time::Duration;
 use corelog::io::clock::Clock;
 use corelog::io::executor::sleep;
 use corelog::io::random::up_to;
-use corelog::model::{NodeId, Offset, ProducerEpoch, ProducerId, Sequence};
-use corelog::record::RecordBatchHeader;
+use corelog::model::{NodeId, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use corelog::record::encode::BatchBuilder;
+use corelog::record::{Codec, RecordBatchHeader};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use kafka_protocol::messages::{InitProducerIdRequest, ProduceRequest, ProduceResponse};
@@ -146,8 +146,28 @@ impl Producer {
         }
     }
 
-    fn batch(&self, acks: i16, mut builder: BatchBuilder) -> Batch {
-        let key = up_to(3) as u8;
+    /// acks=all; retries one batch until it is acknowledged.
+    pub async fn send(&mut self, builder: BatchBuilder, key: u8, timestamp: TimestampMs) {
+        let batch = self.batch_of(-1, builder, key, timestamp);
+        loop {
+            let response = self.way.ask(VERSION, &batch.request).await;
+            if let Some(base) = self.offset_in(response).await {
+                return self.learn(&batch, base);
+            }
+        }
+    }
+
+    fn batch(&self, acks: i16, builder: BatchBuilder) -> Batch {
+        self.batch_of(acks, builder, up_to(3) as u8, Clock::system().now())
+    }
+
+    fn batch_of(
+        &self,
+        acks: i16,
+        mut builder: BatchBuilder,
+        key: u8,
+        timestamp: TimestampMs,
+    ) -> Batch {
         let word_count = 1 + up_to(match up_to(100) {
             0 => 30_000,
             1..10 => 1_000,
@@ -155,7 +175,7 @@ impl Producer {
         });
         for _ in 0..=up_to(if self.topic == Topic::Compacted { 0 } else { 2 }) {
             builder = builder.record(
-                Clock::system().now(),
+                timestamp,
                 Some(&[key]),
                 Some(
                     &(up_to(1 << 60) | 1)
@@ -170,6 +190,10 @@ impl Producer {
             self.load.history(self.topic).borrow_mut(),
         );
         history.on_sent(&header, key);
+        let bytes = match up_to(7) {
+            0 => builder.codec(Codec::ALL[1 + up_to(3) as usize]).build(),
+            _ => bytes,
+        };
         let data = TopicProduceData::default()
             .with_topic_id(self.load.id(self.topic))
             .with_partition_data(vec![

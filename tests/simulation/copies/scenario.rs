@@ -28,6 +28,7 @@ use crate::ledger::Place;
 use crate::scenario::Report;
 use crate::{faults, struck};
 
+mod compaction;
 mod majority_loss;
 
 /// Small ones, so that things happen.
@@ -119,6 +120,9 @@ impl Scenario {
         );
         self.stage.run_for(300)?;
         for _ in 0..self.stage.rng.random_range(3..10) {
+            if self.stage.rng.random_bool(0.06) {
+                self.lose_cleaner_checkpoints()?;
+            }
             self.strike()?;
             self.stage.pause(2_500)?;
             for at in 0..self.stage.machines.len() {
@@ -131,6 +135,9 @@ impl Scenario {
         self.heal()?;
         self.load.is_over.set(true);
         self.finish("every request is answered", clients)?;
+        if self.stage.rng.random_bool(0.15) {
+            self.resume_expired_producer()?;
+        }
         // Each time of other copies.
         for _ in 0..3 {
             self.finish(

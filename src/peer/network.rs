@@ -122,6 +122,7 @@ mod tests {
         const CLUSTER_SHARD_COUNT: usize = 192;
         run_alone(async |_| {
             let listener = bind(([127, 0, 0, 1], 9093).into(), 1).unwrap().remove(0);
+            let address = HostPort::parse(&listener.local_addr().to_string()).unwrap();
             let identity = |node| Identity {
                 cluster: Some(ClusterId::from_bits(1)),
                 node: NodeId(node),
@@ -155,7 +156,6 @@ mod tests {
                     }));
                 }
             });
-            let address = HostPort::parse("127.0.0.1:9093").unwrap();
             let mut flows = Vec::new();
             while let Ok(flow) =
                 ShardStream::connect(identity(2), address.clone(), ShardId(0), &metrics).await

@@ -29,6 +29,7 @@ use crate::io::file_error::FileError;
 use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::metrics::MetricsRegistry;
+use crate::server::per_ip::UnresolvedOverride;
 
 use core_plan::CorePlan;
 use descriptor_budget::{DescriptorBudget, TooFewDescriptors};
@@ -50,8 +51,10 @@ pub enum StartError {
     Address { listener: HostPort, reason: String },
     #[error(transparent)]
     Listen(#[from] NetError),
-    #[error("peer.listener: {0}")]
+    #[error("peer.listener (or the controller listener): {0}")]
     PeerListener(NetError),
+    #[error(transparent)]
+    ConnectionLimits(#[from] UnresolvedOverride),
     #[error(
         "process.roles has no controller, but this node is a voter: remove it first (corelog cluster voter remove)"
     )]
@@ -113,19 +116,22 @@ impl Broker {
             page_toucher::start(memory.touched_ahead_bytes);
         }
         // One request may be as large as all of a shard's together, and no larger.
-        config.request_max_bytes = config.request_max_bytes.min(memory.share.request_bytes);
+        config.limit_request_bytes(memory.share.request_bytes);
         let readiness = Arc::new(Readiness::default());
         let metrics = MetricsRegistry::new(u16::try_from(shard_count).expect("cores are bounded"));
         let cluster = ClusterWatch::default();
         metrics.set_memory_budget(memory.parts());
         metrics.set_descriptor_budget(descriptors.parts());
-        let admin = AdminServer::start(
-            &config.admin_listener,
-            metrics.clone(),
-            readiness.clone(),
-            cluster.clone(),
-            descriptors.admin,
-        )?;
+        let admin = start_admin(&mut config, |listener| {
+            AdminServer::start(
+                listener,
+                metrics.clone(),
+                readiness.clone(),
+                cluster.clone(),
+                descriptors.admin,
+            )
+        })?;
+        config.note_in_force("log.tail.cache.bytes", memory.tail_cache_bytes);
         let listeners = config
             .listeners
             .iter()
@@ -220,6 +226,32 @@ pub enum StopError {
 /// How many shards a broker with these settings has; 1 where they name a core that is not there, which a start refuses.
 pub fn shard_count(config: &BrokerConfig) -> usize {
     CorePlan::of_process(config).map_or(1, |plan| plan.shards.len())
+}
+
+/// Kafka's files have no `admin.listener`, and several nodes that run from such files can share a machine.
+fn start_admin(
+    config: &mut BrokerConfig,
+    start: impl Fn(&HostPort) -> Result<AdminServer, AdminError>,
+) -> Result<AdminServer, AdminError> {
+    match start(&config.admin_listener) {
+        Err(AdminError::Listen { listener, source })
+            if source.kind() == std::io::ErrorKind::AddrInUse
+                && !config.is_set_at_start("admin.listener") =>
+        {
+            let admin = start(&HostPort {
+                port: 0,
+                ..listener
+            })?;
+            tracing::warn!(
+                "{} is in use, so metrics and health are served on {}; set admin.listener for a fixed port",
+                config.admin_listener,
+                admin.address()
+            );
+            config.note_in_force("admin.listener", admin.address());
+            Ok(admin)
+        }
+        started => started,
+    }
 }
 
 /// The address that a listener's host stands for.

@@ -273,6 +273,10 @@ fn kafkas_own_server_properties_start_a_broker() {
     std::fs::write(&file, kafkas).unwrap();
     let config = ["--config", file.to_str().unwrap()];
     let broker = Broker::start_and_wait(data.path(), &config);
+    assert!(
+        TcpStream::connect(controller).is_ok(),
+        "the controller listener is the peer listener"
+    );
     let stopped = broker.stop(Signal::TERM);
     let told = text(&stopped.stderr);
     let warned: Vec<&str> = told
@@ -281,10 +285,6 @@ fn kafkas_own_server_properties_start_a_broker() {
         .collect();
     assert_eq!(warned.len(), 1, "{told}");
     assert!(warned[0].contains("num.network.threads"), "{}", warned[0]);
-    assert!(
-        TcpListener::bind(controller).is_ok(),
-        "nothing listens for controllers"
-    );
 }
 
 #[test]

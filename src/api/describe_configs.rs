@@ -77,7 +77,9 @@ fn describe(
             let topic = image.topic(&name).ok_or_else(unknown)?;
             Ok(config.describe_topic(&topic.overrides, topic.replication_factor()))
         }
-        ConfigResource::Broker(node) if node == config.node_id => Ok(config.describe_broker()),
+        ConfigResource::Broker(node) if node == config.node_id => {
+            Ok(config.describe_broker(image.nodes().brokers().count()))
+        }
         ConfigResource::Broker(node) => Err(invalid(format!(
             "this is broker {}; broker {node} was asked for",
             config.node_id
@@ -164,7 +166,9 @@ mod tests {
                 );
                 for (entry, setting) in result.configs.iter().zip(settings) {
                     assert_eq!(entry.name.as_str(), setting.name);
-                    assert_eq!(entry.value.as_deref(), setting.default, "{}", setting.name);
+                    if setting.default.is_some() {
+                        assert_eq!(entry.value.as_deref(), setting.default, "{}", setting.name);
+                    }
                     assert_eq!(
                         (entry.config_source, entry.read_only),
                         (5, setting.is_read_only())

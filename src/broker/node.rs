@@ -21,6 +21,7 @@ use crate::metadata::{DirectoryId, MetadataImage, Registration};
 use crate::metrics::MetricsRegistry;
 use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use crate::model::{BrokerEpoch, ShardId};
+use crate::server::per_ip::ConnectionsPerIp;
 use crate::shard::cache_budget::CacheBudget;
 
 use crate::shard::lifecycle::opening;
@@ -73,6 +74,7 @@ pub struct JoiningNode {
     parts: NodeParts,
     /// Where the system chose a port, the sockets keep it. Others are bound late, so that clients are refused and not kept waiting.
     bound: Option<SocketsByShard>,
+    connections_per_ip: ConnectionsPerIp,
     service: AnswerSender<Service>,
     commands: ForeignSender<ControllerCommand>,
     executors: Vec<ExecutorThread<()>>,
@@ -110,6 +112,7 @@ impl JoiningNode {
     pub fn start(mut parts: NodeParts) -> Result<Self, StartError> {
         let (log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
         let (state, boot_id) = (log.saved().state, boot::id());
+        let connections_per_ip = ConnectionsPerIp::new(&parts.config.connections_per_ip_overrides)?;
         let bound = bind_all(&parts)?;
         let listener = bind_peer_listener(&mut parts, image.as_ref())?;
         let clock = Clock::system();
@@ -174,6 +177,7 @@ impl JoiningNode {
             clock,
             parts,
             bound,
+            connections_per_ip,
             service,
             commands,
             executors: vec![executor],
@@ -217,7 +221,16 @@ impl JoiningNode {
             .cluster
             .roles
             .is_broker()
-            .then(|| node.start_shards(&self.parts, image, self.bound, self.clock, progress))
+            .then(|| {
+                node.start_shards(
+                    &self.parts,
+                    image,
+                    self.bound,
+                    &self.connections_per_ip,
+                    self.clock,
+                    progress,
+                )
+            })
             .transpose()?;
         Ok(OpenedNode {
             node,
@@ -262,6 +275,7 @@ impl Node {
         parts: &NodeParts,
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
+        connections_per_ip: &ConnectionsPerIp,
         clock: Clock,
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
@@ -325,6 +339,7 @@ impl Node {
                 memory: parts.memory,
                 open_files_max: parts.open_segments_per_shard,
                 connection_descriptors: connection_descriptors.clone(),
+                connections_per_ip: connections_per_ip.clone(),
                 ended,
             };
             let name = format!("shard-{index}");
@@ -397,10 +412,33 @@ fn bind_peer_listener(
     image: Option<&MetadataImage>,
 ) -> Result<Option<BoundListener>, StartError> {
     let cluster = &mut parts.config.cluster;
-    match net::bind(parts.peer_listener, 1) {
+    let mut bound = net::bind(parts.peer_listener, 1);
+    if let Err(error) = &bound
+        && cluster.is_peer_port_derived
+    {
+        tracing::warn!(
+            "the peer listener uses any free port; set peer.listener for a fixed one: {error}"
+        );
+        cluster.advertised_peer_listener.port = 0;
+        bound = net::bind(SocketAddr::new(parts.peer_listener.ip(), 0), 1);
+    }
+    match bound {
         Ok(mut bound) => {
-            cluster.advertised_peer_listener =
-                with_port(&cluster.advertised_peer_listener, &bound[0]);
+            let advertised = with_port(&cluster.advertised_peer_listener, &bound[0]);
+            if cluster.is_peer_port_derived {
+                tracing::info!(
+                    "other nodes must be able to reach this broker's peer listener at {advertised}"
+                );
+            }
+            cluster.advertised_peer_listener = advertised.clone();
+            let listener = HostPort {
+                host: cluster.peer_listener.host.clone(),
+                port: bound[0].local_addr().port(),
+            };
+            parts.config.note_in_force("peer.listener", listener);
+            parts
+                .config
+                .note_in_force("advertised.peer.listener", advertised);
             Ok(bound.pop())
         }
         Err(error)

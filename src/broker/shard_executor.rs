@@ -23,6 +23,7 @@ use crate::model::ShardId;
 use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
 use crate::server::accept::Server;
+use crate::server::per_ip::ConnectionsPerIp;
 use crate::shard::cache_budget::CacheBudget;
 use crate::shard::command::Message;
 use crate::shard::context::ShardSetup;
@@ -52,6 +53,7 @@ pub struct ShardSeat {
     pub memory: MemoryShare,
     pub open_files_max: usize,
     pub connection_descriptors: DescriptorShare,
+    pub connections_per_ip: ConnectionsPerIp,
     /// Told when the shard has stopped and its clients have their answers.
     pub ended: AnswerSender<()>,
 }
@@ -99,7 +101,11 @@ pub async fn run(seat: ShardSeat) {
         shard.receive(message);
     }
 
-    let server = Server::new(shard.clone(), seat.connection_descriptors);
+    let server = Server::new(
+        shard.clone(),
+        seat.connection_descriptors,
+        seat.connections_per_ip,
+    );
 
     for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
         let context = ApiContext {

@@ -112,6 +112,10 @@ pub(super) struct BrokerArguments {
     /// A file of settings, one name=value a line.
     #[arg(long, value_name = "FILE.properties")]
     pub(super) config: Option<PathBuf>,
+    /// Read KAFKA_* environment variables as configs, as Kafka's container images do: KAFKA_NUM_PARTITIONS or
+    /// KAFKA_CFG_NUM_PARTITIONS is num.partitions. They override the file, and --set overrides them.
+    #[arg(long)]
+    pub(super) config_from_env: bool,
     /// One setting, over the file's; may be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     pub(super) set: Vec<String>,

@@ -6,7 +6,8 @@ use super::preflight::{self, Status};
 use super::recovery_bar::RecoveryBar;
 use super::{logging, signals};
 use crate::broker::Broker;
-use crate::config::{BrokerConfig, Loaded};
+use crate::config::{BrokerConfig, HostName, LoadError, Loaded, Sources, config_variables};
+use crate::io::net;
 
 /// Runs a broker until it was asked to stop and has done so.
 pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
@@ -14,17 +15,17 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     let Loaded {
         config,
         without_effect,
-    } = Loaded::from_command_line(
-        arguments.config.as_deref(),
-        &arguments.assignments(),
-        arguments.data.as_deref(),
-    )?;
+        warnings,
+    } = load(&arguments)?;
     logging::start(config.log_format);
     if !without_effect.is_empty() {
         tracing::warn!(
             "settings of Apache Kafka that make no difference here: {}",
             without_effect.join(", ")
         );
+    }
+    for warning in warnings {
+        tracing::warn!("{warning}");
     }
     check_machine(&config)?;
     let (node, data) = (config.node_id, config.log_dir.clone());
@@ -58,6 +59,34 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     logging::report_suppressed();
     tracing::info!("stopped cleanly");
     Ok(Outcome::Done)
+}
+
+fn load(arguments: &BrokerArguments) -> Result<Loaded, LoadError> {
+    let text = |raw: std::ffi::OsString| raw.to_string_lossy().into_owned();
+    let variables =
+        config_variables(std::env::vars_os().map(|(name, value)| (text(name), text(value))));
+    let mut loaded = Loaded::from_sources(&Sources {
+        file: arguments.config.as_deref(),
+        variables: if arguments.config_from_env {
+            &variables
+        } else {
+            &[]
+        },
+        assignments: &arguments.assignments(),
+        data: arguments.data.as_deref(),
+        host_name: HostName(net::host_name),
+    })?;
+    if !arguments.config_from_env && !variables.is_empty() {
+        let names: Vec<&str> = variables
+            .iter()
+            .map(|entry| entry.variable.as_str())
+            .collect();
+        loaded.warnings.push(format!(
+            "these environment variables are ignored without --config-from-env: {}",
+            names.join(", ")
+        ));
+    }
+    Ok(loaded)
 }
 
 /// Refuses only what cannot work; what could be better is logged with its remedy.

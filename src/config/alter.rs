@@ -1,6 +1,7 @@
 use super::broker::BrokerConfig;
 use super::broker_settings::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
+use super::connection_limits::check_some_client_is_admitted;
 use super::error::ConfigError;
 use super::overrides::Overrides;
 use super::setting::{Setting, ValueType};
@@ -83,6 +84,11 @@ pub fn alter(
             AlterOperation::Set | AlterOperation::Delete => value.to_owned(),
         };
         setting.check_value(&value)?;
+        if name == "max.connections.per.ip"
+            && let Ok(per_ip_max) = value.trim().parse()
+        {
+            check_some_client_is_admitted(per_ip_max, &broker.connections_per_ip_overrides)?;
+        }
         result.set(name, &value);
     }
     Ok(result)

@@ -3,12 +3,14 @@ use std::path::PathBuf;
 use super::alter::check_broker_value;
 use super::broker_settings::broker_setting;
 use super::check::{parse_boolean, parse_double, parse_int, parse_long};
-use super::cluster::{ClusterConfig, ProcessRoles, parse_voters};
+use super::cluster::{ClusterConfig, ProcessRoles, parse_bootstrap_servers, parse_voters};
+use super::connection_limits::parse_overrides;
 use super::cores::Cores;
 use super::error::ConfigError;
 use super::layers::Layers;
-use super::listener::{HostPort, Listener, ListenerSetting, parse_listeners};
+use super::listener::{HostName, HostPort, Listener, ListenerConfigs};
 use super::overrides::Overrides;
+use super::peer_listener::PeerConfigs;
 use super::replication::ReplicationConfig;
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
@@ -46,13 +48,16 @@ pub struct BrokerConfig {
     pub cluster: ClusterConfig,
     pub connections_max: u32,
     pub connections_max_idle_ms: u64,
+    pub connections_per_ip_max: u32,
+    /// Hosts, as names or addresses, that have a limit of their own.
+    pub connections_per_ip_overrides: Vec<(String, u32)>,
     pub cores: Cores,
     pub cores_pinned: bool,
     pub replication: ReplicationConfig,
     pub delete_topics: bool,
     pub fetch_max_bytes: usize,
     pub groups: GroupConfig,
-    /// At least one.
+    /// For clients: at least one on a broker, none on a node that is only a controller.
     pub listeners: Vec<Listener>,
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
@@ -82,11 +87,16 @@ impl BrokerConfig {
     /// From the properties file and `--set` alone. They were checked one by one (`load`); what two settings must agree on is
     /// checked here.
     pub fn from_file_settings(file: Overrides) -> Result<Self, ConfigError> {
+        Self::on_host(file, HostName::default())
+    }
+
+    pub(super) fn on_host(file: Overrides, host_name: HostName) -> Result<Self, ConfigError> {
         for (name, value) in file.iter() {
             check_broker_value(name, value)?;
         }
         Self::from_layers(Layers {
             file,
+            host_name,
             ..Layers::default()
         })
     }
@@ -96,9 +106,30 @@ impl BrokerConfig {
         let layers = Layers {
             node: node.clone(),
             cluster: cluster.clone(),
-            file: self.layers.file.clone(),
+            ..self.layers.clone()
         };
-        Self::from_layers(layers)
+        Ok(Self {
+            // It is read-only, and may have been lowered at start.
+            request_max_bytes: self.request_max_bytes,
+            ..Self::from_layers(layers)?
+        })
+    }
+
+    /// Whether the properties file, the environment or `--set` has this config.
+    pub fn is_set_at_start(&self, name: &str) -> bool {
+        self.layers.file.get(name).is_some()
+    }
+
+    /// Records for DescribeConfigs a value that the start has worked out from the machine, such as a cache size or a free port.
+    pub fn note_in_force(&mut self, name: &str, value: impl ToString) {
+        assert!(broker_setting(name).is_some(), "{name} is a broker config");
+        self.layers.in_force.set(name, &value.to_string());
+    }
+
+    /// Lowers `socket.request.max.bytes` to what the memory allows.
+    pub fn limit_request_bytes(&mut self, bytes_max: usize) {
+        self.request_max_bytes = self.request_max_bytes.min(bytes_max);
+        self.note_in_force("socket.request.max.bytes", self.request_max_bytes);
     }
 
     /// The effective settings of a topic with these overrides.
@@ -112,21 +143,24 @@ impl BrokerConfig {
 
     fn from_layers(layers: Layers) -> Result<Self, ConfigError> {
         let values = Values { layers: &layers };
-        let protocol_map = values
-            .text("listener.security.protocol.map")
-            .unwrap_or_default();
-        let bound = values.text("listeners").unwrap_or_default();
-        let advertised = values.text("advertised.listeners");
-        let listeners = parse_listeners(&bound, advertised.as_deref(), &protocol_map).map_err(
-            |(setting, reason)| {
-                let value = match setting {
-                    ListenerSetting::Listeners => &bound,
-                    ListenerSetting::Advertised => advertised.as_deref().unwrap_or_default(),
-                };
-                ConfigError::invalid(setting.name(), value, reason)
-            },
-        )?;
+        let text = |name| values.text(name).unwrap_or_default();
+        let listener_configs = ListenerConfigs {
+            listeners: text("listeners"),
+            advertised: text("advertised.listeners"),
+            protocol_map: text("listener.security.protocol.map"),
+            controller_names: text("controller.listener.names"),
+            inter_broker_name: text("inter.broker.listener.name"),
+            host_name: layers.host_name,
+        };
+        listener_configs.check_protocols()?;
+        let roles = values.parsed("process.roles", ProcessRoles::parse)?;
+        let listeners = if roles.is_broker() {
+            listener_configs.for_clients()?
+        } else {
+            Vec::new()
+        };
         let node_id = NodeId(values.parsed("node.id", parse_int)?);
+        let cluster = cluster_config(&values, node_id, roles, &listener_configs, &listeners)?;
         let disk_high_watermark = values.parsed("log.dirs.high.watermark", parse_double)?;
         let disk_reserve_watermark = values.parsed("log.dirs.reserve.watermark", parse_double)?;
         Ok(Self {
@@ -136,9 +170,15 @@ impl BrokerConfig {
             cleaner_dedupe_buffer_bytes: values.number("log.cleaner.dedupe.buffer.size")?,
             cleaner_io_bytes_per_second: values
                 .parsed("log.cleaner.io.max.bytes.per.second", parse_double)?,
-            cluster: cluster_config(&values)?.checked(node_id)?,
+            cluster,
             connections_max: values.number("max.connections")?,
-            connections_max_idle_ms: values.number("connections.max.idle.ms")?,
+            connections_max_idle_ms: u64::try_from(
+                values.number::<i64>("connections.max.idle.ms")?,
+            )
+            .unwrap_or(TopicConfig::NEVER),
+            connections_per_ip_max: values.number("max.connections.per.ip")?,
+            connections_per_ip_overrides: values
+                .parsed("max.connections.per.ip.overrides", parse_overrides)?,
             cores: values.parsed("cores", Cores::parse)?,
             cores_pinned: values.parsed("cores.pinned", parse_boolean)?,
             replication: ReplicationConfig {
@@ -198,21 +238,58 @@ impl Default for BrokerConfig {
     }
 }
 
-fn cluster_config(values: &Values<'_>) -> Result<ClusterConfig, ConfigError> {
+fn cluster_config(
+    values: &Values<'_>,
+    node: NodeId,
+    roles: ProcessRoles,
+    listener_configs: &ListenerConfigs,
+    client_listeners: &[Listener],
+) -> Result<ClusterConfig, ConfigError> {
     let voters = values.parsed("controller.quorum.voters", parse_voters)?;
-    let advertised = match values.text("advertised.peer.listener") {
-        Some(_) => "advertised.peer.listener",
-        None => "peer.listener",
+    let bootstrap_servers = if voters.len() > 1 {
+        Vec::new()
+    } else {
+        values.parsed(
+            "controller.quorum.bootstrap.servers",
+            parse_bootstrap_servers,
+        )?
     };
-    Ok(ClusterConfig {
-        roles: values.parsed("process.roles", ProcessRoles::parse)?,
-        peer_listener: values.parsed("peer.listener", HostPort::parse)?,
-        advertised_peer_listener: values.parsed(advertised, HostPort::parse)?,
-        is_single: voters.is_empty() && values.layers.file.get("peer.listener").is_none(),
+    let stated = |name| {
+        let is_set = values.layers.file.get(name).is_some();
+        is_set
+            .then(|| values.parsed(name, HostPort::parse))
+            .transpose()
+    };
+    let configs = PeerConfigs {
+        node,
+        roles,
+        bind: stated("peer.listener")?,
+        default_bind: values.parsed("peer.listener", HostPort::parse)?,
+        advertised: stated("advertised.peer.listener")?,
+        controller: listener_configs.for_controller()?,
+        listener_configs,
+        client_listeners,
+        voters: &voters,
+        bootstrap_servers: &bootstrap_servers,
+    };
+    let is_single = voters.is_empty()
+        && bootstrap_servers.is_empty()
+        && configs.bind.is_none()
+        && configs.controller.is_none();
+    let peer = configs.peer_listener();
+    let bootstrap_servers = configs.other_bootstrap_servers(&peer);
+    let cluster = ClusterConfig {
+        roles,
+        peer_listener: peer.bind,
+        advertised_peer_listener: peer.advertised,
+        is_peer_port_derived: peer.is_port_derived,
+        is_single,
         voters,
+        bootstrap_servers,
         session_timeout_ms: values.number("broker.session.timeout.ms")?,
         election_timeout_ms: values.number("controller.quorum.election.timeout.ms")?,
-    })
+    };
+    cluster.checked(node)
 }
 
 fn topic_defaults(layers: &Layers) -> Result<TopicConfig, ConfigError> {
@@ -336,6 +413,14 @@ mod tests {
             .with_online(&Overrides::default(), &Overrides::default())
             .unwrap();
         assert_eq!(back, config);
+    }
+
+    #[test]
+    fn a_request_limit_that_was_lowered_at_start_survives_an_online_change() {
+        let mut config = BrokerConfig::default();
+        config.limit_request_bytes(1 << 22);
+        let changed = config.with_online(&Overrides::default(), &Overrides::default());
+        assert_eq!(changed.unwrap().request_max_bytes, 1 << 22);
     }
 
     #[test]

@@ -1,5 +1,6 @@
-use super::check::{Check, parse_double};
-use super::cluster::{ProcessRoles, parse_voters};
+use super::check::{Check, parse_double, parse_long};
+use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
+use super::connection_limits::parse_overrides;
 use super::cores;
 use super::listener;
 use super::setting::{Setting, Synonym, Unit};
@@ -13,16 +14,17 @@ use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 pub const BROKER_SETTINGS: &[Setting] = &[
     Setting::string("admin.listener", "127.0.0.1:9644")
         .check(Check::Form(listener::check_host_port))
-        .doc("Where metrics and health are served over HTTP. Kafka has no such setting."),
+        .doc("Where metrics and health are served over HTTP. If it is not set and another process has this port, any free port is used. Kafka has no such setting."),
     Setting::list("advertised.listeners", "")
         .unset()
         .high()
         .check(Check::Form(listener::check_listeners))
-        .doc("What clients are told to connect to, as listeners is written. Unset: what listeners says."),
+        .doc("What clients are told to connect to, as listeners is written. An empty host is the host name of this machine. Unset: what listeners says."),
     Setting::string("advertised.peer.listener", "")
         .unset()
         .check(Check::Form(listener::check_host_port))
-        .doc("What other nodes are told to connect to. Unset: what peer.listener says. Kafka has no such setting."),
+        .doc("What other nodes are told to connect to. Unset: what peer.listener says; for a controller listener, this node's entry in \
+              controller.quorum.voters or else in advertised.listeners. Kafka has no such setting."),
     Setting::boolean("auto.create.topics.enable", "true")
         .high()
         .doc("Whether asking for the metadata of an unknown topic creates it."),
@@ -52,16 +54,23 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("The default of the topics' compression.zstd.level."),
     Setting::long("connections.max.idle.ms", "600000")
-        .at_least(1)
+        .check(Check::Form(check_idle_time))
         .ms()
-        .doc("How long a connection may be silent before it is closed."),
+        .doc("How long a connection may be silent before it is closed; -1 is no limit."),
+    Setting::list("controller.listener.names", "")
+        .high()
+        .doc("The listeners that are not for clients. The first one in listeners is the peer listener unless peer.listener is set."),
+    Setting::list("controller.quorum.bootstrap.servers", "").high().check(Check::Form(|raw| parse_bootstrap_servers(raw).map(drop))).doc(
+        "The peer listeners, as host:port, through which this node finds its cluster. Empty controllers that name each other form a \
+         cluster when all of them run, and are its voters. Not used if controller.quorum.voters names several nodes.",
+    ),
     Setting::int("controller.quorum.election.timeout.ms", "500")
         .at_least(200)
         .ms()
         .doc("A voter that has not heard from the controller for one to two times this long calls an election. Kafka's default is 1000."),
     Setting::list("controller.quorum.voters", "").high().check(Check::Form(|raw| parse_voters(raw).map(drop))).doc(
         "The nodes that form the cluster and through which others find it, as ID@host:port of their peer listeners, separated by \
-         commas. Empty: this node alone.",
+         commas. Empty: see controller.quorum.bootstrap.servers; without either, this node alone.",
     ),
     Setting::string("corelog.record.validation", "full")
         .check(Check::OneOf(&["full", "header"]))
@@ -105,6 +114,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("The shortest session time-out that a member may ask for."),
+    Setting::string("inter.broker.listener.name", "").unset().doc(
+        "On a broker without a controller listener, the listener on whose host the peer listener is opened. Replication always \
+         uses the peer listener. Unset: the listener named PLAINTEXT, or else the first one.",
+    ),
     Setting::long("leader.imbalance.check.interval.seconds", "300")
         .at_least(1)
         .online()
@@ -298,6 +311,13 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1)
         .online()
         .doc("How many client connections may be open; a further one is closed at once. Kafka's default is 2147483647."),
+    Setting::int("max.connections.per.ip", "2147483647")
+        .at_least(0)
+        .online()
+        .doc("How many client connections one IP address may have open; a further one is closed at once. 0 admits only the overrides."),
+    Setting::string("max.connections.per.ip.overrides", "")
+        .check(Check::Form(|raw| parse_overrides(raw).map(drop)))
+        .doc("Hosts with a limit of their own, as host:count separated by commas. Host names are resolved at start."),
     Setting::int("max.decompressed.message.bytes", "67108864")
         .bytes()
         .fixed(INFLATION_BOUND)
@@ -362,7 +382,8 @@ pub const BROKER_SETTINGS: &[Setting] = &[
     Setting::string("peer.listener", "127.0.0.1:9093")
         .high()
         .check(Check::Form(listener::check_host_port))
-        .doc("Where the other nodes of the cluster are served; never open it to clients. Kafka has no such setting."),
+        .doc("Where the other nodes of the cluster are served; never open it to clients. If it is not set, the controller listener is \
+              used; a broker-only node with controller.listener.names uses the port of its inter-broker listener plus 1111. Kafka has no such setting."),
     Setting::list("process.roles", "broker,controller")
         .high()
         .check(Check::Form(|raw| ProcessRoles::parse(raw).map(drop)))
@@ -406,6 +427,13 @@ pub fn broker_setting(name: &str) -> Option<&'static Setting> {
 fn check_rate(raw: &str) -> Result<(), String> {
     match parse_double(raw)? {
         rate if rate < 1.0 => Err("must be at least 1".into()),
+        _ => Ok(()),
+    }
+}
+
+fn check_idle_time(raw: &str) -> Result<(), String> {
+    match parse_long(raw)? {
+        0 => Err("must be at least 1, or -1 for no limit".into()),
         _ => Ok(()),
     }
 }

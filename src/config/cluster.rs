@@ -44,10 +44,14 @@ pub struct ClusterConfig {
     pub roles: ProcessRoles,
     pub peer_listener: HostPort,
     pub advertised_peer_listener: HostPort,
-    /// Neither voters nor a peer listener are set: the node does without its port if another process has it.
+    /// No config names the port of the peer listener, so any free port will do if another process has it.
+    pub is_peer_port_derived: bool,
+    /// Neither a quorum nor a peer listener is configured: the node does without its port if another process has it.
     pub is_single: bool,
     /// Who forms the cluster, and where a node looks for it. Who votes after that is in the image.
     pub voters: BTreeMap<NodeId, HostPort>,
+    /// `controller.quorum.bootstrap.servers` without the addresses that are known to be this node's. Empty if there are several `voters`.
+    pub bootstrap_servers: Vec<HostPort>,
     pub session_timeout_ms: u64,
     pub election_timeout_ms: u64,
 }
@@ -74,22 +78,26 @@ impl ClusterConfig {
         if advertised.is_wildcard() {
             return refused("is every interface: say in advertised.peer.listener what other nodes can connect to".into());
         }
-        let elsewhere = self
-            .voters
-            .iter()
-            .find(|(id, at)| **id != node && !at.is_loopback());
+        let voters = self.voters.iter().filter(|(id, _)| **id != node);
+        let elsewhere = voters
+            .map(|(_, at)| at)
+            .chain(&self.bootstrap_servers)
+            .find(|at| !at.is_loopback());
         for (name, own) in [("peer.listener", &self.peer_listener), (name, advertised)] {
-            if let Some((id, at)) = elsewhere
+            if let Some(at) = elsewhere
                 && own.is_loopback()
             {
-                let reason =
-                    format!("is a loopback address, which voter {id} at {at} cannot reach");
+                let reason = format!(
+                    "is a loopback address, which the controller at {at} cannot reach: set {name}, or the listener that it \
+                     defaults to, to an address that other machines can reach"
+                );
                 return Err(ConfigError::invalid(name, &own.to_string(), reason));
             }
         }
-        if !self.roles.may_vote() && (self.voters.is_empty() || self.voters.contains_key(&node)) {
-            let reason =
-                "a node that is no controller needs controller.quorum.voters, and is none of them";
+        let has_quorum = !self.voters.is_empty() || !self.bootstrap_servers.is_empty();
+        if !self.roles.may_vote() && (!has_quorum || self.voters.contains_key(&node)) {
+            let reason = "a node that is no controller needs controller.quorum.voters or controller.quorum.bootstrap.servers, \
+                and is none of them";
             return Err(ConfigError::invalid(
                 "process.roles",
                 "broker",
@@ -100,6 +108,39 @@ impl ClusterConfig {
     }
 }
 
+/// `host:port,host:port`. Kafka's clients and its quorum also accept a listener name before each address.
+pub(super) fn parse_bootstrap_servers(raw: &str) -> Result<Vec<HostPort>, String> {
+    let mut servers = Vec::new();
+    for element in parse_list(raw) {
+        if element.contains('@') {
+            return Err(format!(
+                "{element:?} is not host:port; node ids belong in controller.quorum.voters"
+            ));
+        }
+        let address = parse_controller_address(element)?;
+        if !servers.contains(&address) {
+            servers.push(address);
+        }
+    }
+    if servers.len() > MEMBERS_MAX {
+        return Err(format!("a cluster has at most {MEMBERS_MAX} nodes"));
+    }
+    Ok(servers)
+}
+
+/// A connection to a wildcard address reaches this machine, and single-node files rely on that.
+fn parse_controller_address(raw: &str) -> Result<HostPort, String> {
+    let address = HostPort::parse(raw.split_once("://").map_or(raw, |(_, rest)| rest))?;
+    if address.port == 0 {
+        return Err(format!("nobody can connect to {address}"));
+    }
+    Ok(if address.is_wildcard() {
+        address.on_host("localhost")
+    } else {
+        address
+    })
+}
+
 /// `1@host:port,2@host:port`
 pub(super) fn parse_voters(raw: &str) -> Result<BTreeMap<NodeId, HostPort>, String> {
     let mut voters = BTreeMap::new();
@@ -107,10 +148,7 @@ pub(super) fn parse_voters(raw: &str) -> Result<BTreeMap<NodeId, HostPort>, Stri
         let wrong = || format!("{element:?} is not ID@host:port");
         let (id, address) = element.split_once('@').ok_or_else(wrong)?;
         let id = id.parse().ok().filter(|it| *it >= 0).ok_or_else(wrong)?;
-        let address = HostPort::parse(address)?;
-        if address.is_wildcard() || address.port == 0 {
-            return Err(format!("nobody can connect to {address}"));
-        }
+        let address = parse_controller_address(address)?;
         if voters.values().any(|it| *it == address) || voters.insert(NodeId(id), address).is_some()
         {
             return Err(format!(
@@ -146,6 +184,14 @@ mod tests {
             (
                 ("process.roles", "broker"),
                 "needs controller.quorum.voters",
+            ),
+            (
+                ("controller.quorum.bootstrap.servers", "1@a:1"),
+                "node ids belong in",
+            ),
+            (
+                ("controller.quorum.bootstrap.servers", "a:9093,b:9093"),
+                "is a loopback",
             ),
             (("process.roles", "voter"), "expected broker"),
         ] {

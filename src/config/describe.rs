@@ -1,6 +1,7 @@
 use super::broker::BrokerConfig;
 use super::broker_settings::BROKER_SETTINGS;
 use super::layers::{Candidate, Source};
+use super::listener::inter_broker_listener;
 use super::overrides::Overrides;
 use super::setting::Setting;
 use super::topic::TopicConfig;
@@ -54,16 +55,17 @@ impl BrokerConfig {
         TOPIC_SETTINGS.iter().map(describe).collect()
     }
 
-    /// Every setting of this broker. As in Kafka, one that is unset stays null although a synonym supplies its value: what is
-    /// shown under a name is what was said under that name.
-    pub fn describe_broker(&self) -> Vec<DescribedSetting> {
+    /// Every config of this broker, with the value in force in a cluster of so many registered brokers.
+    pub fn describe_broker(&self, broker_count: usize) -> Vec<DescribedSetting> {
         let describe = |setting: &'static Setting| {
-            let mut candidates = self.layers().candidates(setting);
-            let own = candidates
-                .iter()
-                .position(|candidate| candidate.name == setting.name);
-            candidates.drain(..own.unwrap_or(candidates.len()));
-            let value = candidates.first().map(|candidate| candidate.value.clone());
+            let candidates = self.layers().candidates(setting);
+            let computed = match source_of(&candidates) {
+                Source::Default => self.computed_default(setting.name, broker_count),
+                _ => None,
+            };
+            let value = (self.layers().in_force.get(setting.name).map(str::to_owned))
+                .or(computed)
+                .or_else(|| candidates.first().map(Candidate::converted));
             DescribedSetting {
                 setting,
                 value,
@@ -74,9 +76,40 @@ impl BrokerConfig {
         BROKER_SETTINGS.iter().map(describe).collect()
     }
 
+    /// The value of a config that is not set, where that is not simply the default in its table.
+    fn computed_default(&self, name: &str, broker_count: usize) -> Option<String> {
+        let default_factor = self.replication.default_factor(broker_count);
+        Some(match name {
+            "advertised.listeners" => {
+                let listeners = self.listeners.iter();
+                let listeners = listeners
+                    .map(|listener| format!("{}://{}", listener.name, listener.advertised));
+                listeners.collect::<Vec<_>>().join(",")
+            }
+            "advertised.peer.listener" => self.cluster.advertised_peer_listener.to_string(),
+            "default.replication.factor" => default_factor.to_string(),
+            "inter.broker.listener.name" => {
+                inter_broker_listener(&self.listeners, "")?.name.clone()
+            }
+            "log.retention.minutes" => match self.topic_defaults.retention_ms {
+                Some(retention_ms) => (retention_ms / 60_000).min(i32::MAX as u64).to_string(),
+                None => "-1".to_owned(),
+            },
+            "min.insync.replicas" => self
+                .topic_defaults
+                .min_in_sync_count(default_factor as usize)
+                .to_string(),
+            "offsets.topic.replication.factor" => {
+                self.replication.offsets_factor(broker_count).to_string()
+            }
+            "peer.listener" => self.cluster.peer_listener.to_string(),
+            _ => return None,
+        })
+    }
+
     /// What is set online for all brokers, and nothing else: Kafka's answer for the broker named "".
     pub fn describe_all_brokers(&self) -> Vec<DescribedSetting> {
-        let mut described = self.describe_broker();
+        let mut described = self.describe_broker(0);
         for setting in &mut described {
             setting
                 .candidates
@@ -182,17 +215,45 @@ mod tests {
     }
 
     #[test]
-    fn a_broker_shows_what_was_said_under_each_name() {
-        let config = broker(&[("log.retention.hours", "2")], &[]);
-        let described = config.describe_broker();
-        assert_eq!(described.len(), BROKER_SETTINGS.len());
-        let unset = find(described.clone(), "log.retention.ms");
-        assert_eq!((unset.value, unset.source), (None, Source::Default));
-        let set = find(described, "log.retention.hours");
+    fn a_broker_shows_the_value_in_force_of_every_computed_default() {
+        let mut config = broker(&[("log.retention.hours", "2")], &[]);
+        config.note_in_force("log.tail.cache.bytes", 1 << 26);
+        let config = config
+            .with_online(&Overrides::default(), &Overrides::default())
+            .unwrap();
+        let unset = config
+            .describe_broker(1)
+            .into_iter()
+            .filter(|entry| entry.value.is_none());
         assert_eq!(
-            (set.value.as_deref(), set.source),
-            (Some("2"), Source::Static)
+            unset.map(|entry| entry.setting.name).collect::<Vec<_>>(),
+            ["broker.rack"]
         );
+        for (broker_count, name, value, source) in [
+            (1, "default.replication.factor", "1", Source::Default),
+            (5, "default.replication.factor", "3", Source::Default),
+            (2, "offsets.topic.replication.factor", "2", Source::Default),
+            (2, "min.insync.replicas", "1", Source::Default),
+            (3, "min.insync.replicas", "2", Source::Default),
+            (1, "log.retention.ms", "7200000", Source::Static),
+            (1, "log.retention.minutes", "120", Source::Default),
+            (1, "log.retention.hours", "2", Source::Static),
+            (1, "log.dirs", "./corelog-data", Source::Default),
+            (1, "log.tail.cache.bytes", "67108864", Source::Default),
+            (
+                1,
+                "advertised.listeners",
+                "PLAINTEXT://127.0.0.1:9092",
+                Source::Default,
+            ),
+        ] {
+            let described = find(config.describe_broker(broker_count), name);
+            assert_eq!(
+                (described.value.as_deref(), described.source),
+                (Some(value), source),
+                "{name}"
+            );
+        }
     }
 
     #[test]

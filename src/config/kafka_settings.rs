@@ -1,158 +1,316 @@
-//! Settings of Apache Kafka that this broker has not, so that a `server.properties` of Kafka's starts it.
+//! Broker configs of Apache Kafka 3 and 4 that are not in `BROKER_SETTINGS`, and what Corelog does with each.
+//!
+//! A config is accepted without effect only if no client or operator can rely on the difference. A config that limits, secures, places or
+//! extends something is refused unless its value asks for nothing. Names are listed one by one, so that a misspelt name is refused too.
+//! `metadata.log.dir` and `controller.quorum.auto.join.enable` depend on other configs, and are judged in `load`.
 
-/// What becomes of a setting of Kafka's that is not in `BROKER_SETTINGS`.
+/// What becomes of a config that is not in `BROKER_SETTINGS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Meaning {
-    /// Whatever it says makes no difference here: what it tunes is not there, or needs no tuning.
+    /// Accepted with any value, and named in a warning.
     NoEffect,
-    /// Only this value says what this broker does. Another one is refused, since who set it relies on it.
-    Only {
-        value: &'static str,
-        reason: &'static str,
-    },
-    /// Who set it relies on something that is not there: refused, whatever it says.
-    NotServed(&'static str),
+    /// Accepted only with one of these values, in any case, or empty. The text is the reason for refusing another value.
+    Only(&'static [&'static str], &'static str),
+    /// Kafka removed it in favour of this config, and ignores it. Accepted only if that config is set.
+    ReplacedBy(&'static str),
 }
 
-use Meaning::{NoEffect, NotServed, Only};
+use Meaning::{NoEffect, Only, ReplacedBy};
 
-const NO_POLICIES: &str = "no classes are loaded: nothing would ask this policy";
+const INT_MAX: &str = "2147483647";
+const LONG_MAX: &str = "9223372036854775807";
+const NO_CLASSES: &str = "Java classes cannot be loaded";
 
-/// Names, or beginnings of names that end in a dot. The first one that matches counts.
-const KAFKA_SETTINGS: &[(&str, Meaning)] = &[
-    ("add.partitions.to.txn.", NoEffect),
-    ("alter.config.policy.class.name", NotServed(NO_POLICIES)),
-    ("alter.log.dirs.", NoEffect),
+/// Names separated by white space. A name that ends in a dot is a prefix: the names below it are not Kafka's to define.
+const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (
-        "authorizer.class.name",
-        NotServed("there are no ACLs yet: every client may do everything"),
+        Only(&[], "ACLs are not supported: every client may do everything"),
+        "authorizer.class.name super.users",
     ),
-    ("background.threads", NoEffect),
-    ("broker.heartbeat.interval.ms", NoEffect),
-    ("client.quota.callback.class", NotServed(NO_POLICIES)),
     (
-        "config.providers",
-        NotServed("values are taken as they are written, not from a provider"),
+        Only(&["PLAINTEXT"], "traffic between nodes would be neither encrypted nor authenticated"),
+        "security.inter.broker.protocol security.protocol",
     ),
-    ("connection.failed.authentication.delay.ms", NoEffect),
-    ("connections.max.reauth.ms", NoEffect),
-    ("controlled.shutdown.", NoEffect),
-    ("controller.", NoEffect),
-    ("cordoned.log.dirs", NoEffect),
-    ("create.topic.policy.class.name", NotServed(NO_POLICIES)),
-    ("delegation.token.", NoEffect),
-    ("delete.records.purgatory.", NoEffect),
-    ("early.start.listeners", NoEffect),
-    ("errors.deadletterqueue.", NoEffect),
-    ("fetch.purgatory.", NoEffect),
-    ("follower.", NoEffect),
-    ("group.consumer.", NoEffect),
-    ("group.coordinator.", NoEffect),
-    ("group.share.", NoEffect),
-    ("group.streams.", NoEffect),
-    ("initial.broker.registration.timeout.ms", NoEffect),
-    ("inter.broker.listener.name", NoEffect),
-    ("kafka.metrics.", NoEffect),
-    ("leader.", NoEffect),
     (
-        "log.cleaner.enable",
-        Only {
-            value: "true",
-            reason: "topics with cleanup.policy=compact are always compacted",
-        },
+        Only(&[], NO_CLASSES),
+        "alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
+         group.streams.topology.description.plugin.class",
     ),
-    ("log.cleaner.io.buffer.", NoEffect),
-    ("log.cleaner.threads", NoEffect),
-    ("log.dir.failure.timeout.ms", NoEffect),
-    ("log.flush.scheduler.interval.ms", NoEffect),
-    ("log.flush.start.offset.checkpoint.interval.ms", NoEffect),
-    ("log.initial.task.delay.ms", NoEffect),
-    ("log.local.", NoEffect),
-    ("log.remote.", NoEffect),
-    ("max.connection.creation.rate", NoEffect),
-    ("max.connections.per.ip", NoEffect),
-    ("max.connections.per.ip.overrides", NoEffect),
-    ("max.incremental.fetch.session.cache.slots", NoEffect),
-    ("metadata.", NoEffect),
-    ("metric.", NoEffect),
-    ("metrics.", NoEffect),
-    ("num.io.threads", NoEffect),
-    ("num.network.threads", NoEffect),
-    ("num.recovery.threads.per.data.dir", NoEffect),
-    ("num.replica.", NoEffect),
-    ("offsets.commit.timeout.ms", NoEffect),
-    ("offsets.load.buffer.size", NoEffect),
-    ("offsets.topic.compression.codec", NoEffect),
-    ("password.encoder.", NoEffect),
-    ("principal.builder.class", NoEffect),
-    ("producer.id.expiration.check.interval.ms", NoEffect),
-    ("producer.purgatory.", NoEffect),
-    ("queued.max.", NoEffect),
-    ("quota.window.", NoEffect),
     (
-        "remote.log.storage.system.enable",
-        Only {
-            value: "false",
-            reason: "there is no remote storage",
-        },
+        Only(&["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"], NO_CLASSES),
+        "principal.builder.class",
     ),
-    ("remote.", NoEffect),
-    ("replica.", NoEffect),
-    ("replication.quota.", NoEffect),
-    ("request.timeout.ms", NoEffect),
-    ("sasl.", NoEffect),
-    ("security.inter.broker.protocol", NoEffect),
-    ("security.providers", NoEffect),
-    ("share.", NoEffect),
-    ("socket.connection.setup.", NoEffect),
-    ("socket.listen.backlog.size", NoEffect),
-    ("socket.receive.buffer.bytes", NoEffect),
-    ("socket.send.buffer.bytes", NoEffect),
-    ("ssl.", NoEffect),
     (
-        "super.users",
-        NotServed("there are no ACLs yet: every client may do everything"),
+        Only(&["org.apache.kafka.common.metrics.JmxReporter"], "metrics are served only over HTTP, at admin.listener"),
+        "kafka.metrics.reporters metric.reporters",
     ),
-    ("telemetry.", NoEffect),
-    ("transaction.", NoEffect),
-    ("transactional.id.expiration.ms", NoEffect),
     (
+        Only(&["false"], "metrics are served only over HTTP, at admin.listener"),
+        "kafka.csv.metrics.reporter.enabled",
+    ),
+    (Only(&[], "consumers always fetch from the leader"), "replica.selector.class"),
+    (Only(&[], "values are used as they are written, not read from a provider"), "config.providers"),
+    (Only(&[], "a log directory cannot be cordoned"), "cordoned.log.dirs"),
+    (
+        Only(&[], "there is no ZooKeeper: remove it, and set controller.quorum.voters for a cluster of several nodes"),
         "zookeeper.connect",
-        NotServed("there is no ZooKeeper: the broker keeps its own metadata"),
+    ),
+    (Only(&["false"], "there is no ZooKeeper"), "zookeeper.metadata.migration.enable"),
+    (Only(&["true"], "topics with cleanup.policy=compact are always compacted"), "log.cleaner.enable"),
+    (Only(&["true"], "a broker that stops always transfers its leaderships first"), "controlled.shutdown.enable"),
+    (Only(&["false"], "there is no remote storage"), "remote.log.storage.system.enable"),
+    (Only(&["false"], "share groups are not supported"), "errors.deadletterqueue.auto.create.topics.enable group.share.enable"),
+    (Only(&["false"], "transactions are not supported"), "transaction.two.phase.commit.enable"),
+    (
+        Only(&[INT_MAX], "connections are limited by number only: see max.connections and max.connections.per.ip"),
+        "max.connection.creation.rate",
+    ),
+    (Only(&["-1"], "the memory for requests follows from the memory limit of the process"), "queued.max.request.bytes"),
+    (
+        Only(&[LONG_MAX], "quotas and replication throttles are not supported"),
+        "follower.replication.throttled.rate leader.replication.throttled.rate quota.consumer.default quota.producer.default",
+    ),
+    (Only(&["-1"], "an offset commit always waits for all in-sync replicas"), "offsets.commit.required.acks"),
+    (
+        Only(&[LONG_MAX], "set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead"),
+        "log.message.timestamp.difference.max.ms",
+    ),
+    (ReplacedBy("listeners"), "host.name port"),
+    (ReplacedBy("advertised.listeners"), "advertised.host.name advertised.port"),
+    // Sizes of Kafka's thread pools, buffers and caches.
+    (
+        NoEffect,
+        "background.threads delete.records.purgatory.purge.interval.requests fetch.purgatory.purge.interval.requests
+         group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes group.coordinator.threads
+         log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.threads max.incremental.fetch.session.cache.slots
+         num.io.threads num.network.threads num.recovery.threads.per.data.dir num.replica.alter.log.dirs.threads num.replica.fetchers
+         offsets.load.buffer.size offsets.topic.compression.codec producer.purgatory.purge.interval.requests queued.max.requests
+         socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes",
+    ),
+    // Tuning of Kafka's protocols between nodes. The peer protocol has timers and sizes of its own.
+    (
+        NoEffect,
+        "broker.heartbeat.interval.ms controlled.shutdown.max.retries controlled.shutdown.retry.backoff.ms
+         controller.quorum.append.linger.ms controller.quorum.election.backoff.max.ms controller.quorum.fetch.max.bytes
+         controller.quorum.fetch.snapshot.max.bytes controller.quorum.fetch.timeout.ms controller.quorum.request.timeout.ms
+         controller.quorum.retry.backoff.ms controller.socket.timeout.ms early.start.listeners initial.broker.registration.timeout.ms
+         replica.fetch.backoff.ms replica.fetch.max.bytes replica.fetch.min.bytes replica.fetch.response.max.bytes
+         replica.fetch.wait.max.ms replica.socket.receive.buffer.bytes replica.socket.timeout.ms request.timeout.ms
+         server.max.startup.time.ms socket.connection.setup.timeout.max.ms socket.connection.setup.timeout.ms",
+    ),
+    // Schedules of Kafka's internal work, and the upkeep of its metadata log.
+    (
+        NoEffect,
+        "controller.performance.always.log.threshold.ms controller.performance.sample.period.ms group.coordinator.append.linger.ms
+         leader.imbalance.per.broker.percentage log.dir.failure.timeout.ms log.flush.scheduler.interval.ms
+         log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms metadata.log.max.snapshot.interval.ms
+         metadata.log.segment.bytes metadata.log.segment.min.bytes metadata.log.segment.ms metadata.max.idle.interval.ms
+         metadata.max.retention.bytes metadata.max.retention.ms offsets.commit.timeout.ms producer.id.expiration.check.interval.ms
+         replica.high.watermark.checkpoint.interval.ms unclean.leader.election.interval.ms",
+    ),
+    // Kafka's own versions and formats, and configs that it has removed or uses only with ZooKeeper.
+    (
+        NoEffect,
+        "broker.id.generation.enable cluster.id control.plane.listener.name controller.message.queue.size eligible.leader.replicas.enable
+         group.coordinator.new.enable inter.broker.protocol.version log.cleanup.interval.mins log.message.downconversion.enable
+         log.message.format.version password.encoder. replica.lag.max.messages reserved.broker.max.id unstable.api.versions.enable
+         unstable.feature.versions.enable unstable.metadata.versions.enable zookeeper.",
+    ),
+    // Client configs that are often pasted into a broker's file, where Kafka ignores them too.
+    (
+        NoEffect,
+        "auto.offset.reset bootstrap.servers fetch.message.max.bytes max.partition.fetch.bytes max.request.size sasl.mechanism",
+    ),
+    // The rest acts only together with something that is refused above or is not advertised to clients.
+    // Quotas, throttles, metrics reporters, config providers and the authorizer:
+    (
+        NoEffect,
+        "allow.everyone.if.no.acl.found alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
+         auto.include.jmx.reporter config.providers. controller.quota.window.num controller.quota.window.size.seconds kafka.csv.metrics.dir
+         kafka.metrics.polling.interval.secs metrics.jmx.exclude metrics.jmx.include metrics.num.samples metrics.recording.level
+         metrics.sample.window.ms quota.window.num quota.window.size.seconds replica.alter.log.dirs.io.max.bytes.per.second
+         replication.quota.window.num replication.quota.window.size.seconds telemetry.max.bytes",
+    ),
+    // Listeners other than PLAINTEXT:
+    (
+        NoEffect,
+        "connection.failed.authentication.delay.ms connections.max.reauth.ms delegation.token.expiry.check.interval.ms
+         delegation.token.expiry.time.ms delegation.token.master.key delegation.token.max.lifetime.ms delegation.token.secret.key
+         security.providers
+         sasl.client.callback.handler.class sasl.enabled.mechanisms sasl.jaas.config sasl.kerberos.kinit.cmd
+         sasl.kerberos.min.time.before.relogin sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
+         sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor sasl.login.callback.handler.class sasl.login.class
+         sasl.login.connect.timeout.ms sasl.login.read.timeout.ms sasl.login.refresh.buffer.seconds sasl.login.refresh.min.period.seconds
+         sasl.login.refresh.window.factor sasl.login.refresh.window.jitter sasl.login.retry.backoff.max.ms sasl.login.retry.backoff.ms
+         sasl.mechanism.controller.protocol sasl.mechanism.inter.broker.protocol sasl.oauthbearer.allow.unverified.audience
+         sasl.oauthbearer.allow.unverified.issuer sasl.oauthbearer.assertion.algorithm sasl.oauthbearer.assertion.claim.aud
+         sasl.oauthbearer.assertion.claim.exp.seconds sasl.oauthbearer.assertion.claim.iss sasl.oauthbearer.assertion.claim.jti.include
+         sasl.oauthbearer.assertion.claim.nbf.seconds sasl.oauthbearer.assertion.claim.sub sasl.oauthbearer.assertion.file
+         sasl.oauthbearer.assertion.private.key.file sasl.oauthbearer.assertion.private.key.passphrase
+         sasl.oauthbearer.assertion.template.file sasl.oauthbearer.client.credentials.client.id
+         sasl.oauthbearer.client.credentials.client.secret sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.expected.audience
+         sasl.oauthbearer.expected.issuer sasl.oauthbearer.header.urlencode sasl.oauthbearer.jwks.endpoint.refresh.ms
+         sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.ms
+         sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwt.retriever.class sasl.oauthbearer.jwt.validator.class
+         sasl.oauthbearer.scope sasl.oauthbearer.scope.claim.name sasl.oauthbearer.sub.claim.name sasl.oauthbearer.token.endpoint.url
+         sasl.server.callback.handler.class sasl.server.max.receive.size
+         ssl.allow.dn.changes ssl.allow.san.changes ssl.cipher.suites ssl.client.auth ssl.enabled.protocols
+         ssl.endpoint.identification.algorithm ssl.engine.factory.class ssl.key.password ssl.keymanager.algorithm
+         ssl.keystore.certificate.chain ssl.keystore.key ssl.keystore.location ssl.keystore.password ssl.keystore.type
+         ssl.principal.mapping.rules ssl.protocol ssl.provider ssl.secure.random.implementation ssl.trustmanager.algorithm
+         ssl.truststore.certificates ssl.truststore.location ssl.truststore.password ssl.truststore.type",
+    ),
+    // Remote storage:
+    (
+        NoEffect,
+        "follower.fetch.last.tiered.offset.enable log.local.retention.bytes log.local.retention.ms log.remote.copy.lag.bytes
+         log.remote.copy.lag.ms remote.fetch.max.wait.ms remote.list.offsets.request.timeout.ms
+         remote.log.index.file.cache.total.size.bytes remote.log.manager.copier.thread.pool.size
+         remote.log.manager.copy.max.bytes.per.second remote.log.manager.copy.quota.window.num
+         remote.log.manager.copy.quota.window.size.seconds remote.log.manager.expiration.thread.pool.size
+         remote.log.manager.fetch.max.bytes.per.second remote.log.manager.fetch.quota.window.num
+         remote.log.manager.fetch.quota.window.size.seconds remote.log.manager.follower.thread.pool.size
+         remote.log.manager.task.interval.ms remote.log.manager.task.retry.backoff.max.ms remote.log.manager.task.retry.backoff.ms
+         remote.log.manager.task.retry.jitter remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes
+         remote.log.metadata.manager.class.name remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix
+         remote.log.metadata.manager.listener.name remote.log.reader.max.pending.tasks remote.log.reader.threads
+         remote.log.storage.manager.class.name remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix",
+    ),
+    // Transactions:
+    (
+        NoEffect,
+        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms
+         transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.max.timeout.ms transaction.partition.verification.enable
+         transaction.remove.expired.transaction.cleanup.interval.ms transaction.state.log.load.buffer.size transaction.state.log.min.isr
+         transaction.state.log.num.partitions transaction.state.log.replication.factor transaction.state.log.segment.bytes
+         transactional.id.expiration.ms",
+    ),
+    // Consumer groups of KIP-848, share groups and streams groups:
+    (
+        NoEffect,
+        "errors.deadletterqueue.topic.name.prefix group.consumer.assignment.interval.ms group.consumer.assignor.offload.enable
+         group.consumer.assignors group.consumer.heartbeat.interval.ms group.consumer.max.assignment.interval.ms
+         group.consumer.max.heartbeat.interval.ms group.consumer.max.session.timeout.ms group.consumer.max.size
+         group.consumer.migration.policy group.consumer.min.assignment.interval.ms group.consumer.min.heartbeat.interval.ms
+         group.consumer.min.session.timeout.ms group.consumer.regex.refresh.interval.ms group.consumer.session.timeout.ms
+         group.share.assignment.interval.ms group.share.assignor.offload.enable group.share.assignors group.share.delivery.count.limit
+         group.share.heartbeat.interval.ms group.share.max.assignment.interval.ms group.share.max.delivery.count.limit
+         group.share.max.groups group.share.max.heartbeat.interval.ms group.share.max.partition.max.record.locks
+         group.share.max.record.lock.duration.ms group.share.max.session.timeout.ms group.share.max.share.sessions group.share.max.size
+         group.share.min.assignment.interval.ms group.share.min.delivery.count.limit group.share.min.heartbeat.interval.ms
+         group.share.min.partition.max.record.locks group.share.min.record.lock.duration.ms group.share.min.session.timeout.ms
+         group.share.partition.max.record.locks group.share.persister.class.name group.share.record.lock.duration.ms
+         group.share.session.timeout.ms group.streams.assignment.interval.ms group.streams.assignor.offload.enable
+         group.streams.assignors group.streams.heartbeat.interval.ms group.streams.initial.rebalance.delay.ms
+         group.streams.max.assignment.interval.ms group.streams.max.heartbeat.interval.ms group.streams.max.session.timeout.ms
+         group.streams.max.size group.streams.max.standby.replicas group.streams.min.assignment.interval.ms
+         group.streams.min.heartbeat.interval.ms group.streams.min.session.timeout.ms group.streams.num.standby.replicas
+         group.streams.rack.aware.assignment.tags group.streams.session.timeout.ms share.coordinator.append.linger.ms
+         share.coordinator.cached.buffer.max.bytes share.coordinator.cold.partition.snapshot.interval.ms
+         share.coordinator.load.buffer.size share.coordinator.snapshot.update.records.per.snapshot
+         share.coordinator.state.topic.compression.codec share.coordinator.state.topic.min.isr
+         share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
+         share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
+         share.coordinator.write.timeout.ms share.fetch.purgatory.purge.interval.requests",
+    ),
+    // Configs of vendors and plugins, which Apache Kafka ignores too.
+    (
+        NoEffect,
+        "aiven. auto.balancer. autobalancer. automq. aws. azure. client.quota.callback.static. cloudera. com. confluent. cruise.control.
+         eventstreams. external.kafka. ibm. io. kafka.graphite. kafka.http.metrics. kafka.prometheus. kafka.rest. kafka.timeline.
+         ldap. msk. oauth. opa. org. pinterest. ranger. redpanda. rlmm.config. rsm.config. strimzi.",
     ),
 ];
 
-/// What becomes of the setting, if it is one of Kafka's.
+/// Kafka's defaults for configs of which Corelog supports one other value. A file that spells one out is accepted, without effect.
+const KAFKA_DEFAULTS: [(&str, &str); 3] = [
+    ("group.coordinator.rebalance.protocols", "classic,consumer"),
+    (
+        "group.coordinator.rebalance.protocols",
+        "classic,consumer,streams",
+    ),
+    ("max.decompressed.message.bytes", "2147483639"),
+];
+
+/// What becomes of the config, if it is one of Kafka's or a vendor's.
 pub(super) fn kafka_setting(name: &str) -> Option<Meaning> {
+    if let Some(rest) = name.strip_prefix("listener.name.") {
+        return of_one_listener(rest.split_once('.')?.1);
+    }
+    let matches =
+        |pattern: &str| pattern == name || pattern.ends_with('.') && name.starts_with(pattern);
     KAFKA_SETTINGS
         .iter()
-        .find(|(pattern, _)| {
-            *pattern == name || pattern.ends_with('.') && name.starts_with(pattern)
-        })
-        .map(|(_, meaning)| *meaning)
+        .find(|(_, names)| names.split_whitespace().any(matches))
+        .map(|(meaning, _)| *meaning)
+}
+
+/// What follows `listener.name.NAME.`: a config, which may have a SASL mechanism before it.
+fn of_one_listener(name: &str) -> Option<Meaning> {
+    if name == "max.connections" {
+        return Some(Only(
+            &[INT_MAX],
+            "max.connections limits all listeners together",
+        ));
+    }
+    kafka_setting(name).or_else(|| kafka_setting(name.split_once('.')?.1))
+}
+
+/// The elements of a list may have any order and case.
+pub(super) fn is_kafka_default(name: &str, value: &str) -> bool {
+    let value = value.to_ascii_lowercase();
+    let mut elements: Vec<&str> = value.split(',').map(str::trim).collect();
+    elements.sort_unstable();
+    KAFKA_DEFAULTS.contains(&(name, elements.join(",").as_str()))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeSet;
+
     use super::*;
     use crate::config::broker_settings::broker_setting;
 
     #[test]
-    fn a_setting_that_is_served_is_not_among_those_without_effect() {
-        for (pattern, _) in KAFKA_SETTINGS {
-            assert!(broker_setting(pattern).is_none(), "{pattern}");
+    fn a_config_has_one_meaning() {
+        let mut seen = BTreeSet::new();
+        for (meaning, names) in KAFKA_SETTINGS {
+            for name in names.split_whitespace() {
+                assert!(broker_setting(name).is_none(), "{name} is supported");
+                assert!(seen.insert(name), "{name} is listed twice");
+                assert_eq!(kafka_setting(name), Some(*meaning), "{name}");
+            }
         }
     }
 
     #[test]
-    fn a_beginning_ends_in_a_dot_and_a_name_does_not() {
-        assert_eq!(kafka_setting("sasl.enabled.mechanisms"), Some(NoEffect));
-        assert_eq!(kafka_setting("sasl"), None);
-        assert_eq!(kafka_setting("num.io.threads"), Some(NoEffect));
-        assert_eq!(kafka_setting("num.io.threads.max"), None);
-        assert!(matches!(
-            kafka_setting("remote.log.storage.system.enable"),
-            Some(Only { value: "false", .. })
-        ));
+    fn only_prefixes_of_others_match_any_name() {
+        assert_eq!(kafka_setting("confluent.balancer.enable"), Some(NoEffect));
+        for unknown in [
+            "confluent",
+            "num.io.threads.max",
+            "replica.lag.time.ms",
+            "controller.quorum.voter",
+            "ssl.enable",
+        ] {
+            assert_eq!(kafka_setting(unknown), None, "{unknown}");
+        }
+    }
+
+    #[test]
+    fn a_config_of_one_listener_means_what_it_means_for_all() {
+        for name in [
+            "listener.name.out.ssl.keystore.location",
+            "listener.name.out.scram-sha-512.sasl.jaas.config",
+        ] {
+            assert_eq!(kafka_setting(name), Some(NoEffect), "{name}");
+        }
+        for name in [
+            "listener.name.out.max.connections",
+            "listener.name.out.max.connection.creation.rate",
+        ] {
+            assert!(matches!(kafka_setting(name), Some(Only(..))), "{name}");
+        }
+        assert_eq!(kafka_setting("listener.name.out.nonsense"), None);
     }
 }

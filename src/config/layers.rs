@@ -1,4 +1,5 @@
 use super::broker_settings::broker_setting;
+use super::listener::HostName;
 use super::overrides::Overrides;
 use super::setting::{Setting, Synonym};
 
@@ -66,6 +67,9 @@ pub(super) struct Layers {
     pub node: Overrides,
     pub cluster: Overrides,
     pub file: Overrides,
+    /// What the start has worked out from the machine. It is only described, and is no layer.
+    pub in_force: Overrides,
+    pub host_name: HostName,
 }
 
 impl Layers {

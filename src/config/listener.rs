@@ -2,6 +2,9 @@ use std::fmt;
 use std::net::IpAddr;
 
 use super::check::parse_list;
+use super::error::ConfigError;
+
+const SECURITY_PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
 
 /// A host, as a name or an address, and a port.
 #[derive(
@@ -39,12 +42,27 @@ impl HostPort {
 
     /// Whether only its own machine reaches it.
     pub fn is_loopback(&self) -> bool {
-        self.host == "localhost" || self.host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+        self.host.eq_ignore_ascii_case("localhost")
+            || self
+                .host
+                .parse()
+                .is_ok_and(|ip: IpAddr| ip.to_canonical().is_loopback())
     }
 
     /// Whether it stands for every interface, so that nobody can connect to it by this name.
     pub fn is_wildcard(&self) -> bool {
-        matches!(self.host.as_str(), "" | "0.0.0.0" | "::")
+        self.host.is_empty()
+            || self
+                .host
+                .parse()
+                .is_ok_and(|ip: IpAddr| ip.is_unspecified())
+    }
+
+    pub(super) fn on_host(&self, host: &str) -> Self {
+        Self {
+            host: host.into(),
+            port: self.port,
+        }
     }
 }
 
@@ -67,85 +85,186 @@ pub struct Listener {
     pub advertised: HostPort,
 }
 
-/// The settings that must agree about listeners, one of which does not.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum ListenerSetting {
-    Listeners,
-    Advertised,
-}
-
-impl ListenerSetting {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Listeners => "listeners",
-            Self::Advertised => "advertised.listeners",
-        }
-    }
-}
-
-/// Puts the values of `listeners`, `advertised.listeners` and `listener.security.protocol.map` together; or says which of them is
-/// wrong, and why.
-pub(super) fn parse_listeners(
-    listeners: &str,
-    advertised: Option<&str>,
-    protocol_map: &str,
-) -> Result<Vec<Listener>, (ListenerSetting, String)> {
-    let of_listeners = |reason| (ListenerSetting::Listeners, reason);
-    let of_advertised = |reason| (ListenerSetting::Advertised, reason);
-    let advertised = advertised
-        .map(parse_endpoints)
-        .transpose()
-        .map_err(of_advertised)?
-        .unwrap_or_default();
-    let bound = parse_endpoints(listeners).map_err(of_listeners)?;
-    for (name, _) in &advertised {
-        if !bound.iter().any(|(bound_name, _)| bound_name == name) {
-            return Err(of_advertised(format!(
-                "it has {name}, which listeners has not"
-            )));
-        }
-    }
-    let mut result = Vec::new();
-    for (name, bind) in bound {
-        match protocol_of(protocol_map, &name) {
-            Some("PLAINTEXT") => {}
-            Some(protocol) => {
-                return Err(of_listeners(format!(
-                    "{name} has the protocol {protocol} in listener.security.protocol.map; only PLAINTEXT is served"
-                )));
-            }
-            None => {
-                return Err(of_listeners(format!(
-                    "listener.security.protocol.map has no entry for {name}"
-                )));
-            }
-        }
-        let stated = advertised
+/// The listener with this name; else the one named PLAINTEXT, as in Kafka; else the first one.
+pub(super) fn inter_broker_listener<'a>(
+    listeners: &'a [Listener],
+    name: &str,
+) -> Option<&'a Listener> {
+    let named = |name: &str| {
+        listeners
             .iter()
-            .find(|(stated_name, _)| *stated_name == name)
-            .map(|(_, address)| address.clone());
-        let is_stated = stated.is_some();
-        let advertised = stated.unwrap_or_else(|| bind.clone());
-        if advertised.is_wildcard() {
-            let what = format!(
-                "{name}://{advertised} is every interface, which clients cannot connect to"
-            );
-            return Err(match is_stated {
-                true => of_advertised(format!("{what}: say the address that they are to use")),
-                false => of_listeners(format!("{what}: say in advertised.listeners what they can")),
-            });
-        }
-        result.push(Listener {
-            name,
-            bind,
-            advertised,
-        });
-    }
-    Ok(result)
+            .find(|listener| listener.name.eq_ignore_ascii_case(name))
+    };
+    named(name).or(named("PLAINTEXT")).or(listeners.first())
 }
 
-fn parse_endpoints(raw: &str) -> Result<Vec<(String, HostPort)>, String> {
-    let mut endpoints: Vec<(String, HostPort)> = Vec::new();
+/// Looks up the name of this machine, which an empty host stands for in an advertised address. Called only where it is needed.
+#[derive(Clone, Copy, Debug)]
+pub struct HostName(pub fn() -> String);
+
+impl Default for HostName {
+    fn default() -> Self {
+        Self(|| "localhost".to_owned())
+    }
+}
+
+impl PartialEq for HostName {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::fn_addr_eq(self.0, other.0)
+    }
+}
+
+impl Eq for HostName {}
+
+/// The values of the configs that describe listeners; empty where one is unset. Names and protocols match in any case, as in Kafka.
+#[derive(Default)]
+pub(super) struct ListenerConfigs {
+    pub listeners: String,
+    pub advertised: String,
+    pub protocol_map: String,
+    pub controller_names: String,
+    pub inter_broker_name: String,
+    pub host_name: HostName,
+}
+
+/// What `listeners` and `advertised.listeners` say about the first name in `controller.listener.names`.
+pub(super) struct ControllerListener {
+    pub bind: HostPort,
+    pub advertised: Option<HostPort>,
+}
+
+type Endpoint = (String, HostPort);
+
+impl ListenerConfigs {
+    /// Refuses every listener that is in use and asks for encryption or authentication.
+    pub fn check_protocols(&self) -> Result<(), ConfigError> {
+        let bound = self.bound()?;
+        let bound = bound.iter().map(|(name, _)| name.as_str());
+        let uses: [(&str, &String, Vec<&str>); 3] = [
+            ("listeners", &self.listeners, bound.collect()),
+            (
+                "controller.listener.names",
+                &self.controller_names,
+                parse_list(&self.controller_names).collect(),
+            ),
+            (
+                "inter.broker.listener.name",
+                &self.inter_broker_name,
+                parse_list(&self.inter_broker_name).collect(),
+            ),
+        ];
+        for (config, value, names) in uses {
+            for name in names {
+                let reason = match self.protocol_of(name) {
+                    Some(protocol) if protocol.eq_ignore_ascii_case("PLAINTEXT") => continue,
+                    Some(protocol) => format!(
+                        "{name} has the protocol {protocol} in listener.security.protocol.map; only PLAINTEXT is served, \
+                         so its traffic would be neither encrypted nor authenticated"
+                    ),
+                    None if config != "listeners" || self.is_controller(name) => continue,
+                    None => format!("listener.security.protocol.map has no entry for {name}"),
+                };
+                return Err(ConfigError::invalid(config, value, reason));
+            }
+        }
+        Ok(())
+    }
+
+    /// The listeners for clients: all but the controller's, at least one.
+    pub fn for_clients(&self) -> Result<Vec<Listener>, ConfigError> {
+        let (mut bound, mut stated) = (self.bound()?, self.stated()?);
+        bound.retain(|(name, _)| !self.is_controller(name));
+        stated.retain(|(name, _)| !self.is_controller(name));
+        if bound.is_empty() {
+            let reason = "a broker needs a listener that is not in controller.listener.names";
+            return Err(self.wrong_listeners(reason.into()));
+        }
+        if let Some((name, _)) = stated.iter().find(|(name, _)| find(&bound, name).is_none()) {
+            return Err(self.wrong_advertised(format!("it has {name}, which listeners has not")));
+        }
+        let listener = |(name, bind): Endpoint| {
+            let own = find(&stated, &name);
+            let mut advertised = own.unwrap_or(&bind).clone();
+            // Kafka lets `advertised.listeners` leave out a listener on 0.0.0.0.
+            let is_left_out = own.is_none() && !stated.is_empty() && bind.is_wildcard();
+            if advertised.host.is_empty() || is_left_out {
+                advertised.host = self.host_name.0();
+            }
+            if advertised.is_wildcard() {
+                let what = format!(
+                    "{name}://{advertised} is every interface, which clients cannot connect to"
+                );
+                return Err(match own {
+                    Some(_) => self
+                        .wrong_advertised(format!("{what}: say the address that they are to use")),
+                    None => self.wrong_listeners(format!(
+                        "{what}: say in advertised.listeners what they can"
+                    )),
+                });
+            }
+            Ok(Listener {
+                name,
+                bind,
+                advertised,
+            })
+        };
+        bound.into_iter().map(listener).collect()
+    }
+
+    /// A controller listener that is only advertised is bound where it is advertised.
+    pub fn for_controller(&self) -> Result<Option<ControllerListener>, ConfigError> {
+        let (bound, stated) = (self.bound()?, self.stated()?);
+        Ok(parse_list(&self.controller_names).find_map(|name| {
+            let advertised = find(&stated, name);
+            Some(ControllerListener {
+                bind: find(&bound, name).or(advertised)?.clone(),
+                advertised: advertised.cloned(),
+            })
+        }))
+    }
+
+    fn bound(&self) -> Result<Vec<Endpoint>, ConfigError> {
+        parse_endpoints(&self.listeners).map_err(|reason| self.wrong_listeners(reason))
+    }
+
+    fn stated(&self) -> Result<Vec<Endpoint>, ConfigError> {
+        if self.advertised.is_empty() {
+            return Ok(Vec::new());
+        }
+        parse_endpoints(&self.advertised).map_err(|reason| self.wrong_advertised(reason))
+    }
+
+    fn is_controller(&self, name: &str) -> bool {
+        parse_list(&self.controller_names).any(|other| other.eq_ignore_ascii_case(name))
+    }
+
+    /// A listener that the map leaves out and that is named after a protocol has that protocol.
+    fn protocol_of(&self, listener: &str) -> Option<&str> {
+        parse_list(&self.protocol_map)
+            .filter_map(|entry| entry.split_once(':'))
+            .chain(SECURITY_PROTOCOLS.map(|protocol| (protocol, protocol)))
+            .find(|(name, _)| name.trim().eq_ignore_ascii_case(listener))
+            .map(|(_, protocol)| protocol.trim())
+    }
+
+    fn wrong_listeners(&self, reason: String) -> ConfigError {
+        ConfigError::invalid("listeners", &self.listeners, reason)
+    }
+
+    fn wrong_advertised(&self, reason: String) -> ConfigError {
+        ConfigError::invalid("advertised.listeners", &self.advertised, reason)
+    }
+}
+
+fn find<'a>(endpoints: &'a [Endpoint], name: &str) -> Option<&'a HostPort> {
+    endpoints
+        .iter()
+        .find(|(other, _)| other.eq_ignore_ascii_case(name))
+        .map(|(_, address)| address)
+}
+
+pub(super) fn parse_endpoints(raw: &str) -> Result<Vec<Endpoint>, String> {
+    let mut endpoints: Vec<Endpoint> = Vec::new();
     for element in parse_list(raw) {
         let (name, address) = element
             .split_once("://")
@@ -155,7 +274,7 @@ fn parse_endpoints(raw: &str) -> Result<Vec<(String, HostPort)>, String> {
             return Err(format!("{name:?} is no listener name"));
         }
         let address = HostPort::parse(address)?;
-        if endpoints.iter().any(|(other, _)| other == name) {
+        if find(&endpoints, name).is_some() {
             return Err(format!("the listener name {name} stands twice"));
         }
         endpoints.push((name.into(), address));
@@ -176,114 +295,140 @@ pub(super) fn check_host_port(raw: &str) -> Result<(), String> {
 }
 
 pub(super) fn check_protocol_map(raw: &str) -> Result<(), String> {
+    let mut protocols: Vec<(&str, &str)> = Vec::new();
     for entry in parse_list(raw) {
-        match entry.split_once(':') {
-            Some((name, protocol)) if !name.is_empty() && !protocol.is_empty() => {}
-            _ => return Err(format!("{entry:?} is not NAME:PROTOCOL")),
+        let (name, protocol) = entry
+            .split_once(':')
+            .map(|(name, protocol)| (name.trim(), protocol.trim()))
+            .filter(|(name, protocol)| !name.is_empty() && !protocol.is_empty())
+            .ok_or_else(|| format!("{entry:?} is not NAME:PROTOCOL"))?;
+        if protocols.iter().any(|(other, its)| {
+            other.eq_ignore_ascii_case(name) && !its.eq_ignore_ascii_case(protocol)
+        }) {
+            return Err(format!("{name} has two protocols"));
         }
+        protocols.push((name, protocol));
     }
     Ok(())
-}
-
-/// What the map says of the listener.
-fn protocol_of<'a>(map: &'a str, listener: &str) -> Option<&'a str> {
-    parse_list(map)
-        .filter_map(|entry| entry.split_once(':'))
-        .find(|(name, _)| *name == listener)
-        .map(|(_, protocol)| protocol)
-}
-
-/// The listeners but for those of these names.
-pub(super) fn without(listeners: &str, names: &str) -> String {
-    let is_kept = |element: &&str| {
-        let name = element.split_once("://").map_or("", |(name, _)| name);
-        !parse_list(names).any(|other| other == name)
-    };
-    parse_list(listeners)
-        .filter(is_kept)
-        .collect::<Vec<_>>()
-        .join(",")
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    const MAP: &str = "PLAINTEXT:PLAINTEXT,INSIDE:PLAINTEXT";
+    fn configs(listeners: &str, advertised: &str) -> ListenerConfigs {
+        ListenerConfigs {
+            listeners: listeners.into(),
+            advertised: advertised.into(),
+            protocol_map: "INSIDE:PLAINTEXT, Secure : sasl_ssl".into(),
+            host_name: HostName(|| "this.example".into()),
+            ..ListenerConfigs::default()
+        }
+    }
 
-    #[test]
-    fn a_listener_advertises_itself_unless_told_otherwise() {
-        let listeners = parse_listeners(
-            "PLAINTEXT://[::1]:9092, INSIDE://0.0.0.0:0",
-            Some("INSIDE://broker-1:19092"),
-            MAP,
-        )
-        .unwrap();
-        assert_eq!(listeners[0].advertised.to_string(), "[::1]:9092");
-        assert_eq!(listeners[1].bind.to_string(), "0.0.0.0:0");
-        assert_eq!(listeners[1].advertised.to_string(), "broker-1:19092");
+    fn advertised(listeners: &str, advertised: &str) -> Result<Vec<String>, String> {
+        let configs = configs(listeners, advertised);
+        let checked = configs
+            .check_protocols()
+            .and_then(|()| configs.for_clients());
+        let listeners = checked.map_err(|error| error.to_string())?;
+        Ok(listeners
+            .iter()
+            .map(|listener| listener.advertised.to_string())
+            .collect())
     }
 
     #[test]
-    fn every_interface_needs_an_advertised_listener() {
-        for wildcard in [
-            "PLAINTEXT://0.0.0.0:9092",
-            "PLAINTEXT://:9092",
-            "PLAINTEXT://[::]:9092",
+    fn a_listener_advertises_itself_unless_told_otherwise() {
+        assert_eq!(
+            advertised(
+                "PLAINTEXT://[::1]:9092, INSIDE://0.0.0.0:0",
+                "INSIDE://broker-1:19092"
+            )
+            .unwrap(),
+            ["[::1]:9092", "broker-1:19092"]
+        );
+    }
+
+    #[test]
+    fn an_empty_host_is_advertised_as_the_host_name() {
+        for (listeners, stated) in [
+            ("PLAINTEXT://:9092", ""),
+            ("PLAINTEXT://0.0.0.0:1", "PLAINTEXT://:9092"),
         ] {
-            let (setting, error) = parse_listeners(wildcard, None, MAP).unwrap_err();
-            assert_eq!(setting, ListenerSetting::Listeners);
-            assert!(error.contains("advertised.listeners"), "{error}");
-            let (setting, _) =
-                parse_listeners(wildcard, Some("PLAINTEXT://0.0.0.0:9092"), MAP).unwrap_err();
-            assert_eq!(setting, ListenerSetting::Advertised);
+            assert_eq!(
+                advertised(listeners, stated).unwrap(),
+                ["this.example:9092"]
+            );
         }
+        assert_eq!(
+            advertised("PLAINTEXT://:1,INSIDE://0.0.0.0:2", "PLAINTEXT://a:1").unwrap(),
+            ["a:1", "this.example:2"]
+        );
+    }
+
+    #[test]
+    fn a_wildcard_address_is_never_advertised() {
+        for wildcard in ["PLAINTEXT://0.0.0.0:9092", "PLAINTEXT://[::]:9092"] {
+            let error = advertised(wildcard, "").unwrap_err();
+            assert!(
+                error.starts_with("listeners=") && error.contains("advertised.listeners"),
+                "{error}"
+            );
+            let error = advertised(wildcard, wildcard).unwrap_err();
+            assert!(error.starts_with("advertised.listeners="), "{error}");
+        }
+    }
+
+    #[test]
+    fn names_and_protocols_match_in_any_case() {
+        assert_eq!(
+            advertised("plaintext://a:1,inside://a:2", "Inside://b:2").unwrap(),
+            ["a:1", "b:2"]
+        );
     }
 
     #[test]
     fn listeners_that_cannot_be_served_are_refused() {
-        for bad in [
-            "",
-            "localhost:9092",
-            "PLAINTEXT://localhost",
-            "PLAINTEXT://::1:9092",
-            "PLAINTEXT://a:70000",
-            "P L://a:1",
+        for (listeners, stated, reason) in [
+            ("", "", "at least one"),
+            ("localhost:9092", "", "is not NAME://host:port"),
+            ("PLAINTEXT://localhost", "", "is not host:port"),
+            ("PLAINTEXT://::1:9092", "", "IPv6"),
+            ("PLAINTEXT://a:70000", "", "no port"),
+            ("P L://a:1", "", "no listener name"),
+            ("PLAINTEXT://a:1,plaintext://b:2", "", "twice"),
+            ("OTHER://a:1", "", "no entry for OTHER"),
+            ("PLAINTEXT://a:1", "OTHER://b:1", "OTHER"),
+            ("ssl://a:1", "", "only PLAINTEXT"),
+            ("SECURE://a:1", "", "only PLAINTEXT"),
         ] {
-            assert!(parse_listeners(bad, None, MAP).is_err(), "{bad:?}");
+            let error = advertised(listeners, stated).unwrap_err();
+            assert!(error.contains(reason), "{error}");
         }
-        assert!(
-            parse_listeners("PLAINTEXT://a:1,PLAINTEXT://b:2", None, MAP)
-                .unwrap_err()
-                .1
-                .contains("twice")
-        );
-        assert!(
-            parse_listeners("SSL://a:1", None, MAP)
-                .unwrap_err()
-                .1
-                .contains("listener.security.protocol.map")
-        );
-        assert!(
-            parse_listeners("PLAINTEXT://a:1", Some("OTHER://b:1"), MAP)
-                .unwrap_err()
-                .1
-                .contains("OTHER")
-        );
-        assert!(
-            parse_listeners("SSL://a:1", None, "SSL:SSL")
-                .unwrap_err()
-                .1
-                .contains("only PLAINTEXT")
-        );
         assert!(check_protocol_map("SSL:SSL,PLAINTEXT:PLAINTEXT").is_ok());
-        assert!(check_protocol_map("SSL").is_err() && check_protocol_map(":SSL").is_err());
+        for bad in ["SSL", ":SSL", "A:PLAINTEXT,a:SSL"] {
+            assert!(check_protocol_map(bad).is_err(), "{bad}");
+        }
     }
 
     #[test]
-    fn listeners_can_be_left_out_by_name() {
-        let all = "PLAINTEXT://:9092, CONTROLLER://:9093,X://h:1";
-        assert_eq!(without(all, "CONTROLLER,Y"), "PLAINTEXT://:9092,X://h:1");
-        assert_eq!(without(all, "PLAINTEXT,CONTROLLER,X"), "");
+    fn a_secured_name_is_refused_even_where_this_node_does_not_bind_it() {
+        for name in ["SECURE", "CONTROLLER,ssl"] {
+            let mut broker = configs("PLAINTEXT://a:1", "");
+            broker.controller_names = name.into();
+            assert_eq!(
+                broker.check_protocols().unwrap_err().setting_name(),
+                Some("controller.listener.names")
+            );
+        }
+        let mut controller = configs("CONTROLLER://a:1", "");
+        controller.controller_names = "CONTROLLER".into();
+        assert_eq!(controller.check_protocols(), Ok(()));
+        controller.inter_broker_name = "secure".into();
+        assert_eq!(
+            controller.check_protocols().unwrap_err().setting_name(),
+            Some("inter.broker.listener.name")
+        );
     }
 }

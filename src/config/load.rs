@@ -1,26 +1,59 @@
+//! From the properties file, the environment and the command line to a `BrokerConfig`, or to a list of everything that is wrong.
+
 use std::collections::BTreeMap;
 use std::fmt;
+use std::fs::File;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use super::broker::BrokerConfig;
 use super::broker_settings::{BROKER_SETTINGS, broker_setting};
+use super::check::parse_list;
+use super::cluster::ClusterConfig;
+use super::connection_limits::check_some_client_is_admitted;
+use super::environment::ConfigVariable;
 use super::error::ConfigError;
-use super::kafka_settings::{Meaning, kafka_setting};
-use super::listener;
+use super::kafka_settings::{Meaning, is_kafka_default, kafka_setting};
+use super::listener::{HostName, parse_endpoints};
 use super::overrides::Overrides;
-use super::properties::properties_entries;
-use super::setting::Setting;
+use super::properties::{decode, properties_entries};
+use super::setting::{Setting, ValueType};
+use super::suggestion::is_misspelling;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 
-/// The settings that name listeners.
-const LISTENERS: [&str; 2] = ["listeners", "advertised.listeners"];
+/// A larger properties file is refused.
+const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// Configs for which Kafka reads an empty value as unset.
+const UNSET_IF_EMPTY: [&str; 6] = [
+    "advertised.listeners",
+    "advertised.peer.listener",
+    "broker.rack",
+    "inter.broker.listener.name",
+    "listener.security.protocol.map",
+    "process.roles",
+];
+
+/// Where configs come from. Each overrides those before it.
+#[derive(Default)]
+pub struct Sources<'a> {
+    pub file: Option<&'a Path>,
+    pub variables: &'a [ConfigVariable],
+    /// `--set name=value`
+    pub assignments: &'a [String],
+    /// `--data`
+    pub data: Option<&'a Path>,
+    pub host_name: HostName,
+}
 
 /// What a broker starts with.
 #[derive(Debug)]
 pub struct Loaded {
     pub config: BrokerConfig,
-    /// Settings of Kafka's that were given and make no difference here, as they should be shown.
+    /// Configs of Kafka and of vendors that were given and make no difference here.
     pub without_effect: Vec<String>,
+    /// Anything else that the operator should know, one log line each.
+    pub warnings: Vec<String>,
 }
 
 /// Everything that is wrong with what was given, in the order in which it was given.
@@ -38,35 +71,108 @@ struct Problem {
 enum Place {
     File(PathBuf),
     Line(PathBuf, usize),
+    Variable(String),
     CommandLine,
 }
 
+/// A name and a value as they were written.
+struct Entry {
+    place: Place,
+    name: String,
+    value: String,
+}
+
 impl Loaded {
-    /// What the command line says: a properties file, then `--set name=value` over it, then `--data` over both. A topic's name for a
-    /// setting means the default of all topics: `flush.messages` is `log.flush.interval.messages`.
+    /// A topic's name for a config means the default of all topics: `flush.messages` is `log.flush.interval.messages`.
+    pub fn from_sources(sources: &Sources<'_>) -> Result<Self, LoadError> {
+        let entries = read(sources);
+        let mut given = Given::default();
+        // As in Java, the last value of a name replaces the earlier ones, which are not checked.
+        let last: BTreeMap<String, usize> = (entries.iter().enumerate())
+            .filter_map(|(index, entry)| Some((entry.as_ref().ok()?.name.clone(), index)))
+            .collect();
+        for (index, entry) in entries.into_iter().enumerate() {
+            match entry {
+                Ok(entry) if last[&entry.name] == index => given.take(entry),
+                Ok(_replaced) => {}
+                Err(problem) => given.problems.push(problem),
+            }
+        }
+        given.finish(sources)
+    }
+
+    /// Without the environment and the host name.
     pub fn from_command_line(
         file: Option<&Path>,
         assignments: &[String],
         data: Option<&Path>,
     ) -> Result<Self, LoadError> {
-        let mut given = Given::default();
-        if let Some(path) = file {
-            given.take_file(path);
-        }
-        for assignment in assignments {
-            match assignment.split_once('=') {
-                Some((name, value)) => given.take(Place::CommandLine, name.trim(), value.trim()),
-                None => given.refuse(
-                    Place::CommandLine,
-                    ConfigError::NotAnAssignment(assignment.clone()),
-                ),
-            }
-        }
-        if let Some(data) = data {
-            given.take(Place::CommandLine, "log.dirs", &data.to_string_lossy());
-        }
-        given.finish()
+        Self::from_sources(&Sources {
+            file,
+            assignments,
+            data,
+            ..Sources::default()
+        })
     }
+}
+
+fn read(sources: &Sources<'_>) -> Vec<Result<Entry, Problem>> {
+    let entry = |place, name: &str, value: &str| {
+        Ok(Entry {
+            place,
+            name: name.trim().into(),
+            value: value.trim().into(),
+        })
+    };
+    let problem = |place, error| Err(Problem { place, error });
+    let mut entries = Vec::new();
+    if let Some(path) = sources.file {
+        let line = |line| Place::Line(path.into(), line);
+        match read_text(path) {
+            Ok(text) => entries.extend(properties_entries(&text).map(|parsed| match parsed {
+                Ok(parsed) => entry(line(parsed.line), &parsed.name, &parsed.value),
+                Err(error) => problem(line(error.line), ConfigError::Syntax(error.reason)),
+            })),
+            Err(error) => entries.push(problem(
+                Place::File(path.into()),
+                ConfigError::Unreadable(error.to_string()),
+            )),
+        }
+    }
+    for variable in sources.variables {
+        let place = Place::Variable(variable.variable.clone());
+        entries.push(entry(place, &variable.name, &variable.value));
+    }
+    for assignment in sources.assignments {
+        entries.push(match assignment.split_once('=') {
+            Some((name, value)) => entry(Place::CommandLine, name, value),
+            None => problem(
+                Place::CommandLine,
+                ConfigError::NotAnAssignment(assignment.clone()),
+            ),
+        });
+    }
+    if let Some(data) = sources.data {
+        entries.push(entry(
+            Place::CommandLine,
+            "log.dirs",
+            &data.to_string_lossy(),
+        ));
+    }
+    entries
+}
+
+fn read_text(path: &Path) -> io::Result<String> {
+    let mut bytes = Vec::new();
+    File::open(path)?
+        .take(FILE_BYTES_MAX + 1)
+        .read_to_end(&mut bytes)?;
+    if bytes.len() as u64 > FILE_BYTES_MAX {
+        return Err(io::Error::other(format!(
+            "a properties file has at most {FILE_BYTES_MAX} bytes"
+        )));
+    }
+    Ok(decode(&bytes))
 }
 
 /// What has been read so far.
@@ -74,103 +180,246 @@ impl Loaded {
 struct Given {
     settings: Overrides,
     places: BTreeMap<String, Place>,
-    /// `controller.listener.names`: no client is served there.
-    controller_listeners: String,
+    /// Removed configs of Kafka, each with the config that replaces it.
+    replaced: Vec<(Entry, &'static str)>,
+    metadata_log_dir: Option<Entry>,
+    /// `controller.quorum.auto.join.enable`, unless it is false.
+    auto_join: Option<Entry>,
     without_effect: Vec<String>,
+    warnings: Vec<String>,
     problems: Vec<Problem>,
 }
 
 impl Given {
-    fn take_file(&mut self, path: &Path) {
-        let text = match std::fs::read_to_string(path) {
-            Ok(text) => text,
-            Err(error) => {
-                let reason = error.to_string();
-                return self.refuse(Place::File(path.into()), ConfigError::Unreadable(reason));
-            }
-        };
-        for entry in properties_entries(&text) {
-            match entry {
-                Ok(entry) => {
-                    let place = Place::Line(path.into(), entry.line);
-                    self.take(place, &entry.name, &entry.value);
-                }
-                Err(error) => {
-                    let place = Place::Line(path.into(), error.line);
-                    self.refuse(place, ConfigError::Syntax(error.reason));
-                }
-            }
+    fn take(&mut self, entry: Entry) {
+        match named(&entry.name) {
+            Ok(Some(setting)) => self.take_supported(setting, entry),
+            Ok(None) => self.take_unsupported(entry),
+            Err(reason) => self.refuse(entry, reason.into()),
         }
     }
 
-    fn take(&mut self, place: Place, name: &str, value: &str) {
-        let setting = match named(name) {
-            Ok(Some(setting)) => setting,
-            Ok(None) => return self.take_kafkas(place, name, value),
-            Err(reason) => {
-                return self.refuse(place, ConfigError::invalid(name, value, reason.to_owned()));
-            }
-        };
+    fn take_supported(&mut self, setting: &'static Setting, mut entry: Entry) {
+        if setting.value_type == ValueType::Boolean
+            || setting.name == "group.coordinator.rebalance.protocols"
+        {
+            entry.value.make_ascii_lowercase();
+        }
+        let (name, value) = (entry.name.as_str(), entry.value.as_str());
+        if value.is_empty() && UNSET_IF_EMPTY.contains(&name)
+            || (name, value) == ("broker.id", "-1")
+        {
+            return;
+        }
+        if is_kafka_default(name, value) {
+            return self.without_effect.push(entry.name);
+        }
         if let Err(error) = setting.check_value(value) {
-            return self.refuse(place, error.under_name(name));
+            let error = error.under_name(name);
+            return self.problems.push(Problem {
+                place: entry.place,
+                error,
+            });
+        }
+        let is_same_source = |earlier: &Place| {
+            matches!(
+                (earlier, &entry.place),
+                (Place::Line(..), Place::Line(..)) | (Place::Variable(_), Place::Variable(_))
+            )
+        };
+        if setting.name == "node.id"
+            && self.places.get("node.id").is_some_and(is_same_source)
+            && self.settings.get("node.id") != Some(value)
+        {
+            return self.refuse(entry, "node.id and broker.id must be equal".into());
         }
         self.settings.set(setting.name, value);
-        self.places.insert(setting.name.to_owned(), place);
+        self.places.insert(setting.name.to_owned(), entry.place);
     }
 
-    fn take_kafkas(&mut self, place: Place, name: &str, value: &str) {
-        let refused = match kafka_setting(name) {
-            None => ConfigError::unknown(name, known_names()),
-            Some(Meaning::NotServed(reason)) => {
-                ConfigError::invalid(name, value, reason.to_owned())
-            }
-            Some(Meaning::Only {
-                value: only,
-                reason,
-            }) if !value.eq_ignore_ascii_case(only) => {
-                let reason = format!("only {only:?} is served: {reason}");
-                ConfigError::invalid(name, value, reason)
-            }
-            Some(Meaning::Only { .. } | Meaning::NoEffect) => {
-                if name == "controller.listener.names" {
-                    self.controller_listeners = value.to_owned();
+    fn take_unsupported(&mut self, entry: Entry) {
+        if entry.name == "metadata.log.dir" {
+            self.metadata_log_dir = Some(entry).filter(|entry| !entry.value.is_empty());
+            return;
+        }
+        if entry.name == "controller.quorum.auto.join.enable" {
+            self.auto_join = Some(entry).filter(|entry| !entry.value.eq_ignore_ascii_case("false"));
+            return;
+        }
+        match kafka_setting(&entry.name) {
+            None => self.take_unknown(entry),
+            Some(Meaning::Only(values, reason)) => {
+                let is_accepted = |element: &str| {
+                    values
+                        .iter()
+                        .any(|value| value.eq_ignore_ascii_case(element))
+                };
+                if !parse_list(&entry.value).all(is_accepted) {
+                    let reason = match values.first() {
+                        Some(value) => format!("only {value:?} is served: {reason}"),
+                        None => reason.to_owned(),
+                    };
+                    self.refuse(entry, reason);
                 }
-                if !self.without_effect.iter().any(|it| it == name) {
-                    self.without_effect.push(name.to_owned());
-                }
-                return;
             }
-        };
-        self.refuse(place, refused);
-    }
-
-    fn refuse(&mut self, place: Place, error: ConfigError) {
-        self.problems.push(Problem { place, error });
-    }
-
-    fn finish(mut self) -> Result<Loaded, LoadError> {
-        for name in LISTENERS {
-            if let Some(all) = self.settings.get(name) {
-                let kept = listener::without(all, &self.controller_listeners);
-                if kept.len() < all.len() {
-                    self.without_effect
-                        .push(format!("{name} of {}", self.controller_listeners));
-                    self.settings.set(name, &kept);
-                }
+            Some(Meaning::ReplacedBy(name)) if !entry.value.is_empty() => {
+                self.replaced.push((entry, name))
+            }
+            Some(Meaning::NoEffect | Meaning::ReplacedBy(_)) => {
+                self.without_effect.push(entry.name)
             }
         }
-        let made = BrokerConfig::from_file_settings(self.settings);
+    }
+
+    /// The environment also holds variables of other programs, so only a misspelt config is refused there.
+    fn take_unknown(&mut self, Entry { place, name, .. }: Entry) {
+        match &place {
+            Place::Variable(variable)
+                if !known_names().any(|known| is_misspelling(&name, known)) =>
+            {
+                self.warnings.push(format!(
+                    "the environment variable {variable} is ignored: there is no config {name}"
+                ));
+            }
+            _ => {
+                let error = ConfigError::unknown(&name, known_names());
+                self.problems.push(Problem { place, error });
+            }
+        }
+    }
+
+    fn refuse(&mut self, entry: Entry, reason: String) {
+        self.problems.push(Problem {
+            error: ConfigError::invalid(&entry.name, &entry.value, reason),
+            place: entry.place,
+        });
+    }
+
+    fn finish(mut self, sources: &Sources<'_>) -> Result<Loaded, LoadError> {
+        self.derive_listeners_as_images_do();
+        self.check_replaced();
+        self.place_metadata_log(sources.data.is_some());
+        let made =
+            BrokerConfig::on_host(self.settings.clone(), sources.host_name).and_then(|config| {
+                check_some_client_is_admitted(
+                    config.connections_per_ip_max,
+                    &config.connections_per_ip_overrides,
+                )?;
+                Ok(config)
+            });
+        if let Ok(config) = &made {
+            self.check_auto_join(&config.cluster);
+        }
         match made {
-            Ok(config) if self.problems.is_empty() => Ok(Loaded {
-                config,
-                without_effect: self.without_effect,
-            }),
+            Ok(config) if self.problems.is_empty() => {
+                self.warn_of_listeners(&config);
+                Ok(Loaded {
+                    config,
+                    without_effect: self.without_effect,
+                    warnings: self.warnings,
+                })
+            }
             Ok(_) => Err(LoadError(self.problems)),
             Err(error) => {
                 let place = error.setting_name().and_then(|name| self.places.get(name));
                 let place = place.cloned().unwrap_or(Place::CommandLine);
                 self.problems.push(Problem { place, error });
                 Err(LoadError(self.problems))
+            }
+        }
+    }
+
+    /// Given only `KAFKA_ADVERTISED_LISTENERS`, a container listens on those ports on every interface.
+    fn derive_listeners_as_images_do(&mut self) {
+        if self.settings.get("listeners").is_none()
+            && let Some(place @ Place::Variable(_)) =
+                self.places.get("advertised.listeners").cloned()
+            && let Some(Ok(advertised)) = self
+                .settings
+                .get("advertised.listeners")
+                .map(parse_endpoints)
+        {
+            let bound = advertised
+                .iter()
+                .map(|(name, address)| format!("{name}://0.0.0.0:{}", address.port));
+            self.settings
+                .set("listeners", &bound.collect::<Vec<_>>().join(","));
+            self.places.insert("listeners".into(), place);
+        }
+    }
+
+    fn check_replaced(&mut self) {
+        for (entry, replacement) in std::mem::take(&mut self.replaced) {
+            if self.settings.get(replacement).is_some() {
+                self.without_effect.push(entry.name);
+            } else {
+                self.refuse(
+                    entry,
+                    format!("Kafka 3.0 removed it: set {replacement} instead"),
+                );
+            }
+        }
+    }
+
+    /// The metadata log is always in the one data directory. A controller stores nothing else, so it may name the directory either way.
+    fn place_metadata_log(&mut self, has_data_flag: bool) {
+        let Some(entry) = self.metadata_log_dir.take() else {
+            return;
+        };
+        // A controller with `peer.listener` may have run on an earlier release, which kept its metadata in `log.dirs`.
+        let is_kafkas_controller = self.settings.get("process.roles") == Some("controller")
+            && self.settings.get("peer.listener").is_none();
+        match self.settings.get("log.dirs").or(self.settings.get("log.dir")) {
+            _ if is_kafkas_controller && !has_data_flag => self.settings.set("log.dirs", &entry.value),
+            Some(data) if has_data_flag || Path::new(&entry.value).starts_with(data) => {
+                self.without_effect.push(entry.name);
+            }
+            _ => self.refuse(entry, "the metadata log is kept in log.dirs: remove this config, or set both to one directory".into()),
+        }
+    }
+
+    /// Controllers that name each other are voters from the start. One that names only a seed node would stay an observer.
+    fn check_auto_join(&mut self, cluster: &ClusterConfig) {
+        let Some(entry) = self.auto_join.take().filter(|_| cluster.roles.may_vote()) else {
+            return;
+        };
+        let named = self
+            .settings
+            .get("controller.quorum.bootstrap.servers")
+            .unwrap_or_default();
+        let rule = "the voters are the controllers that controller.quorum.bootstrap.servers names when the cluster is formed; add \
+            later ones with `corelog cluster voter add`";
+        if parse_list(named).count() == 1 && !cluster.bootstrap_servers.is_empty() {
+            self.refuse(entry, rule.into());
+        } else {
+            self.warnings.push(format!("{}: {rule}", entry.name));
+        }
+    }
+
+    fn warn_of_listeners(&mut self, config: &BrokerConfig) {
+        if self.settings.get("listeners").is_none()
+            && let Some(listener) = config
+                .listeners
+                .iter()
+                .find(|listener| !listener.advertised.is_loopback())
+        {
+            self.warnings.push(format!(
+                "listeners is not set, so only {} accepts clients although {} is advertised; for Kafka's default set \
+                 listeners=PLAINTEXT://:9092",
+                listener.bind, listener.advertised
+            ));
+        }
+        let controller_names = self
+            .settings
+            .get("controller.listener.names")
+            .unwrap_or_default();
+        let bound = self.settings.get("listeners").map(parse_endpoints);
+        for (name, address) in bound.into_iter().flatten().flatten() {
+            let peer = &config.cluster.peer_listener;
+            if parse_list(controller_names).any(|other| other.eq_ignore_ascii_case(&name))
+                && address.port != peer.port
+            {
+                self.warnings.push(format!("the controller listener {name}://{address} is not opened: the peer listener is {peer}"));
             }
         }
     }
@@ -220,6 +469,7 @@ impl fmt::Display for Problem {
         match &self.place {
             Place::File(path) => write!(f, "{}: ", path.display())?,
             Place::Line(path, line) => write!(f, "{}: line {line}: ", path.display())?,
+            Place::Variable(variable) => write!(f, "{variable}: ")?,
             Place::CommandLine => {}
         }
         write!(f, "{}", self.error)
@@ -227,156 +477,4 @@ impl fmt::Display for Problem {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn file(text: &str) -> tempfile::NamedTempFile {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(file.path(), text).unwrap();
-        file
-    }
-
-    fn of_file(text: &str) -> Result<Loaded, LoadError> {
-        Loaded::from_command_line(Some(file(text).path()), &[], None)
-    }
-
-    fn of_set(set: &str) -> Result<Loaded, LoadError> {
-        Loaded::from_command_line(None, &[set.to_owned()], None)
-    }
-
-    #[test]
-    fn the_command_line_goes_before_the_file() {
-        let file = file("node.id=7\nnum.partitions=3\nlog.dirs=/file\n");
-        let sets = ["num.partitions=4".to_owned(), "broker.rack = r1".to_owned()];
-        let data = Some(Path::new("/data"));
-        let config = Loaded::from_command_line(Some(file.path()), &sets, data)
-            .unwrap()
-            .config;
-        assert_eq!((config.node_id.0, config.num_partitions), (7, 4));
-        assert_eq!(
-            (config.log_dir, config.rack.as_deref()),
-            ("/data".into(), Some("r1"))
-        );
-    }
-
-    #[test]
-    fn a_topics_name_of_a_setting_is_the_default_of_all_topics() {
-        for set in ["flush.messages=1", "log.flush.interval.messages=1"] {
-            let config = of_set(set).unwrap().config;
-            assert_eq!(config.topic_defaults.flush_message_count, 1, "{set}");
-        }
-        for topic in TOPIC_SETTINGS {
-            let Some(default) = topic.default.filter(|_| !topic.synonyms.is_empty()) else {
-                continue;
-            };
-            let loaded = of_set(&format!("{}={default}", topic.name));
-            assert!(loaded.is_ok(), "{}: {loaded:?}", topic.name);
-        }
-        let refused = of_set("flush.messages=none").unwrap_err().to_string();
-        assert!(refused.starts_with("flush.messages=none: "), "{refused}");
-    }
-
-    #[test]
-    fn a_topics_setting_without_a_default_for_all_says_so() {
-        let refused = of_set("remote.storage.enable=false")
-            .unwrap_err()
-            .to_string();
-        assert!(refused.contains("single topics"), "{refused}");
-    }
-
-    #[test]
-    fn everything_that_is_wrong_is_told_at_once_with_its_line() {
-        let text = "num.partitions=x\n\nno.such=1\nc=\\u12\nnode.id=2\nlog.segment.bytes=1\n";
-        let file = file(text);
-        let sets = ["nonsense".to_owned(), "num.partitons=2".to_owned()];
-        let error = Loaded::from_command_line(Some(file.path()), &sets, None).unwrap_err();
-        let places: Vec<&Place> = error.0.iter().map(|problem| &problem.place).collect();
-        let line = |line| Place::Line(file.path().into(), line);
-        assert_eq!(
-            places,
-            [
-                &line(1),
-                &line(3),
-                &line(4),
-                &line(6),
-                &Place::CommandLine,
-                &Place::CommandLine
-            ]
-        );
-        let told = error.to_string();
-        assert!(told.starts_with("6 settings are wrong:\n  "), "{told}");
-        assert!(
-            told.contains(": line 6: log.segment.bytes=1: must be at least"),
-            "{told}"
-        );
-        assert!(told.contains("did you mean num.partitions?"), "{told}");
-    }
-
-    #[test]
-    fn what_settings_must_agree_on_is_told_with_the_line_of_the_wrong_one() {
-        let error = |text: &str| of_file(text).unwrap_err().to_string();
-        let wildcard = error(
-            "listeners=PLAINTEXT://0.0.0.0:9092\nnode.id=1\nadvertised.listeners=PLAINTEXT://0.0.0.0:9092\n",
-        );
-        assert!(
-            wildcard.contains(": line 3: advertised.listeners=PLAINTEXT://0.0.0.0:9092: "),
-            "{wildcard}"
-        );
-        let secured = error(
-            "listeners=SSL://h:9092\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL\n",
-        );
-        assert!(secured.contains(": line 1: listeners="), "{secured}");
-        assert!(secured.contains("only PLAINTEXT is served"), "{secured}");
-    }
-
-    #[test]
-    fn a_bad_file_is_named() {
-        let missing = Path::new("/no/such.properties");
-        let missing = Loaded::from_command_line(Some(missing), &[], None).unwrap_err();
-        assert!(
-            missing.to_string().starts_with("/no/such.properties: "),
-            "{missing}"
-        );
-    }
-
-    #[test]
-    fn the_server_properties_of_kafka_start_a_broker() {
-        let text = "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:9093\n\
-            listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ninter.broker.listener.name=PLAINTEXT\n\
-            advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n\
-            controller.listener.names=CONTROLLER\n\
-            listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL\n\
-            num.network.threads=3\nlog.dirs=/tmp/kraft-combined-logs\noffsets.topic.replication.factor=1\n";
-        let Loaded {
-            config,
-            without_effect,
-        } = of_file(text).unwrap();
-        assert_eq!(config.listeners.len(), 1);
-        assert_eq!(config.listeners[0].advertised.to_string(), "localhost:9092");
-        assert_eq!(
-            without_effect,
-            [
-                "controller.quorum.bootstrap.servers",
-                "inter.broker.listener.name",
-                "controller.listener.names",
-                "num.network.threads",
-                "listeners of CONTROLLER",
-                "advertised.listeners of CONTROLLER",
-            ]
-        );
-    }
-
-    #[test]
-    fn a_setting_that_somebody_relies_on_is_refused() {
-        for set in [
-            "authorizer.class.name=org.example.Authorizer",
-            "create.topic.policy.class.name=org.example.Policy",
-            "log.cleaner.enable=false",
-            "remote.log.storage.system.enable=true",
-        ] {
-            let refused = of_set(set).unwrap_err().to_string();
-            assert!(refused.starts_with(&format!("{set}: ")), "{refused}");
-        }
-        assert!(of_set("log.cleaner.enable=TRUE").is_ok());
-    }
-}
+mod tests;

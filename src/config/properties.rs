@@ -23,6 +23,27 @@ pub struct PropertiesEntry {
     pub value: String,
 }
 
+/// The text of a file. Java reads ISO 8859-1, but most files are saved as UTF-8, so only a line that is not UTF-8 is read as
+/// ISO 8859-1. A byte order mark selects UTF-16, which Windows tools write.
+pub(super) fn decode(bytes: &[u8]) -> String {
+    let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
+        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
+        String::from_utf16_lossy(&units.collect::<Vec<_>>())
+    };
+    match bytes {
+        [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
+        _ => bytes
+            .split_inclusive(|byte| matches!(byte, b'\n' | b'\r'))
+            .map(|line| line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line))
+            .map(|line| match std::str::from_utf8(line) {
+                Ok(text) => text.to_owned(),
+                Err(_) => line.iter().copied().map(char::from).collect(),
+            })
+            .collect(),
+    }
+}
+
 /// The entries in their order, or the first thing that is wrong. A name that stands twice is given twice: the later one counts.
 pub fn parse_properties(text: &str) -> Result<Vec<(String, String)>, PropertiesError> {
     properties_entries(text)
@@ -34,12 +55,13 @@ pub fn parse_properties(text: &str) -> Result<Vec<(String, String)>, PropertiesE
 pub fn properties_entries(
     text: &str,
 ) -> impl Iterator<Item = Result<PropertiesEntry, PropertiesError>> {
-    let mut lines = text.lines().enumerate();
+    // A line ends in LF, CR LF or a lone CR.
+    let mut lines = text.lines().flat_map(|line| line.split('\r')).enumerate();
     std::iter::from_fn(move || {
         loop {
             let (index, first) = lines.next()?;
             let mut logical = first.trim_start().to_owned();
-            if logical.is_empty() || logical.starts_with(['#', '!']) {
+            if matches!(logical.as_str(), "" | "\\") || logical.starts_with(['#', '!']) {
                 continue;
             }
             while ends_in_continuation(&logical) {
@@ -60,7 +82,7 @@ fn parse_entry(line: usize, logical: &str) -> Result<PropertiesEntry, Properties
     Ok(PropertiesEntry {
         line,
         name: unescaped(name)?,
-        value: unescaped(value)?.trim_end().to_owned(),
+        value: unescaped(value)?.trim().to_owned(),
     })
 }
 
@@ -88,34 +110,35 @@ fn split_entry(line: &str) -> (&str, &str) {
     )
 }
 
+/// `\uHHHH` is a UTF-16 code unit, so two of them may make one character.
 fn unescape(raw: &str) -> Result<String, String> {
-    let mut text = String::with_capacity(raw.len());
+    let mut units: Vec<u16> = Vec::with_capacity(raw.len());
     let mut characters = raw.chars();
-    while let Some(character) = characters.next() {
-        if character != '\\' {
-            text.push(character);
-            continue;
+    while let Some(mut character) = characters.next() {
+        if character == '\\' {
+            character = match characters.next() {
+                Some('t') => '\t',
+                Some('n') => '\n',
+                Some('r') => '\r',
+                Some('f') => '\u{c}',
+                Some('u') => {
+                    units.push(code_unit(&characters.by_ref().take(4).collect::<String>())?);
+                    continue;
+                }
+                Some(other) => other,
+                None => break,
+            };
         }
-        match characters.next() {
-            Some('t') => text.push('\t'),
-            Some('n') => text.push('\n'),
-            Some('r') => text.push('\r'),
-            Some('f') => text.push('\u{c}'),
-            Some('u') => {
-                let digits: String = characters.by_ref().take(4).collect();
-                let code = u32::from_str_radix(&digits, 16).ok().filter(|_| {
-                    digits.bytes().all(|digit| digit.is_ascii_hexdigit()) && digits.len() == 4
-                });
-                text.push(
-                    code.and_then(char::from_u32)
-                        .ok_or_else(|| format!("\\u{digits} is no character"))?,
-                );
-            }
-            Some(other) => text.push(other),
-            None => {}
-        }
+        units.extend_from_slice(character.encode_utf16(&mut [0; 2]));
     }
-    Ok(text)
+    String::from_utf16(&units).map_err(|_| "a \\u escape is half of a surrogate pair".to_owned())
+}
+
+fn code_unit(digits: &str) -> Result<u16, String> {
+    u16::from_str_radix(digits, 16)
+        .ok()
+        .filter(|_| digits.len() == 4 && !digits.starts_with('+'))
+        .ok_or_else(|| format!("\\u{digits}: expected four hexadecimal digits after \\u"))
 }
 
 #[cfg(test)]
@@ -179,6 +202,33 @@ mod tests {
     fn escapes_are_javas() {
         assert_eq!(parsed("a\\=b=c\\:\\u0041\\tz\\q"), entry("a=b", "c:A\tzq"));
         assert_eq!(parsed("a\\ b c"), entry("a b", "c"));
+    }
+
+    #[test]
+    fn two_escapes_make_a_character_outside_the_basic_plane() {
+        assert_eq!(parsed("a=\\ud83d\\ude00"), entry("a", "\u{1f600}"));
+    }
+
+    #[test]
+    fn a_lone_carriage_return_ends_a_line() {
+        assert_eq!(parsed("# comment\ra=b,\\\r c\r"), entry("a", "b,c"));
+    }
+
+    #[test]
+    fn every_common_encoding_gives_the_same_entries() {
+        let text = "\u{feff}a=caf\u{e9}\r\n";
+        let utf16 = |bytes: fn(u16) -> [u8; 2]| text.encode_utf16().flat_map(bytes).collect();
+        let files: [Vec<u8>; 6] = [
+            text.into(),
+            b"a=caf\xe9\n".into(),
+            b"# J\xfcrgen\na=caf\xc3\xa9\n".into(),
+            b"\xef\xbb\xbf# J\xfcrgen\n\xef\xbb\xbfa=caf\xc3\xa9".into(),
+            utf16(u16::to_le_bytes),
+            utf16(u16::to_be_bytes),
+        ];
+        for file in files {
+            assert_eq!(parsed(&decode(&file)), entry("a", "caf\u{e9}"), "{file:?}");
+        }
     }
 
     #[test]

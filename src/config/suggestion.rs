@@ -11,6 +11,12 @@ pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> 
     (distance <= name.len() / 3).then_some(name)
 }
 
+/// Whether `wrong` is at most two typing errors away from a name that is long enough for that to be no accident.
+pub(super) fn is_misspelling(wrong: &str, name: &str) -> bool {
+    wrong.len().abs_diff(name.len()) <= 2
+        && edit_distance(wrong.as_bytes(), name.as_bytes()) <= (name.len() / 6).min(2)
+}
+
 /// How many bytes must be inserted, removed or replaced to turn `a` into `b` (Levenshtein), in one row of memory.
 fn edit_distance(a: &[u8], b: &[u8]) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();

@@ -2,8 +2,11 @@
 //!
 //! An empty node takes no part in Raft. It is sent an image in which it is a member, or it makes the first one: if it is the voter with the
 //! lowest id, and every other one has just answered that it is empty too. So a voter that has lost its disk forms no second cluster.
+//!
+//! `controller.quorum.bootstrap.servers` has addresses without ids. The voters are then this node and the controllers that answer at those
+//! addresses; until all of them have answered the node has no voters, and neither forms a cluster nor agrees to one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::contacts::PRESENCE;
@@ -21,8 +24,10 @@ use crate::peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {
-    /// Of the settings, in order.
+    /// In ascending order. Empty until every bootstrap server is identified.
     voters: Vec<NodeId>,
+    /// Empty if the voters are configured. Without this node's own addresses.
+    bootstrap_servers: BTreeMap<HostPort, BootstrapServer>,
     /// Their addresses, without this node's own.
     addresses: Vec<HostPort>,
     /// Until when others may object; not at all to a node without any setting of a cluster.
@@ -32,6 +37,14 @@ pub(super) struct Admission {
     empty_voters: BTreeMap<NodeId, (Member, Monotonic)>,
     /// Of at most `MEMBERS_MAX` nodes.
     refusals: BTreeMap<HostPort, Refused>,
+}
+
+#[derive(Default)]
+struct BootstrapServer {
+    /// Of the process that last accepted a connection there.
+    incarnation: Option<u128>,
+    /// The controller that last answered from there.
+    node: Option<NodeId>,
 }
 
 struct Refused {
@@ -60,14 +73,22 @@ impl Admission {
             .voters
             .iter()
             .filter(|(node, at)| !is_own(**node, at));
-        let voters = if config.voters.is_empty() {
+        let mut addresses: Vec<HostPort> = others.map(|(_, at)| at.clone()).collect();
+        let mut bootstrap_servers = BTreeMap::new();
+        let voters = if !config.bootstrap_servers.is_empty() {
+            let named = addresses.iter().chain(&config.bootstrap_servers);
+            bootstrap_servers.extend(named.map(|at| (at.clone(), BootstrapServer::default())));
+            addresses = bootstrap_servers.keys().cloned().collect();
+            Vec::new()
+        } else if config.voters.is_empty() {
             vec![me.node]
         } else {
             config.voters.keys().copied().collect()
         };
         Self {
             voters,
-            addresses: others.map(|(_, at)| at.clone()).collect(),
+            bootstrap_servers,
+            addresses,
             listens_until: if config.is_single {
                 now
             } else {
@@ -81,6 +102,78 @@ impl Admission {
 
     pub fn addresses(&self) -> &[HostPort] {
         &self.addresses
+    }
+
+    /// The process of this incarnation has accepted a connection at the address. It may be this node, under another name.
+    pub fn on_reached(
+        &mut self,
+        address: &HostPort,
+        incarnation: u128,
+        me: &Identity,
+        now: Monotonic,
+    ) {
+        let Some(server) = self.bootstrap_servers.get_mut(address) else {
+            return;
+        };
+        server.incarnation = Some(incarnation);
+        if incarnation == me.incarnation {
+            self.bootstrap_servers.remove(address);
+            self.addresses.retain(|other| other != address);
+            self.listens_until = now + ANSWER_TIME;
+            self.derive_voters(me);
+        }
+    }
+
+    fn identify(&mut self, from: &Identity, me: &Identity) {
+        let mut has_changed = false;
+        for server in self.bootstrap_servers.values_mut() {
+            if server.incarnation == Some(from.incarnation) {
+                let node = from.may_vote.then_some(from.node);
+                has_changed |= std::mem::replace(&mut server.node, node) != node;
+            }
+        }
+        if has_changed {
+            self.derive_voters(me);
+        }
+    }
+
+    fn derive_voters(&mut self, me: &Identity) {
+        let named = self.bootstrap_servers.values().map(|server| server.node);
+        let voters: Option<BTreeSet<NodeId>> =
+            named.chain([me.may_vote.then_some(me.node)]).collect();
+        self.voters = voters.into_iter().flatten().collect();
+        // Those answers agreed to other voters.
+        self.empty_voters.clear();
+    }
+
+    /// What an empty node waits for, as a log line.
+    pub fn awaited(&self, me: &Identity, now: Monotonic) -> String {
+        let list = |items: Vec<String>| items.join(", ");
+        let waiting = "waiting for a controller to admit this empty node";
+        if !me.may_vote {
+            let addresses = list(self.addresses.iter().map(ToString::to_string).collect());
+            return format!("{waiting}; it asks {addresses}");
+        }
+        if self.voters.is_empty() {
+            let silent = self
+                .bootstrap_servers
+                .iter()
+                .filter(|(_, server)| server.node.is_none());
+            return format!(
+                "{waiting}, or for a controller to answer at each of controller.quorum.bootstrap.servers; none has at: {}",
+                list(silent.map(|(at, _)| at.to_string()).collect())
+            );
+        }
+        format!(
+            "{waiting}, or for all voters to answer that they are empty too and have the same controller.quorum.voters or \
+             controller.quorum.bootstrap.servers; missing: [{}]",
+            list(
+                self.missing(me, now)
+                    .iter()
+                    .map(ToString::to_string)
+                    .collect()
+            )
+        )
     }
 
     /// What an empty node answers.
@@ -98,6 +191,7 @@ impl Admission {
         me: &Identity,
         now: Monotonic,
     ) {
+        self.identify(from, me);
         self.empty_voters.remove(&from.node);
         if self.voters.contains(&from.node)
             && (*answer == self.answer(me) || Planted::TwoClustersFormed.is_here())
@@ -125,7 +219,7 @@ impl Admission {
     }
 
     /// The other voters that have not said that they are empty and have the same voters in their settings.
-    pub fn missing(&self, me: &Identity, now: Monotonic) -> Vec<NodeId> {
+    fn missing(&self, me: &Identity, now: Monotonic) -> Vec<NodeId> {
         let has_answered = |node: &NodeId| {
             self.empty_voters
                 .get(node)
@@ -142,7 +236,8 @@ impl Admission {
     pub fn found(&self, me: &Identity, now: Monotonic) -> Option<Snapshot> {
         let has_asked = self.voters.len() > 1
             || now >= self.listens_until && !self.is_called && self.is_unopposed(now);
-        if self.voters[0] != me.node || !has_asked || !self.missing(me, now).is_empty() {
+        if self.voters.first() != Some(&me.node) || !has_asked || !self.missing(me, now).is_empty()
+        {
             return None;
         }
         let others = self.empty_voters.values().map(|(member, _)| member.clone());
@@ -195,9 +290,10 @@ impl Admission {
                     .current_refusals(now)
                     .filter(|it| self.addresses.contains(it))
                     .count();
+                let named_count = self.voters.len().max(self.bootstrap_servers.len());
                 standing.is_starting
                     && (standing.is_alone && voter_count > 0
-                        || 2 * voter_count > self.voters.len().max(standing.voter_count))
+                        || 2 * voter_count > named_count.max(standing.voter_count))
             }
             // These say nothing against the node.
             _ => false,
@@ -216,5 +312,114 @@ impl Admission {
             .iter()
             .filter(move |(_, it)| now.since(it.last_at) < ANSWER_TIME)
             .map(|(by, _)| by)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::BrokerConfig;
+    use crate::metadata::DirectoryId;
+    use crate::model::BrokerEpoch;
+
+    /// An empty node, which listens on the port that is its id.
+    struct EmptyNode {
+        me: Identity,
+        admission: Admission,
+    }
+
+    fn node(id: u16, roles: &str, bootstrap_servers: &str) -> EmptyNode {
+        let configs = [
+            ("node.id", id.to_string()),
+            ("process.roles", roles.into()),
+            ("peer.listener", format!("host:{id}")),
+            (
+                "controller.quorum.bootstrap.servers",
+                bootstrap_servers.into(),
+            ),
+        ];
+        let config = BrokerConfig::from_file_settings(configs.into_iter().collect()).unwrap();
+        let me = Identity {
+            cluster: None,
+            node: config.node_id,
+            directory: DirectoryId(id.into()),
+            incarnation: id.into(),
+            last_epoch: BrokerEpoch(0),
+            epoch: None,
+            address: config.cluster.advertised_peer_listener.clone(),
+            may_vote: config.cluster.roles.may_vote(),
+        };
+        let admission = Admission::new(&config.cluster, &me, Monotonic::ZERO);
+        EmptyNode { me, admission }
+    }
+
+    /// Lets the nodes exchange heartbeats for a while; gives each one that would form a cluster, with its voters.
+    fn founders(mut nodes: Vec<EmptyNode>) -> Vec<(i32, Vec<i32>)> {
+        let mut now = Monotonic::ZERO;
+        for _ in 0..4 {
+            now = now + ANSWER_TIME;
+            for asker in 0..nodes.len() {
+                let me = nodes[asker].me.clone();
+                for address in nodes[asker].admission.addresses().to_vec() {
+                    let Some(asked) = nodes
+                        .iter()
+                        .find(|node| node.me.address.port == address.port)
+                    else {
+                        continue;
+                    };
+                    let (from, answer) = (asked.me.clone(), asked.admission.answer(&me));
+                    let admission = &mut nodes[asker].admission;
+                    admission.on_reached(&address, from.incarnation, &me, now);
+                    if from != me {
+                        admission.on_answer(&from, &answer, &me, now);
+                    }
+                }
+            }
+        }
+        nodes.retain(|node| node.admission.found(&node.me, now).is_some());
+        let voters = |node: &EmptyNode| node.admission.voters.iter().map(|id| id.0).collect();
+        nodes
+            .iter()
+            .map(|node| (node.me.node.0, voters(node)))
+            .collect()
+    }
+
+    fn controllers(bootstrap_servers: &[&str]) -> Vec<EmptyNode> {
+        (1..)
+            .zip(bootstrap_servers)
+            .map(|(id, servers)| node(id, "controller", servers))
+            .collect()
+    }
+
+    #[test]
+    fn controllers_that_name_each_other_form_one_cluster() {
+        for servers in [
+            &["host:1,host:2,host:3"; 3][..],
+            &["host:1,host:2,host:3"; 4],
+            &["alias:1,alias:2,alias:3"; 3],
+            &["host:2,host:3", "host:3,host:1", "host:1,host:2"],
+        ] {
+            assert_eq!(
+                founders(controllers(servers)),
+                [(1, vec![1, 2, 3])],
+                "{servers:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_node_that_names_no_other_forms_a_cluster_alone() {
+        assert_eq!(founders(controllers(&["host:2"; 3])), [(2, vec![2])]);
+        assert_eq!(founders(controllers(&["alias:1"])), [(1, vec![1])]);
+        assert_eq!(founders(controllers(&["host:1,host:2"])), []);
+        assert_eq!(founders(controllers(&["host:1,host:2,host:3"; 2])), []);
+        assert_eq!(founders(controllers(&["host:2", "host:3", "host:1"])), []);
+    }
+
+    #[test]
+    fn a_broker_only_node_is_never_a_voter() {
+        let nodes = vec![node(1, "controller", "host:2"), node(2, "broker", "host:1")];
+        assert_eq!(founders(nodes), []);
+        assert_eq!(founders(vec![node(1, "broker", "alias:1")]), []);
     }
 }

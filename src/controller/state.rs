@@ -202,6 +202,8 @@ impl Controller {
             }
             PeerEvent::Gone(address) => self.on_listener(address, None),
             PeerEvent::Reached(address, incarnation) => {
+                self.admission
+                    .on_reached(address, incarnation, &self.me, now);
                 self.on_listener(address, Some(incarnation))
             }
         }
@@ -478,17 +480,7 @@ impl Controller {
                 "waiting for a controller, which a majority of the voters has to elect"
             );
         }
-        let missing: Vec<_> = self
-            .admission
-            .missing(&self.me, now)
-            .iter()
-            .map(|it| it.0)
-            .collect();
-        tracing::warn!(
-            ?missing,
-            "waiting for a controller to admit this empty node, or for all voters to answer that they are empty too \
-             and have the same controller.quorum.voters"
-        );
+        tracing::warn!("{}", self.admission.awaited(&self.me, now));
     }
 
     fn send(&mut self, to: &Identity, message: PeerMessage) {

@@ -66,7 +66,7 @@ impl Registration {
     pub fn listener(&self, name: &str) -> Option<&HostPort> {
         self.listeners
             .iter()
-            .find(|(it, _)| it == name)
+            .find(|(it, _)| it.eq_ignore_ascii_case(name))
             .map(|(_, address)| address)
     }
 

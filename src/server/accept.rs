@@ -17,6 +17,7 @@ use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
 use crate::server::in_flight::ShardQuota;
+use crate::server::per_ip::ConnectionsPerIp;
 use crate::server::roster::{Roster, SweepLimits};
 use crate::shard::runtime::Shard;
 
@@ -43,6 +44,7 @@ struct State {
     pool: RecvPool,
     /// Descriptors for connections, shared by all shards.
     descriptors: DescriptorShare,
+    per_ip: ConnectionsPerIp,
     is_draining: Cell<bool>,
     rejections: RareLine,
     refusals: RareLine,
@@ -72,7 +74,7 @@ impl RareLine {
 }
 
 impl Server {
-    pub fn new(shard: Rc<Shard>, descriptors: DescriptorShare) -> Self {
+    pub fn new(shard: Rc<Shard>, descriptors: DescriptorShare, per_ip: ConnectionsPerIp) -> Self {
         let memory = shard.memory();
         let state = Rc::new(State {
             shard,
@@ -81,6 +83,7 @@ impl Server {
             replies: ShardReplies::with_limits(REPLY_BYTES_PER_CONNECTION_MAX, memory.reply_bytes),
             pool: RecvPool::new(memory.free_buffers_bytes),
             descriptors,
+            per_ip,
             is_draining: Cell::new(false),
             rejections: RareLine::default(),
             refusals: RareLine::default(),
@@ -152,6 +155,18 @@ impl State {
                     continue;
                 }
             };
+            let per_ip_max = self.shard.config().connections_per_ip_max;
+            let Some(counted) = self.per_ip.admit(peer.ip(), per_ip_max) else {
+                metrics.count(Counter::ConnectionsRefused, 1);
+                if let Some(unlogged) = self.refusals.turn(self.now()) {
+                    tracing::warn!(
+                        %peer,
+                        unlogged_before = unlogged,
+                        "connection refused: its address has reached max.connections.per.ip, or its override"
+                    );
+                }
+                continue;
+            };
             metrics.count(Counter::ConnectionsAccepted, 1);
             let connection = accepted.into_connection();
             let admission = Admission {
@@ -169,7 +184,7 @@ impl State {
                 ..context.clone()
             };
             executor::spawn_local(async move {
-                let _given_back_last = place;
+                let _given_back_last = (place, counted);
                 let pool = state.pool.clone();
                 let served = connection::serve(connection, context, pool, admission, entry).await;
                 if let Err(end) = served

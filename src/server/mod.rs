@@ -9,5 +9,6 @@ pub mod connection;
 pub mod frame_receiver;
 pub mod in_flight;
 pub mod pace;
+pub mod per_ip;
 pub mod response_order;
 pub mod roster;

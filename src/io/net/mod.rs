@@ -14,4 +14,4 @@ mod tests;
 pub use connection::{Closer, Connection, LowWaterMark, Reader, Writer};
 pub use error::{ConnectionOperation, NetError};
 pub use listener::{Accepted, BoundListener, Listener, bind};
-pub use name::resolve;
+pub use name::{host_name, resolve};

@@ -1,7 +1,9 @@
 //! Names of hosts.
 
+use std::ffi::CStr;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
+use std::sync::LazyLock;
 
 /// The addresses of a host, at least one. Blocks unless `host` is an address itself, which is all that a simulated world has.
 pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
@@ -10,4 +12,35 @@ pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
         return Err(io::Error::other("it resolves to no address"));
     }
     Ok(addresses)
+}
+
+/// The canonical name of this machine, as `hostname -f` prints it; `localhost` if its name does not resolve. The first call blocks.
+pub fn host_name() -> String {
+    static NAME: LazyLock<Option<String>> =
+        LazyLock::new(|| canonical_name(rustix::system::uname().nodename()));
+    NAME.as_deref().unwrap_or("localhost").to_owned()
+}
+
+fn canonical_name(host: &CStr) -> Option<String> {
+    let mut found = std::ptr::null_mut();
+    // SAFETY: all zeroes are valid hints. After a success `found` points to a list whose first entry has a null or NUL-terminated name,
+    // which is copied before the list is freed.
+    unsafe {
+        let hints = libc::addrinfo {
+            ai_flags: libc::AI_CANONNAME,
+            ..std::mem::zeroed()
+        };
+        if libc::getaddrinfo(host.as_ptr(), std::ptr::null(), &hints, &mut found) != 0 {
+            return None;
+        }
+        let name = (*found).ai_canonname;
+        let name = if name.is_null() {
+            host
+        } else {
+            CStr::from_ptr(name)
+        };
+        let name = name.to_string_lossy().into_owned();
+        libc::freeaddrinfo(found);
+        Some(name)
+    }
 }

@@ -59,16 +59,14 @@ impl Stage {
             .collect();
         // Perhaps the first node is a controller only.
         let first_broker = usize::from(rng.random_bool(0.2) && node_count > broker_count_min);
+        let quorum = quorum_config(seed, &hosts[..voter_count]);
         let machine = |(id, host): (usize, &NodeId)| {
             let roles = match id {
                 4 if voter_count == 3 => "broker",
                 _ if id < first_broker => "controller",
                 _ => "broker,controller",
             };
-            Machine::new(
-                *host,
-                settings(*host, roles, &hosts[..voter_count], &mut rng),
-            )
+            Machine::new(*host, settings(*host, roles, quorum.clone(), &mut rng))
         };
         let machines: Vec<_> = hosts.iter().enumerate().map(machine).collect();
         let (client_host, empty_disk) = (world.add_node(0), world.copy_disk(hosts[0]));
@@ -282,21 +280,34 @@ impl Stage {
     }
 }
 
+/// Every fourth cluster knows only the addresses of its voters, as with Kafka 4's files.
+fn quorum_config(seed: u64, voters: &[NodeId]) -> (&'static str, String) {
+    let list =
+        |entry: fn(&NodeId) -> String| voters.iter().map(entry).collect::<Vec<_>>().join(",");
+    if seed % 4 == 2 {
+        (
+            "controller.quorum.bootstrap.servers",
+            list(|voter| format!("{}:{PEER_PORT}", voter.address())),
+        )
+    } else {
+        (
+            "controller.quorum.voters",
+            list(|voter| format!("{}@{}:{PEER_PORT}", voter.0, voter.address())),
+        )
+    }
+}
+
 fn settings(
     host: NodeId,
     roles: &str,
-    voters: &[NodeId],
+    quorum: (&'static str, String),
     rng: &mut StdRng,
 ) -> Vec<(String, String)> {
-    let voters: Vec<_> = voters
-        .iter()
-        .map(|it| format!("{}@{}:{PEER_PORT}", it.0, it.address()))
-        .collect();
     let settings = [
         ("node.id", host.0.to_string()),
         ("peer.listener", format!("{}:{PEER_PORT}", host.address())),
         ("process.roles", roles.to_owned()),
-        ("controller.quorum.voters", voters.join(",")),
+        quorum,
         ("broker.rack", format!("rack-{}", host.0 % 3)),
         ("log.flush.interval.messages", "1".to_owned()),
         ("log.retention.ms", "-1".to_owned()),

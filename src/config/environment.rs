@@ -1,0 +1,102 @@
+//! `KAFKA_*` environment variables as configs, by the naming rules of the Apache, Confluent and Bitnami images.
+
+/// Variables that those images use for the JVM, for logging and for their own scripts, without `KAFKA_`.
+const NOT_CONFIGS: &str = "BASE_DIR CONF_DIR CONF_FILE DAEMON_GROUP DAEMON_USER DATA_DIR DEBUG ENABLE_KRAFT HOME INITSCRIPTS_DIR \
+    LOGS_DIR MOUNTED_CONF_DIR VERSION VOLUME_DIR";
+const NOT_CONFIG_PREFIXES: [&str; 3] = ["JMX_", "LOG4J", "TOOLS_LOG4J"];
+
+/// A variable that stands for a config.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ConfigVariable {
+    pub variable: String,
+    pub(super) name: String,
+    pub(super) value: String,
+}
+
+/// The variables that stand for configs, in the order in which they apply: Bitnami's `KAFKA_CFG_*` override the others.
+pub fn config_variables(
+    environment: impl Iterator<Item = (String, String)>,
+) -> Vec<ConfigVariable> {
+    let mut variables: Vec<ConfigVariable> = environment
+        .filter_map(|(variable, value)| {
+            let name = config_name(&variable).filter(|_| !is_service_link(&variable, &value))?;
+            Some(ConfigVariable {
+                variable,
+                name,
+                value,
+            })
+        })
+        .collect();
+    variables.sort_by_key(|entry| {
+        (
+            entry.variable.starts_with("KAFKA_CFG_"),
+            entry.variable.clone(),
+        )
+    });
+    variables
+}
+
+/// One underscore is a dot, two are an underscore, and three are a dash.
+fn config_name(variable: &str) -> Option<String> {
+    let rest = variable.strip_prefix("KAFKA_")?;
+    if rest == "OPTS"
+        || rest.ends_with("_OPTS")
+        || NOT_CONFIGS.split_whitespace().any(|name| name == rest)
+        || NOT_CONFIG_PREFIXES
+            .iter()
+            .any(|prefix| rest.starts_with(prefix))
+    {
+        return None;
+    }
+    let dotted = rest.strip_prefix("CFG_").unwrap_or(rest).replace('_', ".");
+    Some(dotted.replace("...", "-").replace("..", "_").to_lowercase())
+}
+
+/// Kubernetes and Docker links set variables such as `KAFKA_PORT=tcp://10.0.0.1:9092` for every service whose name starts with kafka.
+fn is_service_link(variable: &str, value: &str) -> bool {
+    value.starts_with("tcp://")
+        || variable.contains("_SERVICE_HOST")
+        || variable.contains("_SERVICE_PORT")
+        || variable.contains("_PORT_") && variable.contains("_TCP_")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn names(environment: &[(&str, &str)]) -> Vec<String> {
+        let owned = environment
+            .iter()
+            .map(|(variable, value)| (variable.to_string(), value.to_string()));
+        config_variables(owned)
+            .into_iter()
+            .map(|entry| entry.name)
+            .collect()
+    }
+
+    #[test]
+    fn underscores_stand_for_dots_underscores_and_dashes() {
+        let environment = [
+            ("KAFKA_CFG_BROKER_RACK", "a"),
+            ("KAFKA_NODE_ID", "1"),
+            ("KAFKA_A_B__C___D", ""),
+        ];
+        assert_eq!(names(&environment), ["a.b_c-d", "node.id", "broker.rack"]);
+    }
+
+    #[test]
+    fn variables_of_the_jvm_and_of_service_links_are_not_configs() {
+        let environment = [
+            ("PATH", "/bin"),
+            ("KAFKA_OPTS", "-Dx"),
+            ("KAFKA_HEAP_OPTS", "-Xmx1G"),
+            ("KAFKA_JMX_PORT", "9101"),
+            ("KAFKA_LOG4J_ROOT_LOGLEVEL", "WARN"),
+            ("KAFKA_HOME", "/opt/kafka"),
+            ("KAFKA_PORT", "tcp://10.0.0.1:9092"),
+            ("KAFKA_PORT_9092_TCP_ADDR", "10.0.0.1"),
+            ("KAFKA_HEADLESS_SERVICE_HOST", "10.0.0.1"),
+        ];
+        assert_eq!(names(&environment), Vec::<String>::new());
+    }
+}

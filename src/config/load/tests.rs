@@ -1,0 +1,270 @@
+use super::*;
+use crate::config::config_variables;
+
+fn file(text: &str) -> tempfile::NamedTempFile {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(file.path(), text).unwrap();
+    file
+}
+
+fn of_file(text: &str) -> Result<Loaded, LoadError> {
+    Loaded::from_command_line(Some(file(text).path()), &[], None)
+}
+
+fn of_set(set: &str) -> Result<Loaded, LoadError> {
+    Loaded::from_command_line(None, &[set.to_owned()], None)
+}
+
+#[test]
+fn the_command_line_goes_before_the_file() {
+    let file = file("node.id=7\nnum.partitions=3\nlog.dirs=/file\n");
+    let sets = ["num.partitions=4".to_owned(), "broker.rack = r1".to_owned()];
+    let data = Some(Path::new("/data"));
+    let config = Loaded::from_command_line(Some(file.path()), &sets, data)
+        .unwrap()
+        .config;
+    assert_eq!((config.node_id.0, config.num_partitions), (7, 4));
+    assert_eq!(
+        (config.log_dir, config.rack.as_deref()),
+        ("/data".into(), Some("r1"))
+    );
+}
+
+#[test]
+fn a_topics_name_of_a_setting_is_the_default_of_all_topics() {
+    for set in ["flush.messages=1", "log.flush.interval.messages=1"] {
+        let config = of_set(set).unwrap().config;
+        assert_eq!(config.topic_defaults.flush_message_count, 1, "{set}");
+    }
+    for topic in TOPIC_SETTINGS {
+        let Some(default) = topic.default.filter(|_| !topic.synonyms.is_empty()) else {
+            continue;
+        };
+        let loaded = of_set(&format!("{}={default}", topic.name));
+        assert!(loaded.is_ok(), "{}: {loaded:?}", topic.name);
+    }
+    let refused = of_set("flush.messages=none").unwrap_err().to_string();
+    assert!(refused.starts_with("flush.messages=none: "), "{refused}");
+}
+
+#[test]
+fn a_topics_setting_without_a_default_for_all_says_so() {
+    let refused = of_set("remote.storage.enable=false")
+        .unwrap_err()
+        .to_string();
+    assert!(refused.contains("single topics"), "{refused}");
+}
+
+#[test]
+fn everything_that_is_wrong_is_told_at_once_with_its_line() {
+    let text = "num.partitions=x\n\nno.such=1\nc=\\u12\nnode.id=2\nlog.segment.bytes=1\n";
+    let file = file(text);
+    let sets = ["nonsense".to_owned(), "num.partitons=2".to_owned()];
+    let error = Loaded::from_command_line(Some(file.path()), &sets, None).unwrap_err();
+    let places: Vec<&Place> = error.0.iter().map(|problem| &problem.place).collect();
+    let line = |line| Place::Line(file.path().into(), line);
+    assert_eq!(
+        places,
+        [
+            &line(1),
+            &line(3),
+            &line(4),
+            &line(6),
+            &Place::CommandLine,
+            &Place::CommandLine
+        ]
+    );
+    let told = error.to_string();
+    assert!(told.starts_with("6 settings are wrong:\n  "), "{told}");
+    assert!(
+        told.contains(": line 6: log.segment.bytes=1: must be at least"),
+        "{told}"
+    );
+    assert!(told.contains("did you mean num.partitions?"), "{told}");
+}
+
+#[test]
+fn what_settings_must_agree_on_is_told_with_the_line_of_the_wrong_one() {
+    let error = |text: &str| of_file(text).unwrap_err().to_string();
+    let wildcard = error(
+        "listeners=PLAINTEXT://0.0.0.0:9092\nnode.id=1\nadvertised.listeners=PLAINTEXT://0.0.0.0:9092\n",
+    );
+    assert!(
+        wildcard.contains(": line 3: advertised.listeners=PLAINTEXT://0.0.0.0:9092: "),
+        "{wildcard}"
+    );
+    let secured = error(
+        "listeners=SSL://h:9092\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL\n",
+    );
+    assert!(secured.contains(": line 1: listeners="), "{secured}");
+    assert!(secured.contains("only PLAINTEXT is served"), "{secured}");
+}
+
+#[test]
+fn a_bad_file_is_named() {
+    let missing = Path::new("/no/such.properties");
+    let missing = Loaded::from_command_line(Some(missing), &[], None).unwrap_err();
+    assert!(
+        missing.to_string().starts_with("/no/such.properties: "),
+        "{missing}"
+    );
+}
+
+#[test]
+fn the_server_properties_of_kafka_start_a_broker() {
+    let text = "process.roles=broker,controller\nnode.id=1\ncontroller.quorum.bootstrap.servers=localhost:9093\n\
+            listeners=PLAINTEXT://:9092,CONTROLLER://:9093\ninter.broker.listener.name=PLAINTEXT\n\
+            advertised.listeners=PLAINTEXT://localhost:9092,CONTROLLER://localhost:9093\n\
+            controller.listener.names=CONTROLLER\n\
+            listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_SSL:SASL_SSL\n\
+            num.network.threads=3\nlog.dirs=/tmp/kraft-combined-logs\noffsets.topic.replication.factor=1\n";
+    let Loaded {
+        config,
+        without_effect,
+        warnings,
+    } = of_file(text).unwrap();
+    assert_eq!(config.listeners.len(), 1);
+    assert_eq!(config.listeners[0].advertised.to_string(), "localhost:9092");
+    assert_eq!(config.cluster.peer_listener.to_string(), ":9093");
+    assert_eq!(config.cluster.bootstrap_servers, []);
+    assert_eq!(without_effect, ["num.network.threads"]);
+    assert_eq!(warnings, Vec::<String>::new());
+}
+
+#[test]
+fn a_setting_that_somebody_relies_on_is_refused() {
+    for set in [
+        "authorizer.class.name=org.example.Authorizer",
+        "create.topic.policy.class.name=org.example.Policy",
+        "log.cleaner.enable=false",
+        "security.inter.broker.protocol=SSL",
+        "security.inter.broker.protocol=sasl_plaintext",
+        "controller.listener.names=SASL_SSL",
+        "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
+        "metric.reporters=org.apache.kafka.common.metrics.JmxReporter,org.example.Reporter",
+        "max.connection.creation.rate=10",
+        "max.connections.per.ip=0",
+        "listener.name.plaintext.max.connections=5",
+        "leader.replication.throttled.rate=1000",
+        "metadata.log.dir=/elsewhere",
+        "group.coordinator.rebalance.protocols=consumer",
+        "advertised.host.name=example",
+        "zookeeper.connect=localhost:2181",
+        "remote.log.storage.system.enable=true",
+    ] {
+        let refused = of_set(set).unwrap_err().to_string();
+        assert!(refused.starts_with(&format!("{set}: ")), "{refused}");
+    }
+    assert!(of_set("log.cleaner.enable=TRUE").is_ok());
+}
+
+#[test]
+fn a_value_that_asks_for_nothing_is_accepted() {
+    let text = "authorizer.class.name=\nsuper.users=\nzookeeper.connect=\nadvertised.listeners=\nbroker.rack=\nprocess.roles=\n\
+        broker.id=-1\nsecurity.inter.broker.protocol=plaintext\nlog.preallocate=False\nmax.connection.creation.rate=2147483647\n\
+        group.coordinator.rebalance.protocols=CONSUMER, classic\ninter.broker.protocol.version=3.6-IV2\nconfluent.license=\n\
+        port=1\nlisteners=PLAINTEXT://localhost:1\nlog.dirs=/data\nmetadata.log.dir=/data/\nconnections.max.idle.ms=-1\n";
+    let config = of_file(text).unwrap().config;
+    assert_eq!((config.node_id.0, config.rack), (1, None));
+    assert!(config.connections_max_idle_ms > u64::from(u32::MAX));
+}
+
+#[test]
+fn only_the_last_value_of_a_name_is_checked() {
+    let file = file(
+        "num.partitions=many\nauthorizer.class.name=org.example.Authorizer\nnum.partitions=2\n",
+    );
+    let sets = ["authorizer.class.name=".to_owned()];
+    let loaded = Loaded::from_command_line(Some(file.path()), &sets, None).unwrap();
+    assert_eq!(loaded.config.num_partitions, 2);
+}
+
+#[test]
+fn two_ids_in_one_file_must_be_equal() {
+    assert!(of_file("broker.id=2\nnode.id=2\n").is_ok());
+    let refused = of_file("broker.id=2\nnode.id=3\n").unwrap_err().to_string();
+    assert!(refused.contains("line 2: node.id=3: "), "{refused}");
+}
+
+#[test]
+fn a_controller_may_name_its_directory_as_metadata_log_dir() {
+    let loaded =
+        of_file("process.roles=controller\nlog.dirs=/unused\nmetadata.log.dir=/metadata\n")
+            .unwrap();
+    assert_eq!(loaded.config.log_dir, Path::new("/metadata"));
+}
+
+#[test]
+fn a_secured_controller_listener_is_refused() {
+    let text = "listeners=PLAINTEXT://a:1,CONTROLLER://a:2\ncontroller.listener.names=CONTROLLER\n\
+        listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL\n";
+    let refused = of_file(text).unwrap_err().to_string();
+    assert!(
+        refused.contains("CONTROLLER has the protocol SASL_SSL"),
+        "{refused}"
+    );
+}
+
+fn of_environment(
+    text: &str,
+    environment: &[(&str, &str)],
+    set: &str,
+) -> Result<Loaded, LoadError> {
+    let owned = environment
+        .iter()
+        .map(|(variable, value)| (variable.to_string(), value.to_string()));
+    Loaded::from_sources(&Sources {
+        file: Some(file(text).path()),
+        variables: &config_variables(owned),
+        assignments: &[set.to_owned()],
+        ..Sources::default()
+    })
+}
+
+#[test]
+fn the_environment_overrides_the_file_and_not_the_command_line() {
+    let environment = [
+        ("KAFKA_NUM_PARTITIONS", "2"),
+        ("KAFKA_CFG_BROKER_RACK", "variable"),
+        ("KAFKA_ADVERTISED_LISTENERS", "PLAINTEXT://kafka:29092"),
+    ];
+    let config = of_environment(
+        "num.partitions=5\nnode.id=7",
+        &environment,
+        "broker.rack=flag",
+    )
+    .unwrap()
+    .config;
+    assert_eq!((config.node_id.0, config.num_partitions), (7, 2));
+    assert_eq!(config.rack.as_deref(), Some("flag"));
+    assert_eq!(config.listeners[0].bind.to_string(), "0.0.0.0:29092");
+}
+
+#[test]
+fn an_unknown_variable_is_refused_only_if_it_is_a_misspelt_config() {
+    let loaded = of_environment("", &[("KAFKA_CREATE_TOPICS", "a:1:1")], "node.id=1").unwrap();
+    assert!(
+        loaded.warnings[0].contains("KAFKA_CREATE_TOPICS"),
+        "{loaded:?}"
+    );
+    let refused = of_environment("", &[("KAFKA_NUM_PARTITONS", "2")], "node.id=1")
+        .unwrap_err()
+        .to_string();
+    assert!(
+        refused.starts_with("KAFKA_NUM_PARTITONS: unknown setting"),
+        "{refused}"
+    );
+}
+
+#[test]
+fn auto_join_is_refused_where_the_node_would_not_become_a_voter() {
+    let of_servers = |servers| {
+        of_file(&format!(
+            "controller.quorum.auto.join.enable=true\ncontroller.quorum.bootstrap.servers={servers}"
+        ))
+    };
+    assert!(of_servers("localhost:9093,localhost:9094").is_ok());
+    assert!(of_servers("localhost:9093").is_ok());
+    let refused = of_servers("localhost:9094").unwrap_err().to_string();
+    assert!(refused.contains("cluster voter add"), "{refused}");
+}

@@ -1,0 +1,113 @@
+//! `max.connections.per.ip`: how many client connections each address has open, over all shards and listeners.
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::io::net;
+
+#[derive(Debug, thiserror::Error)]
+#[error("max.connections.per.ip.overrides: cannot resolve {host}: {source}")]
+pub struct UnresolvedOverride {
+    host: String,
+    source: std::io::Error,
+}
+
+/// A clone shares the counts. The lock is taken only when a connection opens or closes.
+#[derive(Clone)]
+pub struct ConnectionsPerIp(Arc<Shared>);
+
+struct Shared {
+    overrides: BTreeMap<IpAddr, u32>,
+    /// Only addresses with an open connection, so `max.connections` bounds it.
+    open_counts: Mutex<BTreeMap<IpAddr, u32>>,
+}
+
+/// One open connection, counted until this is dropped.
+pub struct CountedConnection {
+    counts: ConnectionsPerIp,
+    address: IpAddr,
+}
+
+impl ConnectionsPerIp {
+    /// Blocks while host names are resolved. An override applies to each address of its host.
+    pub fn new(overrides: &[(String, u32)]) -> Result<Self, UnresolvedOverride> {
+        let mut resolved = BTreeMap::new();
+        for (host, count_max) in overrides {
+            let addresses = net::resolve(host, 0).map_err(|source| UnresolvedOverride {
+                host: host.clone(),
+                source,
+            })?;
+            resolved.extend(
+                addresses
+                    .iter()
+                    .map(|address| (address.ip().to_canonical(), *count_max)),
+            );
+        }
+        Ok(Self(Arc::new(Shared {
+            overrides: resolved,
+            open_counts: Mutex::default(),
+        })))
+    }
+
+    /// `None` if the address is at its limit, which is `default_max` unless it has an override.
+    pub fn admit(&self, address: IpAddr, default_max: u32) -> Option<CountedConnection> {
+        let address = address.to_canonical();
+        let count_max = self
+            .0
+            .overrides
+            .get(&address)
+            .copied()
+            .unwrap_or(default_max);
+        let mut counts = self.open_counts();
+        let count = counts.get(&address).copied().unwrap_or(0);
+        if count >= count_max {
+            return None;
+        }
+        counts.insert(address, count + 1);
+        Some(CountedConnection {
+            counts: self.clone(),
+            address,
+        })
+    }
+
+    fn open_counts(&self) -> MutexGuard<'_, BTreeMap<IpAddr, u32>> {
+        self.0
+            .open_counts
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Drop for CountedConnection {
+    fn drop(&mut self) {
+        if let Entry::Occupied(mut count) = self.counts.open_counts().entry(self.address) {
+            *count.get_mut() -= 1;
+            if *count.get() == 0 {
+                count.remove();
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_address_has_its_own_limit_and_a_closed_connection_frees_a_place() {
+        let counts =
+            ConnectionsPerIp::new(&[("10.0.0.2".into(), 3), ("10.0.0.3".into(), 0)]).unwrap();
+        let open = |address: &str| {
+            let attempts = (0..5).filter_map(|_| counts.admit(address.parse().unwrap(), 2));
+            attempts.collect::<Vec<_>>()
+        };
+        let mut opened = ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2", "10.0.0.3"].map(open);
+        assert_eq!(opened.each_ref().map(Vec::len), [2, 0, 3, 0]);
+        opened[0].pop();
+        assert_eq!(open("10.0.0.1").len(), 1);
+        drop(opened);
+        assert!(counts.open_counts().is_empty());
+    }
+}

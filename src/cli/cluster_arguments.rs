@@ -6,8 +6,12 @@ use crate::client::bootstrap::with_default_port;
 use crate::client::cluster::Cluster;
 use crate::client::connection::ClientOptions;
 use crate::client::error::ClientError;
+use crate::client::wait::Wait;
 
-use super::time::parse_duration;
+use super::tell;
+use super::time::parse_timeout;
+
+const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// Enough for a broker that is alive, and soon told of one that is not.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -25,25 +29,35 @@ pub(super) struct ClusterArguments {
         default_value = "127.0.0.1:9092"
     )]
     pub(super) bootstrap: Vec<String>,
-    /// How long a broker may take to answer, such as 500ms or 1m.
-    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_duration)]
-    pub(super) timeout: Duration,
+    /// How long to wait for the cluster without progress, retries included, such as 500ms or 1m [default: 10s; once they run, produce
+    /// and consume wait out a broker restart: 2m and 45s]
+    #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+    timeout: Option<Duration>,
 }
 
 impl ClusterArguments {
+    pub(super) fn timeout(&self) -> Duration {
+        self.timeout_or(TIMEOUT_DEFAULT)
+    }
+
+    /// For waits that have a longer default than a single request.
+    pub(super) fn timeout_or(&self, default: Duration) -> Duration {
+        self.timeout.unwrap_or(default)
+    }
+
     pub(super) fn connect(&self) -> Result<Cluster, ClientError> {
-        let brief = self.timeout.min(CONNECT_TIMEOUT);
+        let brief = self.timeout().min(CONNECT_TIMEOUT);
         let options = ClientOptions {
             client_id: "corelog",
             connect_timeout: brief,
             greeting_timeout: brief,
-            response_timeout: self.timeout,
+            response_timeout: self.timeout(),
         };
         let brokers: Vec<String> = self
             .bootstrap
             .iter()
             .map(|address| with_default_port(address))
             .collect();
-        Cluster::connect(&brokers, options)
+        Cluster::connect_supervised(&brokers, options, Wait::new(self.timeout(), tell))
     }
 }

@@ -5,25 +5,35 @@ mod output;
 mod session;
 mod start;
 
-use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::thread;
 use std::time::Duration;
 
 use clap::Args;
-use signal_hook::consts::{SIGINT, SIGTERM};
 
 use crate::client::cluster::Cluster;
-use crate::client::membership::Membership;
+use crate::client::membership::{Membership, REBALANCE_TIMEOUT};
 use crate::client::metadata::TopicPartition;
+use crate::client::wait::Wait;
 use crate::model::TimestampMs;
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::signals::on_first_signal;
+use super::tell;
 use super::time::{parse_time, parse_timeout};
 use format::RecordFormat;
 use output::{Format, Output};
-use session::{Bounds, Session};
+use session::{Bounds, Session, Timeouts};
 use start::Start;
+
+/// Without `--timeout`, how long the cluster may be unavailable: as long as a group keeps a silent member.
+const OUTAGE_DEFAULT: Duration = Duration::from_secs(45);
+
+/// A healthy group needs 3 s to form (`group.initial.rebalance.delay.ms`, or one heartbeat interval), however short `--timeout` is.
+const JOIN_TIMEOUT_MIN: Duration = Duration::from_secs(4);
+
+/// The process exits this long after the first signal at the latest. The last commit and leaving the group take less.
+const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 
 #[derive(Args, Debug)]
 pub(super) struct ConsumeArguments {
@@ -100,16 +110,21 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
         idle_timeout: arguments.idle_timeout,
         until_end: arguments.until_end,
     };
-    let mut session = Session::new(start, bounds, Output::new(format), stop_flag()?);
+    let request = arguments.cluster.timeout();
+    let timeouts = Timeouts {
+        request,
+        outage: arguments.cluster.timeout_or(OUTAGE_DEFAULT),
+        join: arguments
+            .cluster
+            .timeout_or(REBALANCE_TIMEOUT + request)
+            .max(JOIN_TIMEOUT_MIN),
+    };
+    stop_on_signal(cluster.wait().clone())?;
+    let mut session = Session::new(start, bounds, timeouts, Output::new(format));
     match &arguments.group {
         None => session.run_alone(&mut cluster, &partitions)?,
         Some(group) => {
-            let mut membership = Membership::join(&mut cluster, group, &arguments.topics)?;
-            let ended = session.run_as_member(&mut cluster, &mut membership);
-            // Also where the end was an error, so that the others need not wait for it.
-            let left = membership.leave(&mut cluster);
-            ended?;
-            left?;
+            session.run_as_member(&mut cluster, Membership::new(group, &arguments.topics))?
         }
     }
     Ok(Outcome::Done)
@@ -144,13 +159,16 @@ fn partitions(
     Ok(partitions)
 }
 
-/// Set by the first SIGINT or SIGTERM, so that a member commits and leaves; the second ends the process at once.
-fn stop_flag() -> Result<Arc<AtomicBool>, CliError> {
-    let stop = Arc::new(AtomicBool::new(false));
-    for signal in [SIGINT, SIGTERM] {
-        signal_hook::flag::register_conditional_shutdown(signal, 128 + signal, Arc::clone(&stop))
-            .and_then(|_| signal_hook::flag::register(signal, Arc::clone(&stop)))
-            .map_err(CliError::Signals)?;
-    }
-    Ok(stop)
+/// The first SIGINT or SIGTERM interrupts every wait for the cluster, so that a member commits and leaves. A write to a full pipe cannot
+/// be interrupted, so the process exits after `STOP_TIMEOUT` in any case.
+fn stop_on_signal(wait: Wait) -> Result<(), CliError> {
+    on_first_signal(move |signal| {
+        wait.interrupt();
+        thread::sleep(STOP_TIMEOUT);
+        // stderr may be the same full pipe.
+        thread::spawn(|| tell("stopped while waiting for the reader of stdout"));
+        thread::sleep(Duration::from_millis(100));
+        signal_hook::low_level::exit(128 + signal);
+    })
+    .map_err(CliError::Signals)
 }

@@ -1,9 +1,10 @@
 //! `corelog produce`: lines become records.
 
 mod batches;
+mod line_reader;
 mod lines;
 
-use std::io;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
@@ -24,10 +25,12 @@ use super::exit::{CliError, Outcome};
 use super::time::parse_duration;
 use super::{print, tell, to_json};
 use batches::Batches;
-use lines::{LineFormat, Lines};
+use lines::{Framing, LineFormat, Lines};
 
 /// How long a record waits for others to go with, unless its batch is full before.
 const LINGER: Duration = Duration::from_millis(5);
+
+const DELIVERY_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 
 #[derive(Args, Debug)]
 pub(super) struct ProduceArguments {
@@ -39,6 +42,10 @@ pub(super) struct ProduceArguments {
     /// Read this file in place of stdin.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
+    /// Keep every byte but the line feeds. Without it, the CR of CRLF, a byte order mark and blank lines at the end are dropped, and
+    /// UTF-16 becomes UTF-8.
+    #[arg(long)]
+    raw: bool,
     /// What stands in each line between key and value, such as ':'; without it lines are values.
     #[arg(long, short, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key_separator: Option<String>,
@@ -56,9 +63,10 @@ pub(super) struct ProduceArguments {
     acks: AcksArgument,
     #[arg(long, short = 'z', value_enum, default_value_t = CodecArgument::None)]
     compression: CodecArgument,
-    /// For how long records are sent again while brokers do not answer or take them, as when one is restarted.
-    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = parse_duration)]
-    delivery_timeout: Duration,
+    /// For how long records are sent again while brokers do not answer or take them, as when one is restarted [default: --timeout if
+    /// it is given, else 2m]
+    #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
+    delivery_timeout: Option<Duration>,
     /// Print JSON.
     #[arg(long)]
     json: bool,
@@ -131,14 +139,24 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         key_separator: arguments.key_separator.clone(),
         null_marker: arguments.null_marker.clone(),
     };
+    let framing = match (arguments.raw, &format.key_separator) {
+        (true, _) => Framing::Raw,
+        (false, None) => Framing::Text,
+        (false, Some(separator)) => Framing::KeyedText(separator.clone()),
+    };
     let lines = match &arguments.file {
         Some(path) => {
             let file = std::fs::File::open(path).map_err(|error| {
                 CliError::Input(format!("{} cannot be read: {error}", path.display()))
             })?;
-            Lines::read(io::BufReader::new(file))
+            Lines::read(io::BufReader::new(file), framing)
         }
-        None => Lines::read(io::BufReader::new(io::stdin())),
+        None => {
+            if io::stdin().is_terminal() {
+                tell("waiting for lines on the terminal; Ctrl-D ends the input");
+            }
+            Lines::read(io::BufReader::new(io::stdin()), framing)
+        }
     };
     let acks: Acks = arguments.acks.into();
     let producer = match acks {
@@ -148,8 +166,13 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     let delivery = Delivery {
         acks,
         is_idempotent: producer.is_some(),
-        timeout: arguments.delivery_timeout,
+        timeout: arguments
+            .delivery_timeout
+            .unwrap_or(arguments.cluster.timeout_or(DELIVERY_TIMEOUT_DEFAULT)),
     };
+    // The first attempt may take --timeout, even if there is no time for retries.
+    let limit = delivery.timeout.max(arguments.cluster.timeout());
+    cluster.wait().restart(limit, Duration::ZERO);
     let mut batches = Batches::new(
         &arguments.topic,
         partitions,
@@ -218,7 +241,6 @@ fn send_all(
     batches: &mut Batches,
     confirmed: &mut u64,
 ) -> Result<(), CliError> {
-    let mut line_number = 0;
     loop {
         let line = match batches.oldest() {
             None => lines.next().map_err(|_| RecvTimeoutError::Disconnected),
@@ -226,8 +248,7 @@ fn send_all(
         };
         let is_end = matches!(line, Err(RecvTimeoutError::Disconnected));
         let mut failed = None;
-        if let Ok(line) = line {
-            line_number += 1;
+        if let Ok((line_number, line)) = line {
             let pushed = line
                 .map_err(|error| format!("cannot be read: {error}"))
                 .and_then(|line| {
@@ -249,7 +270,7 @@ fn send_all(
                 |at, _| *confirmed += counts[at],
                 |error| {
                     is_told = true;
-                    let limit_s = delivery.timeout.as_secs();
+                    let limit_s = delivery.timeout.as_secs_f64();
                     tell(&format!("{error}; trying again for up to {limit_s} s"));
                 },
             )?;

@@ -12,6 +12,19 @@ const STOP_SIGNALS: [i32; 2] = [SIGTERM, SIGINT];
 /// Calls `stop` on a thread of its own at the first SIGTERM or SIGINT. A second one ends the process at once, from within the
 /// signal handler, so that nothing that hangs can hold it up.
 pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result<()> {
+    on_first_signal(|signal| {
+        let name = if signal == SIGTERM {
+            "SIGTERM"
+        } else {
+            "SIGINT"
+        };
+        tracing::info!("{name}: stopping; a second signal ends the process at once");
+        stop();
+    })
+}
+
+/// Like `on_stop_signal`, without logging. `stop` receives the number of the signal.
+pub(super) fn on_first_signal(stop: impl FnOnce(i32) + Send + 'static) -> io::Result<()> {
     let asked_before = Arc::new(AtomicBool::new(false));
     for signal in STOP_SIGNALS {
         // In this order: the first signal finds the flag down and then raises it.
@@ -21,13 +34,7 @@ pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result
     let mut signals = Signals::new(STOP_SIGNALS)?;
     let wait = move || {
         if let Some(signal) = signals.forever().next() {
-            let name = if signal == SIGTERM {
-                "SIGTERM"
-            } else {
-                "SIGINT"
-            };
-            tracing::info!("{name}: stopping; a second signal ends the process at once");
-            stop();
+            stop(signal);
         }
     };
     thread::Builder::new()

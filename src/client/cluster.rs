@@ -1,7 +1,7 @@
 //! The brokers of a cluster, and which of them to ask.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread::sleep;
+use std::io;
 use std::time::{Duration, Instant};
 
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
@@ -14,6 +14,7 @@ use super::error::{ClientError, ErrorCode};
 use super::metadata::{
     Broker, ClusterMetadata, TopicMetadata, TopicPartition, host_and_port, text, topic_name,
 };
+use super::wait::{POLL_INTERVAL, Wait};
 
 /// How long the client rests before it asks again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,13 +39,26 @@ pub struct Cluster {
     leaders: BTreeMap<TopicPartition, String>,
     coordinators: BTreeMap<String, String>,
     controller: Option<String>,
+    wait: Wait,
 }
 
 impl Cluster {
     /// Connects to the first of the addresses, `host:port` each, at which a broker answers.
     pub fn connect(addresses: &[String], options: ClientOptions) -> Result<Self, ClientError> {
-        let (contact, connection) = first_that_answers(addresses, &options)?;
+        Self::connect_supervised(addresses, options, Wait::default())
+    }
+
+    /// Like `connect`, and `wait` limits this step and every later one.
+    pub fn connect_supervised(
+        addresses: &[String],
+        options: ClientOptions,
+        wait: Wait,
+    ) -> Result<Self, ClientError> {
+        let (contact, connection) = wait.step(ClientError::is_final, || {
+            first_that_answers(addresses, &options, &wait)
+        })?;
         Ok(Self {
+            wait,
             options,
             connections: BTreeMap::from([(contact.clone(), connection)]),
             contact,
@@ -58,7 +72,7 @@ impl Cluster {
     /// Begins anew with the first of all known brokers that answers.
     pub(super) fn reconnect(&mut self) -> Result<(), ClientError> {
         let known: Vec<String> = self.known.iter().cloned().collect();
-        let (contact, connection) = first_that_answers(&known, &self.options)?;
+        let (contact, connection) = first_that_answers(&known, &self.options, &self.wait)?;
         self.forget_routes();
         self.connections = BTreeMap::from([(contact.clone(), connection)]);
         self.contact = contact;
@@ -69,10 +83,22 @@ impl Cluster {
         &self.options
     }
 
+    pub fn wait(&self) -> &Wait {
+        &self.wait
+    }
+
+    /// Runs `work` under one time limit.
+    pub(super) fn step<T>(
+        &mut self,
+        work: impl FnOnce(&mut Self) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        self.wait.clone().step(ClientError::is_final, || work(self))
+    }
+
     /// The connection to a broker, made if it is not there.
     pub(super) fn at(&mut self, address: &str) -> Result<&mut Connection, ClientError> {
         if !self.connections.contains_key(address) {
-            let connection = Connection::open(address, &self.options)?;
+            let connection = Connection::open_supervised(address, &self.options, &self.wait)?;
             self.connections.insert(address.to_owned(), connection);
         }
         Ok(self
@@ -87,7 +113,15 @@ impl Cluster {
         address: &str,
         question: impl FnOnce(&mut Connection) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
-        let answer = question(self.at(address)?);
+        let answer = self.step(|cluster| {
+            if cluster.wait.is_over() {
+                return Err(ClientError::Connect {
+                    address: address.to_owned(),
+                    source: io::Error::new(io::ErrorKind::TimedOut, "no time was left to ask"),
+                });
+            }
+            question(cluster.at(address)?)
+        });
         if answer.as_ref().is_err_and(ClientError::breaks_connection) {
             self.connections.remove(address);
         }
@@ -109,15 +143,19 @@ impl Cluster {
         mut question: impl FnMut(&mut Self) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
         let deadline = Instant::now() + self.options.response_timeout;
-        loop {
-            match question(self) {
-                Err(error) if error.is_transient() && Instant::now() < deadline => {
-                    self.forget_routes();
-                    sleep(RETRY_INTERVAL);
+        self.step(|cluster| {
+            loop {
+                match question(cluster) {
+                    Err(error) if error.is_transient() && Instant::now() < deadline => {
+                        cluster.forget_routes();
+                        if !cluster.wait.back_off(&error, RETRY_INTERVAL) {
+                            return Err(error);
+                        }
+                    }
+                    answer => return answer,
                 }
-                answer => return answer,
             }
-        }
+        })
     }
 
     /// What is known of leaders, coordinators and the controller is asked for again.
@@ -273,12 +311,26 @@ impl Cluster {
 fn first_that_answers(
     addresses: &[String],
     options: &ClientOptions,
+    wait: &Wait,
 ) -> Result<(String, Connection), ClientError> {
     let mut errors = Vec::new();
-    for address in addresses {
-        match Connection::open(address, options) {
+    for (index, address) in addresses.iter().enumerate() {
+        // A silent broker must leave time for the addresses after it.
+        let untried = u32::try_from(addresses.len() - index).unwrap_or(u32::MAX);
+        let share = wait
+            .remaining()
+            .map_or(Duration::MAX, |left| (left / untried).max(POLL_INTERVAL));
+        let options = ClientOptions {
+            connect_timeout: options.connect_timeout.min(share),
+            greeting_timeout: options.greeting_timeout.min(share),
+            ..*options
+        };
+        match Connection::open_supervised(address, &options, wait) {
             Ok(connection) => return Ok((address.clone(), connection)),
             Err(error) => errors.push(error),
+        }
+        if wait.is_over() {
+            break;
         }
     }
     match errors.len() {

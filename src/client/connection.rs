@@ -1,8 +1,10 @@
 //! One connection: size-prefixed frames out and in, versions agreed once.
 
+mod socket;
+
 use std::collections::HashMap;
-use std::io::{ErrorKind, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
+use std::io::ErrorKind;
+use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
@@ -13,6 +15,8 @@ use crate::protocol::shape;
 
 use super::error::{ClientError, ErrorCode};
 use super::response_shapes::spoken;
+use super::wait::{POLL_INTERVAL, Wait};
+use socket::{connect, drain, fill};
 
 /// What a client believes of the size of a response. The greeting of another protocol reads as one of a gigabyte; more is an error.
 const RESPONSE_BYTES_MAX: usize = 512 * 1024 * 1024;
@@ -67,6 +71,7 @@ pub struct Connection {
     versions: ServedVersions,
     next_correlation_id: i32,
     traffic: Traffic,
+    wait: Wait,
 }
 
 /// Bytes over a socket, since they were asked for last.
@@ -86,8 +91,17 @@ pub struct Sent {
 impl Connection {
     /// Connects and asks what the broker serves.
     pub fn open(address: &str, options: &ClientOptions) -> Result<Self, ClientError> {
+        Self::open_supervised(address, options, &Wait::default())
+    }
+
+    pub(super) fn open_supervised(
+        address: &str,
+        options: &ClientOptions,
+        wait: &Wait,
+    ) -> Result<Self, ClientError> {
         let mut connection = Self {
-            stream: connect(address, options.connect_timeout)?,
+            stream: connect(address, options.connect_timeout, wait)?,
+            wait: wait.clone(),
             address: address.to_owned(),
             options: *options,
             versions: ServedVersions::default(),
@@ -118,6 +132,11 @@ impl Connection {
     }
 
     fn set_timeout(&self, timeout: Duration) -> Result<(), ClientError> {
+        let timeout = if self.wait.is_supervised() {
+            POLL_INTERVAL
+        } else {
+            timeout
+        };
         self.stream
             .set_read_timeout(Some(timeout))
             .and_then(|()| self.stream.set_write_timeout(Some(timeout)))
@@ -197,6 +216,12 @@ impl Connection {
         timeout: Duration,
     ) -> Result<R::Response, ClientError> {
         let api = api_of::<R>();
+        self.wait
+            .awaits(|| format!("{} to answer {api:?}", self.address));
+        let timeout = self
+            .wait
+            .remaining()
+            .map_or(timeout, |left| left.min(timeout));
         let mut frame = Vec::new();
         let size_bytes = match self.receive_within(&mut frame, timeout) {
             Ok(size_bytes) => size_bytes,
@@ -277,9 +302,15 @@ impl Connection {
             })?;
         let size = frame.len() as u32 - 4;
         frame[..4].copy_from_slice(&size.to_be_bytes());
-        self.stream
-            .write_all(&frame)
-            .map_err(|source| self.io("send", source))?;
+        self.wait
+            .awaits(|| format!("{} to read {api:?}", self.address));
+        drain(
+            &mut self.stream,
+            &frame,
+            self.options.response_timeout,
+            &self.wait,
+        )
+        .map_err(|source| self.io("send", source))?;
         self.traffic.sent_bytes += frame.len() as u64;
         Ok(Sent::new(correlation_id, version))
     }
@@ -297,13 +328,19 @@ impl Connection {
     ) -> Result<usize, ClientError> {
         let mut size = [0; 4];
         let deadline = Instant::now() + timeout;
-        fill(&mut self.stream, &mut size, deadline).map_err(|source| self.io("receive", source))?;
+        fill(&mut self.stream, &mut size, deadline, &self.wait)
+            .map_err(|source| self.io("receive", source))?;
         let size_bytes = frame_size(size).map_err(|reason| self.protocol(reason))?;
         if buffer.len() < size_bytes {
             buffer.resize(size_bytes, 0);
         }
-        fill(&mut self.stream, &mut buffer[..size_bytes], deadline)
-            .map_err(|source| self.io("receive", source))?;
+        fill(
+            &mut self.stream,
+            &mut buffer[..size_bytes],
+            deadline,
+            &self.wait,
+        )
+        .map_err(|source| self.io("receive", source))?;
         self.traffic.received_bytes += (size.len() + size_bytes) as u64;
         Ok(size_bytes)
     }
@@ -374,62 +411,6 @@ impl Sent {
     pub fn correlation_id(&self) -> i32 {
         self.correlation_id
     }
-}
-
-/// `read_exact` that a peer cannot draw out byte by byte: the socket's timeout bounds each read, and the deadline all of them.
-fn fill(stream: &mut TcpStream, mut buffer: &mut [u8], deadline: Instant) -> std::io::Result<()> {
-    while !buffer.is_empty() {
-        match stream.read(buffer) {
-            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
-            Ok(count) => buffer = &mut buffer[count..],
-            Err(error) if error.kind() == ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-        if !buffer.is_empty() && Instant::now() > deadline {
-            return Err(ErrorKind::TimedOut.into());
-        }
-    }
-    Ok(())
-}
-
-/// A TCP connection that sends small frames at once.
-fn connect(address: &str, timeout: Duration) -> Result<TcpStream, ClientError> {
-    let bad_address = || ClientError::Address {
-        address: address.to_owned(),
-    };
-    let resolved = match address.to_socket_addrs() {
-        Ok(resolved) => resolved,
-        Err(error) if error.kind() == ErrorKind::InvalidInput => return Err(bad_address()),
-        Err(source) => {
-            return Err(ClientError::Connect {
-                address: address.to_owned(),
-                source,
-            });
-        }
-    };
-    let mut last = None;
-    for candidate in resolved {
-        match TcpStream::connect_timeout(&candidate, timeout) {
-            Ok(stream) => {
-                return match stream.set_nodelay(true) {
-                    Ok(()) => Ok(stream),
-                    Err(source) => Err(ClientError::Io {
-                        address: address.to_owned(),
-                        during: "set-up",
-                        source,
-                    }),
-                };
-            }
-            Err(error) => last = Some(error),
-        }
-    }
-    Err(match last {
-        Some(source) => ClientError::Connect {
-            address: address.to_owned(),
-            source,
-        },
-        None => bad_address(),
-    })
 }
 
 /// The size of a frame, or why it cannot be one.

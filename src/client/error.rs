@@ -102,6 +102,13 @@ impl ClientError {
         )
     }
 
+    /// Whether asking again would not help.
+    pub fn is_final(&self) -> bool {
+        !self.is_outage()
+            && !self.is_transient()
+            && self.code() != Some(ErrorCode::REBALANCE_IN_PROGRESS)
+    }
+
     /// Whether the connection is of no use any more.
     pub fn breaks_connection(&self) -> bool {
         match self {
@@ -187,7 +194,9 @@ impl ErrorCode {
             10 => "a record batch is larger than max.message.bytes of the topic",
             12 => "the metadata of a committed offset is too large",
             14 => "the coordinator of the group is still loading it",
-            15 => "no broker coordinates the group at the moment",
+            15 => {
+                "the group has no coordinator, or its partition of __consumer_offsets has fewer in-sync replicas than min.insync.replicas"
+            }
             16 => "the broker does not coordinate the group",
             17 => "the topic's name is not legal, or the topic is internal",
             18 => "the record batch is larger than a segment of the topic",

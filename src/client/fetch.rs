@@ -46,6 +46,20 @@ impl Cluster {
         in_turn: &[TopicPartition],
         wait: Duration,
     ) -> Result<Vec<Fetched>, ClientError> {
+        let (fetched, delay) = self.fetch_with_delay(positions, in_turn, wait)?;
+        if delay.is_some() {
+            sleep(RETRY_INTERVAL);
+        }
+        Ok(fetched)
+    }
+
+    /// Like `fetch`, without backing off. Also returns the retriable error of a partition that is missing from the answer.
+    pub fn fetch_with_delay(
+        &mut self,
+        positions: &BTreeMap<TopicPartition, Offset>,
+        in_turn: &[TopicPartition],
+        wait: Duration,
+    ) -> Result<(Vec<Fetched>, Option<ClientError>), ClientError> {
         let leaders = self.until_ready(|cluster| cluster.by_leader(in_turn))?;
         let mut sent = Vec::new();
         for (leader, partitions) in &leaders {
@@ -60,7 +74,7 @@ impl Cluster {
         }
         let mut fetched = Vec::new();
         let mut failed = None;
-        let mut is_delayed = false;
+        let mut delay = None;
         // All are read, also behind one that failed: an answer left on a connection would be taken for the next one.
         for (leader, sent) in sent {
             let answer = self.ask(leader, |broker| {
@@ -93,7 +107,7 @@ impl Cluster {
                     for part in parts {
                         match part {
                             Ok(part) => fetched.push(part),
-                            Err(error) if error.is_transient() => is_delayed = true,
+                            Err(error) if error.is_transient() => delay = Some(error),
                             Err(error) => failed = Some(error),
                         }
                     }
@@ -101,13 +115,12 @@ impl Cluster {
                 Err(error) => failed = Some(error),
             }
         }
-        if is_delayed {
+        if delay.is_some() {
             self.forget_routes();
-            sleep(RETRY_INTERVAL);
         }
         fetched.retain(|part| positions.contains_key(&part.at));
         match failed {
-            None => Ok(fetched),
+            None => Ok((fetched, delay)),
             Some(error) => Err(error),
         }
     }

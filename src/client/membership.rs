@@ -2,7 +2,6 @@
 //! commit, leave.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -32,7 +31,7 @@ const ASSIGNOR: &str = "range";
 const SESSION_TIMEOUT: Duration = Duration::from_secs(45);
 
 /// How long it waits for the others to join. Kafka's default for consumers is five minutes, since theirs may handle records meanwhile.
-const REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
+pub const REBALANCE_TIMEOUT: Duration = Duration::from_secs(60);
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(3);
 
@@ -65,15 +64,20 @@ impl Membership {
         group: &str,
         topics: &[String],
     ) -> Result<Self, ClientError> {
-        let mut membership = Self {
+        let mut membership = Self::new(group, topics);
+        membership.rejoin(cluster)?;
+        Ok(membership)
+    }
+
+    /// A member that has not joined yet. Unlike with `join`, the caller can still leave after a `rejoin` that failed.
+    pub fn new(group: &str, topics: &[String]) -> Self {
+        Self {
             group: group.to_owned(),
             topics: topics.to_vec(),
             committer: None,
             assigned: Vec::new(),
             heartbeat_at: Instant::now(),
-        };
-        membership.rejoin(cluster)?;
-        Ok(membership)
+        }
     }
 
     pub fn group(&self) -> &str {
@@ -87,24 +91,34 @@ impl Membership {
     /// Takes part in a rebalance. What was given before is given up, so it is to be committed before.
     pub fn rejoin(&mut self, cluster: &mut Cluster) -> Result<(), ClientError> {
         self.assigned.clear();
-        loop {
-            let joined = match self.join_once(cluster) {
-                Err(error) if error.code() == Some(ErrorCode::UNKNOWN_MEMBER_ID) => {
-                    self.committer = None;
-                    continue;
+        cluster.step(|cluster| {
+            cluster
+                .wait()
+                .set_purpose(format!("to join {}", self.about()));
+            // A coordinator that cannot store the assignment accepts every JoinGroup and fails every SyncGroup.
+            let mut failing_since = None;
+            loop {
+                let joined = self.join_once(cluster);
+                let error = match joined.and_then(|joined| self.sync(cluster, &joined)) {
+                    Ok(assigned) => {
+                        self.assigned = assigned;
+                        self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
+                        return Ok(());
+                    }
+                    Err(error) => error,
+                };
+                let may_retry = if error.is_transient() {
+                    cluster.forget_routes();
+                    let since = failing_since.get_or_insert_with(Instant::now);
+                    since.elapsed() < cluster.options().response_timeout
+                } else {
+                    self.has_moved_on(&error)
+                };
+                if !may_retry || !cluster.wait().back_off(&error, REJOIN_INTERVAL) {
+                    return Err(error);
                 }
-                joined => joined?,
-            };
-            match self.sync(cluster, &joined) {
-                Ok(assigned) => {
-                    self.assigned = assigned;
-                    self.heartbeat_at = Instant::now() + HEARTBEAT_INTERVAL;
-                    return Ok(());
-                }
-                Err(error) if self.has_moved_on(&error) => sleep(REJOIN_INTERVAL),
-                Err(error) => return Err(error),
             }
-        }
+        })
     }
 
     fn about(&self) -> String {
@@ -123,21 +137,22 @@ impl Membership {
             .with_protocol_type(text(PROTOCOL_TYPE))
             .with_protocols(vec![protocol]);
         let known = self.committer.as_ref();
-        let mut member_id = known.map_or_else(String::new, |it| it.member_id.clone());
-        let joined = cluster.until_ready(|cluster| {
-            let coordinator = cluster.coordinator(&self.group)?;
-            cluster.ask(&coordinator, |broker| {
-                let request = request.clone().with_member_id(text(&member_id));
-                let mut response = broker.call_that_waits(&request, REBALANCE_TIMEOUT)?;
-                if ErrorCode(response.error_code) == ErrorCode::MEMBER_ID_REQUIRED {
-                    // The coordinator gives the id first, so that a member that never hears of it leaves nothing behind.
-                    member_id = response.member_id.to_string();
-                    let request = request.with_member_id(response.member_id);
-                    response = broker.call_that_waits(&request, REBALANCE_TIMEOUT)?;
-                }
-                broker.refuse_error(ApiKey::JoinGroup, &about, response.error_code, None)?;
-                Ok(response)
-            })
+        let member_id = known.map_or("", |committer| &committer.member_id);
+        let request = request.with_member_id(text(member_id));
+        let coordinator = cluster.coordinator(&self.group)?;
+        let joined = cluster.ask(&coordinator, |broker| {
+            let mut response = broker.call_that_waits(&request, REBALANCE_TIMEOUT)?;
+            if ErrorCode(response.error_code) == ErrorCode::MEMBER_ID_REQUIRED {
+                // Keep the id now: a member that is interrupted while it waits needs the id to leave.
+                self.committer = Some(Committer {
+                    member_id: response.member_id.to_string(),
+                    generation: response.generation_id,
+                });
+                let request = request.with_member_id(response.member_id);
+                response = broker.call_that_waits(&request, REBALANCE_TIMEOUT)?;
+            }
+            broker.refuse_error(ApiKey::JoinGroup, &about, response.error_code, None)?;
+            Ok(response)
         })?;
         self.committer = Some(Committer {
             member_id: joined.member_id.to_string(),
@@ -162,22 +177,20 @@ impl Membership {
             .with_member_id(joined.member_id.clone())
             .with_assignments(assignments);
         let about = self.about();
-        cluster.until_ready(|cluster| {
-            let coordinator = cluster.coordinator(&self.group)?;
-            cluster.ask(&coordinator, |broker| {
-                // From version 5 on the coordinator compares both with what it knows.
-                let request = match broker.versions().choose("", ApiKey::SyncGroup, 5, 5) {
-                    Ok(_) => request
-                        .clone()
-                        .with_protocol_type(Some(text(PROTOCOL_TYPE)))
-                        .with_protocol_name(Some(text(ASSIGNOR))),
-                    Err(_) => request.clone(),
-                };
-                let response = broker.call_that_waits(&request, REBALANCE_TIMEOUT)?;
-                broker.refuse_error(ApiKey::SyncGroup, &about, response.error_code, None)?;
-                decode_assignment(&response.assignment)
-                    .map_err(|error| broker.protocol(format!("the assignment: {error}")))
-            })
+        let coordinator = cluster.coordinator(&self.group)?;
+        cluster.ask(&coordinator, |broker| {
+            // From version 5 on the coordinator compares both with what it knows.
+            let request = match broker.versions().choose("", ApiKey::SyncGroup, 5, 5) {
+                Ok(_) => request
+                    .clone()
+                    .with_protocol_type(Some(text(PROTOCOL_TYPE)))
+                    .with_protocol_name(Some(text(ASSIGNOR))),
+                Err(_) => request.clone(),
+            };
+            let response = broker.call_that_waits(&request, REBALANCE_TIMEOUT)?;
+            broker.refuse_error(ApiKey::SyncGroup, &about, response.error_code, None)?;
+            decode_assignment(&response.assignment)
+                .map_err(|error| broker.protocol(format!("the assignment: {error}")))
         })
     }
 

@@ -26,3 +26,4 @@ pub mod produce;
 pub mod range_assignor;
 pub mod response_shapes;
 pub mod topics;
+pub mod wait;

@@ -1,6 +1,5 @@
 //! A while in which a cluster does not answer, as when its broker is restarted.
 
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use super::cluster::Cluster;
@@ -46,18 +45,23 @@ impl Outage {
             return Err(error);
         }
         let lasted = self.since.get_or_insert_with(Instant::now).elapsed();
-        if lasted >= self.limit {
+        if lasted >= self.limit || cluster.wait().is_over() {
             return Err(error);
         }
         if !self.is_told && (is_outage || lasted >= TELL_AFTER) {
             self.is_told = true;
             tell(&error);
         }
-        sleep(RETRY_INTERVAL);
+        if !cluster.wait().back_off(&error, RETRY_INTERVAL) {
+            return Err(error);
+        }
         match is_outage {
             // Where still nobody answers, the next question finds that out.
             true => drop(cluster.reconnect()),
             false => cluster.forget_routes(),
+        }
+        if cluster.wait().is_over() {
+            return Err(error);
         }
         Ok(())
     }

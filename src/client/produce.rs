@@ -105,6 +105,16 @@ impl Cluster {
     pub fn produce(
         &mut self,
         delivery: &Delivery,
+        batches: BTreeMap<TopicPartition, Bytes>,
+        confirmed: impl FnMut(&TopicPartition, Option<Offset>),
+        tell: impl FnMut(&ClientError),
+    ) -> Result<(), ClientError> {
+        self.step(|cluster| cluster.deliver(delivery, batches, confirmed, tell))
+    }
+
+    fn deliver(
+        &mut self,
+        delivery: &Delivery,
         mut batches: BTreeMap<TopicPartition, Bytes>,
         mut confirmed: impl FnMut(&TopicPartition, Option<Offset>),
         mut tell: impl FnMut(&ClientError),

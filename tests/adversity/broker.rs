@@ -236,6 +236,11 @@ impl Broker {
         kib.sum::<u64>() * 1024
     }
 
+    /// Freezes the process: its sockets stay open and it answers nothing.
+    pub fn freeze(&self) {
+        kill_process(Pid::from_child(&self.process), Signal::STOP).unwrap();
+    }
+
     pub fn kill(mut self) {
         self.process.kill().unwrap();
         self.process.wait().unwrap();

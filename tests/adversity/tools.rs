@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::leave_group_request::MemberIdentity;
 use kafka_protocol::messages::{DescribeGroupsRequest, GroupId, LeaveGroupRequest};
 use kafka_protocol::protocol::StrBytes;
+use rustix::process::{Pid, Signal, kill_process};
 
 use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::groups::{commit, committed};
@@ -52,6 +53,10 @@ impl Tool {
         writeln!(self.stdin.as_mut().unwrap(), "{line}").unwrap();
     }
 
+    fn terminate(&self) {
+        kill_process(Pid::from_child(&self.process), Signal::TERM).unwrap();
+    }
+
     fn next_line(&mut self) -> String {
         match self.lines.recv_timeout(WAIT_MAX) {
             Ok(line) => line,
@@ -64,7 +69,7 @@ impl Tool {
         drop(self.stdin.take());
         let deadline = Instant::now() + WAIT_MAX;
         while self.process.try_wait().unwrap().is_none() && Instant::now() < deadline {
-            thread::yield_now();
+            thread::sleep(Duration::from_millis(10));
         }
         let _it_may_have_ended = self.process.kill();
         let status = self.process.wait().unwrap();
@@ -226,4 +231,103 @@ fn no_partition_starves_while_others_are_behind() {
         "a partition had to wait for {last_first} records of others: {printed:?}"
     );
     assert_eq!(reader.end().0, Some(0));
+}
+
+#[test]
+fn commands_time_out_or_stop_at_the_first_signal_while_the_broker_is_frozen() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &["group.initial.rebalance.delay.ms=0"]);
+    let mut client = broker.client();
+    create_topic(&mut client, "t", 1, &[]);
+    let mut producer = Tool::start(&broker, &["produce", "t", "--timeout", "3s"]);
+    producer.write_line("before");
+    let mut reader = Tool::start(&broker, &["consume", "t", "--timeout", "3s"]);
+    let mut member = Tool::start(&broker, &["consume", "t", "-g", "g", "--timeout", "1h"]);
+    for consumer in [&mut reader, &mut member] {
+        assert_eq!(consumer.next_line(), "before");
+    }
+    broker.freeze();
+    producer.write_line("after");
+    for (tool, api) in [(&mut producer, "Produce"), (&mut reader, "Fetch")] {
+        let (code, said) = tool.end();
+        assert_eq!(code, Some(1), "{said}");
+        let awaited = format!("waiting for {} to answer {api}", broker.address());
+        assert!(said.contains(&format!("still {awaited}")), "{said}");
+        assert!(
+            said.contains(&format!("timed out after 3s {awaited}")),
+            "{said}"
+        );
+    }
+    member.terminate();
+    let (code, said) = member.end();
+    assert_eq!(code, Some(0), "{said}");
+    assert!(said.contains("without leaving the group"), "{said}");
+}
+
+#[test]
+fn a_member_that_waits_for_a_rebalance_times_out_or_stops_at_the_first_signal() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &["group.initial.rebalance.delay.ms=50000"]);
+    create_topic(&mut broker.client(), "t", 1, &[]);
+    let mut patient = Tool::start(&broker, &["consume", "t", "-g", "g"]);
+    let (code, said) = Tool::start(&broker, &["consume", "t", "-g", "g", "--timeout", "4s"]).end();
+    assert_eq!(code, Some(1), "{said}");
+    assert!(
+        said.contains("to answer JoinGroup, to join group 'g'"),
+        "{said}"
+    );
+    patient.terminate();
+    let (code, said) = patient.end();
+    assert_eq!(code, Some(0), "{said}");
+}
+
+#[test]
+fn consume_stops_at_the_first_signal_while_nobody_reads_its_output() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &[]);
+    let mut client = broker.client();
+    create_topic(&mut client, "t", 1, &[]);
+    produce(&mut client, "t", batch_of(&[&vec![b'v'; 700_000]])).unwrap();
+    let process = Command::new(env!("CARGO_BIN_EXE_corelog"))
+        .args(["consume", "t", "-b", &broker.address().to_string()])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut reader = Tool {
+        process,
+        stdin: None,
+        lines: channel().1,
+    };
+    reader
+        .process
+        .stdout
+        .as_mut()
+        .unwrap()
+        .read_exact(&mut [0])
+        .unwrap();
+    reader.terminate();
+    let (code, said) = reader.end();
+    assert_eq!(code, Some(143), "{said}");
+    assert!(said.contains("reader of stdout"), "{said}");
+}
+
+#[test]
+fn produce_reads_windows_text_unless_it_is_told_to_keep_raw_bytes() {
+    let data = new_directory();
+    let broker = Broker::start(data.path(), &[]);
+    create_topic(&mut broker.client(), "t", 1, &[]);
+    let keyed = ["produce", "t", "-k", ":", "--null-marker", "NULL"];
+    for (flags, input) in [
+        (&[][..], "\u{feff}k:v\r\nk:NULL\r\n\r"),
+        (&["--raw"], "\u{feff}k:NULL\r"),
+    ] {
+        let mut producer = Tool::start(&broker, &[&keyed, flags].concat());
+        producer.write_line(input);
+        let (code, said) = producer.end();
+        assert_eq!(code, Some(0), "{said}");
+    }
+    let mut reader = Tool::start(&broker, &["consume", "t", "-e", "-f", "%k=%v."]);
+    let printed = [(); 3].map(|()| reader.next_line());
+    assert_eq!(printed, ["k=v.", "k=null.", "\u{feff}k=NULL\r."]);
 }

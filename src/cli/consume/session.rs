@@ -1,12 +1,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::client::cluster::Cluster;
 use crate::client::error::ClientError;
-use crate::client::fetch::is_out_of_range;
+use crate::client::fetch::{Fetched, is_out_of_range};
 use crate::client::membership::{Membership, Standing};
 use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
@@ -18,14 +16,19 @@ use super::super::tell;
 use super::output::Output;
 use super::start::Start;
 
-/// How long a fetch waits for records, and so the longest that a signal or a heartbeat waits.
+/// How long a fetch waits for records, and so the longest that a heartbeat waits.
 const FETCH_WAIT: Duration = Duration::from_millis(500);
 
-/// How long no broker may answer before reading ends with an error: as long as a group keeps a member that is not heard of.
-const OUTAGE_MAX: Duration = Duration::from_secs(45);
+/// After a signal, how long the last commit may take.
+const COMMIT_GRACE: Duration = Duration::from_secs(2);
+
+/// After a signal or an error, how long leaving the group may take.
+const LEAVE_GRACE: Duration = Duration::from_secs(1);
 
 /// Kafka's default for consumers (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
+
+const NOT_COMMITTED: &str = "what was printed last is not committed, so the group reads it again";
 
 /// When it ends by itself.
 #[derive(Clone, Copy, Debug)]
@@ -35,13 +38,26 @@ pub(super) struct Bounds {
     pub(super) until_end: bool,
 }
 
+/// How long each kind of step may wait for the cluster.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Timeouts {
+    /// One request.
+    pub(super) request: Duration,
+    /// A fetch, heartbeat or commit with all its retries.
+    pub(super) outage: Duration,
+    /// A rebalance.
+    pub(super) join: Duration,
+}
+
 /// Reading from the beginning to the end that was asked for.
 pub(super) struct Session {
     start: Start,
     bounds: Bounds,
     output: Output,
-    stop: Arc<AtomicBool>,
+    timeouts: Timeouts,
     positions: BTreeMap<TopicPartition, Offset>,
+    /// The positions at the last commit, or at the start of the generation.
+    committed: BTreeMap<TopicPartition, Offset>,
     /// Where each partition ended when reading began; kept only where that is the end.
     ends: BTreeMap<TopicPartition, Offset>,
     /// In which order the next fetch asks the partitions: those that gave records go to the end.
@@ -59,16 +75,17 @@ enum Turn {
 }
 
 impl Session {
-    pub(super) fn new(start: Start, bounds: Bounds, output: Output, stop: Arc<AtomicBool>) -> Self {
+    pub(super) fn new(start: Start, bounds: Bounds, timeouts: Timeouts, output: Output) -> Self {
         Self {
             start,
             bounds,
             output,
-            stop,
+            timeouts,
+            committed: BTreeMap::new(),
             positions: BTreeMap::new(),
             ends: BTreeMap::new(),
             in_turn: Vec::new(),
-            outage: Outage::new(OUTAGE_MAX),
+            outage: Outage::new(timeouts.outage),
             record_count: 0,
             newest: Instant::now(),
         }
@@ -93,8 +110,44 @@ impl Session {
     pub(super) fn run_as_member(
         &mut self,
         cluster: &mut Cluster,
+        mut membership: Membership,
+    ) -> Result<(), CliError> {
+        let ended = self
+            .generations(cluster, &mut membership)
+            .and_then(|()| self.commit(cluster, &mut membership, COMMIT_GRACE));
+        // Leave after an error too, so that the other members need not wait for the session timeout.
+        let limit = if ended.is_ok() {
+            self.timeouts.request
+        } else {
+            LEAVE_GRACE
+        };
+        cluster.wait().restart(limit, LEAVE_GRACE);
+        let left = membership.leave(cluster);
+        if !ended? {
+            tell(NOT_COMMITTED);
+        }
+        match left {
+            Err(error) if cluster.wait().is_interrupted() => {
+                tell(&format!("stopped without leaving the group: {error}"));
+                Ok(())
+            }
+            left => Ok(left?),
+        }
+    }
+
+    /// Joins and reads until the end or a signal. The last commit is left to the caller.
+    fn generations(
+        &mut self,
+        cluster: &mut Cluster,
         membership: &mut Membership,
     ) -> Result<(), CliError> {
+        // A cluster that is unavailable from the start is an error, as for every other command.
+        cluster.wait().restart(self.timeouts.join, Duration::ZERO);
+        let joined = membership.rejoin(cluster);
+        if cluster.wait().is_interrupted() {
+            return Ok(());
+        }
+        joined?;
         loop {
             let begun = self.outlast(cluster, |session, cluster| {
                 let positions = session.committed(cluster, membership)?;
@@ -103,75 +156,120 @@ impl Session {
             if begun.is_none() || self.generation(cluster, membership)? == Turn::End {
                 return Ok(());
             }
-            let joined = self.outlast(cluster, |_, cluster| Ok(membership.rejoin(cluster)?))?;
-            if joined.is_none() {
+            cluster.wait().restart(self.timeouts.join, Duration::ZERO);
+            if self
+                .retry(cluster, |_, cluster| Ok(membership.rejoin(cluster)?))?
+                .is_none()
+            {
                 return Ok(());
             }
         }
     }
 
-    /// Reads until the end, or until the group shares its partitions anew.
+    /// Reads until the end, or until the group rebalances.
     fn generation(
         &mut self,
         cluster: &mut Cluster,
         membership: &mut Membership,
     ) -> Result<Turn, CliError> {
-        let mut committed = self.positions.clone();
+        if self.positions.is_empty() && !self.is_at_end() {
+            let group = membership.group();
+            tell(&format!(
+                "group '{group}' assigned no partition to this member; waiting for a rebalance"
+            ));
+        }
         let mut commit_at = Instant::now() + COMMIT_INTERVAL;
         loop {
-            let turn = self.outlast(cluster, Self::turn)?.unwrap_or(Turn::End);
-            let standing =
-                self.outlast(cluster, |_, cluster| Ok(membership.heartbeat(cluster)?))?;
-            let must_rejoin = standing == Some(Standing::MustRejoin);
-            let is_over = turn == Turn::End || must_rejoin;
-            if !is_over && Instant::now() < commit_at {
+            if self.outlast(cluster, Self::turn)? != Some(Turn::GoOn) {
+                return Ok(Turn::End);
+            }
+            let Some(standing) =
+                self.outlast(cluster, |_, cluster| Ok(membership.heartbeat(cluster)?))?
+            else {
+                return Ok(Turn::End);
+            };
+            if standing == Standing::Holds && Instant::now() < commit_at {
                 continue;
             }
-            let moved = self.moved_since(&committed);
-            if !moved.is_empty() {
-                let commit =
-                    |_: &mut Self, cluster: &mut Cluster| Ok(membership.commit(cluster, &moved)?);
-                let taken = self.outlast(cluster, commit)?;
-                if taken != Some(Standing::Holds) {
-                    tell("what was printed last is not committed, so the group reads it again");
-                    return Ok(if taken.is_none() { Turn::End } else { turn });
-                }
+            let is_committed = self.commit(cluster, membership, Duration::ZERO)?;
+            if cluster.wait().is_interrupted() {
+                return Ok(Turn::End);
             }
-            if is_over {
-                return Ok(turn);
+            if !is_committed {
+                tell(NOT_COMMITTED);
             }
-            committed.clone_from(&self.positions);
+            self.committed.clone_from(&self.positions);
+            if !is_committed || standing == Standing::MustRejoin {
+                return Ok(Turn::GoOn);
+            }
             commit_at = Instant::now() + COMMIT_INTERVAL;
         }
     }
 
-    /// Does a step again for as long as a restart may take. None: it was told to stop meanwhile.
+    /// Commits what was printed since the last commit. False: the group has moved on, or a signal came more than `grace` ago.
+    fn commit(
+        &mut self,
+        cluster: &mut Cluster,
+        membership: &mut Membership,
+        grace: Duration,
+    ) -> Result<bool, CliError> {
+        let moved = self.moved_since(&self.committed);
+        if moved.is_empty() {
+            return Ok(true);
+        }
+        cluster.wait().restart(self.timeouts.outage, grace);
+        let standing = self.retry(
+            cluster,
+            |_, cluster| Ok(membership.commit(cluster, &moved)?),
+        )?;
+        Ok(standing == Some(Standing::Holds))
+    }
+
+    /// Retries a step for as long as an outage may last. None: a signal came.
     fn outlast<T>(
+        &mut self,
+        cluster: &mut Cluster,
+        step: impl FnMut(&mut Self, &mut Cluster) -> Result<T, CliError>,
+    ) -> Result<Option<T>, CliError> {
+        cluster.wait().restart(self.timeouts.outage, Duration::ZERO);
+        self.retry(cluster, step)
+    }
+
+    /// Retries a step within the limit that the cluster's `Wait` has now. None: a signal came.
+    fn retry<T>(
         &mut self,
         cluster: &mut Cluster,
         mut step: impl FnMut(&mut Self, &mut Cluster) -> Result<T, CliError>,
     ) -> Result<Option<T>, CliError> {
-        loop {
-            match step(self, cluster) {
-                Ok(done) => {
-                    if self.outage.end() {
-                        tell("the cluster answers again");
-                    }
-                    return Ok(Some(done));
-                }
-                Err(CliError::Client(error)) => {
-                    let limit_s = self.outage.limit().as_secs();
-                    self.outage.bear(cluster, error, |error| {
-                        tell(&format!("{error}; trying again for up to {limit_s} s"));
-                    })?;
-                    // Nobody said that there is nothing.
-                    self.newest = Instant::now();
-                }
-                Err(error) => return Err(error),
+        let wait = cluster.wait().clone();
+        let is_final =
+            |error: &CliError| !matches!(error, CliError::Client(error) if !error.is_final());
+        let result = wait.step(is_final, || {
+            loop {
+                let error = match step(self, cluster) {
+                    Err(CliError::Client(error)) => error,
+                    result => return result,
+                };
+                let limit = self.outage.limit();
+                self.outage.bear(cluster, error, |error| {
+                    tell(&format!(
+                        "{error}; trying again for up to {} s",
+                        limit.as_secs_f64()
+                    ));
+                })?;
+                // An outage does not count towards the idle timeout.
+                self.newest = Instant::now();
             }
-            if self.stop.load(Ordering::Relaxed) {
-                return Ok(None);
+        });
+        match result {
+            Ok(done) => {
+                if self.outage.end() {
+                    tell("the cluster answers again");
+                }
+                Ok(Some(done))
             }
+            Err(error) if wait.is_interrupted() && !is_final(&error) => Ok(None),
+            Err(error) => Err(error),
         }
     }
 
@@ -206,6 +304,7 @@ impl Session {
                 .collect();
         }
         self.in_turn = positions.keys().cloned().collect();
+        self.committed.clone_from(&positions);
         self.positions = positions;
         self.newest = Instant::now();
         Ok(())
@@ -237,16 +336,12 @@ impl Session {
             .bounds
             .idle_timeout
             .is_some_and(|timeout| self.newest.elapsed() >= timeout);
-        is_full
-            || is_behind_ends
-            || is_idle
-            || self.stop.load(Ordering::Relaxed)
-            || self.output.is_abandoned()
+        is_full || is_behind_ends || is_idle || self.output.is_abandoned()
     }
 
     /// One fetch and its records.
     fn turn(&mut self, cluster: &mut Cluster) -> Result<Turn, CliError> {
-        if self.is_at_end() {
+        if self.is_at_end() || cluster.wait().is_interrupted() {
             return Ok(Turn::End);
         }
         if self.positions.is_empty() {
@@ -254,16 +349,19 @@ impl Session {
             std::thread::sleep(FETCH_WAIT);
             return Ok(Turn::GoOn);
         }
-        let wait = match self.bounds.idle_timeout {
-            Some(timeout) => FETCH_WAIT.min(timeout),
-            None => FETCH_WAIT,
-        };
-        let fetched = match cluster.fetch(&self.positions, &self.in_turn, wait) {
+        let wait = FETCH_WAIT
+            .min(self.timeouts.request / 2)
+            .min(self.bounds.idle_timeout.unwrap_or(FETCH_WAIT));
+        let fetched = match cluster.fetch_with_delay(&self.positions, &self.in_turn, wait) {
             Err(error) if is_out_of_range(&error) => {
                 self.move_into_range(cluster, error)?;
                 return Ok(Turn::GoOn);
             }
-            fetched => fetched?,
+            // A partition that keeps failing is an outage once the others have nothing more to give.
+            Ok((fetched, Some(delay))) if fetched.iter().all(Fetched::is_empty) => {
+                return Err(delay.into());
+            }
+            fetched => fetched?.0,
         };
         let gave: BTreeSet<TopicPartition> = fetched
             .iter()

@@ -1,66 +1,85 @@
-use std::io::{self, BufRead, Read};
-use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, sync_channel};
+use std::io::{self, BufRead};
+use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, SendError, SyncSender, sync_channel};
 use std::thread;
 use std::time::Duration;
+
+use super::line_reader::LineReader;
 
 /// Lines that `corelog produce` has read and not yet put into a batch. At the limit it stops reading.
 const PRODUCE_LINES_AHEAD_MAX: usize = 1024;
 
-/// The longest line that `corelog produce` takes; as much as a broker takes of a request (`socket.request.max.bytes`). Longer: it ends with an
-/// error that has the line's number.
-const PRODUCE_LINE_BYTES_MAX: usize = 100 * 1024 * 1024;
+/// Which bytes of the input belong to records.
+#[derive(Clone, Debug)]
+pub(super) enum Framing {
+    /// All but the line feeds.
+    Raw,
+    /// Text. Empty lines are records, except after the last line that has content.
+    Text,
+    /// Text with this key separator. Blank lines without the separator are skipped.
+    KeyedText(String),
+}
+
+/// A line with its number in the input, counted from 1.
+pub(super) type Line = (u64, io::Result<Vec<u8>>);
 
 /// Lines as they come, read on a thread of their own, so that a record does not wait for the line behind it.
-pub(super) struct Lines(Receiver<io::Result<Vec<u8>>>);
+pub(super) struct Lines(Receiver<Line>);
 
 impl Lines {
-    pub(super) fn read(mut source: impl BufRead + Send + 'static) -> Self {
-        let (send, lines) = sync_channel(PRODUCE_LINES_AHEAD_MAX);
-        thread::spawn(move || {
-            loop {
-                let line = read_line(&mut source);
-                let is_last = !matches!(line, Ok(Some(_)));
-                let Some(line) = line.transpose() else {
-                    return;
-                };
-                // Nobody listens any more where sending has failed.
-                if send.send(line).is_err() || is_last {
-                    return;
-                }
-            }
-        });
+    pub(super) fn read(source: impl BufRead + Send + 'static, framing: Framing) -> Self {
+        let (sender, lines) = sync_channel(PRODUCE_LINES_AHEAD_MAX);
+        // The receiver is gone if producing has failed, and that ends the thread.
+        thread::spawn(move || drop(forward(source, &framing, &sender)));
         Self(lines)
     }
 
     /// The error: there are no more.
-    pub(super) fn next(&self) -> Result<io::Result<Vec<u8>>, RecvError> {
+    pub(super) fn next(&self) -> Result<Line, RecvError> {
         self.0.recv()
     }
 
-    pub(super) fn next_within(
-        &self,
-        wait: Duration,
-    ) -> Result<io::Result<Vec<u8>>, RecvTimeoutError> {
+    pub(super) fn next_within(&self, wait: Duration) -> Result<Line, RecvTimeoutError> {
         self.0.recv_timeout(wait)
     }
 }
 
-fn read_line(source: &mut impl BufRead) -> io::Result<Option<Vec<u8>>> {
-    let mut line = Vec::new();
-    source
-        .take(PRODUCE_LINE_BYTES_MAX as u64 + 1)
-        .read_until(b'\n', &mut line)?;
-    match line.last() {
-        None => return Ok(None),
-        Some(b'\n') => _ = line.pop(),
-        Some(_) => {}
+/// Sends the lines that are records, up to the first error.
+fn forward(
+    source: impl BufRead,
+    framing: &Framing,
+    sender: &SyncSender<Line>,
+) -> Result<(), SendError<Line>> {
+    let mut reader = match framing {
+        Framing::Raw => LineReader::raw(source),
+        Framing::Text | Framing::KeyedText(_) => LineReader::text(source),
+    };
+    // Empty lines are held back until a later line shows that they are not the end of the input.
+    let mut first_unsent = 1;
+    for number in 1.. {
+        let Some(line) = reader.next_line().transpose() else {
+            break;
+        };
+        match (framing, &line) {
+            (Framing::Text, Ok(line)) if line.is_empty() && number > 1 => continue,
+            (Framing::KeyedText(separator), Ok(line))
+                if line.trim_ascii().is_empty() && find(line, separator).is_none() => {}
+            _ => {
+                (first_unsent..number).try_for_each(|held| sender.send((held, Ok(Vec::new()))))?;
+                let has_failed = line.is_err();
+                sender.send((number, line))?;
+                if has_failed {
+                    break;
+                }
+            }
+        }
+        first_unsent = number + 1;
     }
-    match line.len() > PRODUCE_LINE_BYTES_MAX {
-        true => Err(io::Error::other(format!(
-            "it has more than {PRODUCE_LINE_BYTES_MAX} bytes"
-        ))),
-        false => Ok(Some(line)),
-    }
+    Ok(())
+}
+
+fn find(line: &[u8], separator: &str) -> Option<usize> {
+    line.windows(separator.len())
+        .position(|window| window == separator.as_bytes())
 }
 
 /// How a line is a record.
@@ -79,9 +98,7 @@ impl LineFormat {
         let (key, value) = match &self.key_separator {
             None => (None, line),
             Some(separator) => {
-                let at = line
-                    .windows(separator.len())
-                    .position(|window| window == separator.as_bytes())
+                let at = find(line, separator)
                     .ok_or_else(|| format!("has no '{separator}' behind a key"))?;
                 (Some(&line[..at]), &line[at + separator.len()..])
             }
@@ -113,13 +130,50 @@ mod tests {
         assert_eq!(plain, Ok((None, Some(&b"NULL"[..]))));
     }
 
+    fn read(input: &[u8], framing: Framing) -> Vec<(u64, String)> {
+        let lines = Lines::read(io::Cursor::new(input.to_vec()), framing);
+        std::iter::from_fn(|| lines.next().ok())
+            .map(|(number, line)| (number, String::from_utf8(line.unwrap()).unwrap()))
+            .collect()
+    }
+
+    fn texts(input: &[u8], framing: Framing) -> Vec<String> {
+        read(input, framing)
+            .into_iter()
+            .map(|(_, text)| text)
+            .collect()
+    }
+
     #[test]
-    fn the_last_line_may_lack_its_end_and_empty_lines_are_lines() {
-        let lines = Lines::read(io::Cursor::new(b"a\n\nb".to_vec()));
-        let mut read = Vec::new();
-        while let Ok(line) = lines.next() {
-            read.push(String::from_utf8(line.unwrap()).unwrap());
-        }
-        assert_eq!(read, ["a", "", "b"]);
+    fn empty_lines_are_records_except_at_the_end() {
+        assert_eq!(texts(b"a\n\nb", Framing::Text), ["a", "", "b"]);
+        assert_eq!(
+            texts(b"a\r\n\r\n\r\nb\r\n\r\n\r\n", Framing::Text),
+            ["a", "", "", "b"]
+        );
+        assert_eq!(texts(b"a\n \n", Framing::Text), ["a", " "]);
+        assert_eq!(
+            texts(b"\n", Framing::Text),
+            [""],
+            "an echo of the empty string is a record"
+        );
+    }
+
+    #[test]
+    fn blank_lines_between_keyed_records_are_skipped_and_still_counted() {
+        let keyed = |separator: &str| Framing::KeyedText(separator.to_owned());
+        assert_eq!(
+            read(b"\na:1\n\nb:2\n \r\n", keyed(":")),
+            [(2, "a:1".to_owned()), (4, "b:2".to_owned())]
+        );
+        assert_eq!(texts(b"\t\n\n", keyed("\t")), ["\t"]);
+    }
+
+    #[test]
+    fn raw_input_loses_only_its_line_feeds() {
+        assert_eq!(
+            texts("\u{feff}a\r\n\n".as_bytes(), Framing::Raw),
+            ["\u{feff}a\r", ""]
+        );
     }
 }

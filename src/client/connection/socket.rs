@@ -1,0 +1,126 @@
+//! Connecting, reading and writing within a deadline.
+
+use std::io::{self, ErrorKind, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::sync::mpsc::{RecvTimeoutError, channel};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use crate::client::error::ClientError;
+use crate::client::wait::{POLL_INTERVAL, Wait};
+
+/// Whether a read or write that failed may be tried again. The socket of a supervised client times out at every poll interval.
+fn is_retriable(error: &io::Error, wait: &Wait) -> bool {
+    error.kind() == ErrorKind::Interrupted
+        || (error.kind() == ErrorKind::WouldBlock && wait.is_supervised())
+}
+
+/// `read_exact` that a peer cannot draw out byte by byte: the socket's timeout bounds each read, and the deadline all of them.
+pub(super) fn fill(
+    stream: &mut TcpStream,
+    mut buffer: &mut [u8],
+    deadline: Instant,
+    wait: &Wait,
+) -> io::Result<()> {
+    while !buffer.is_empty() {
+        match stream.read(buffer) {
+            Ok(0) => return Err(ErrorKind::UnexpectedEof.into()),
+            Ok(count) => buffer = &mut buffer[count..],
+            Err(error) if is_retriable(&error, wait) => {}
+            Err(error) => return Err(error),
+        }
+        if !buffer.is_empty() && (Instant::now() > deadline || wait.is_over()) {
+            return Err(ErrorKind::TimedOut.into());
+        }
+    }
+    Ok(())
+}
+
+/// `write_all` that fails when the peer takes no byte for `timeout`.
+pub(super) fn drain(
+    stream: &mut TcpStream,
+    mut bytes: &[u8],
+    timeout: Duration,
+    wait: &Wait,
+) -> io::Result<()> {
+    let mut progress_at = Instant::now();
+    while !bytes.is_empty() {
+        match stream.write(bytes) {
+            Ok(0) => return Err(ErrorKind::WriteZero.into()),
+            Ok(count) => (bytes, progress_at) = (&bytes[count..], Instant::now()),
+            Err(error) if is_retriable(&error, wait) => {}
+            Err(error) => return Err(error),
+        }
+        if !bytes.is_empty() && (progress_at.elapsed() > timeout || wait.is_over()) {
+            return Err(ErrorKind::TimedOut.into());
+        }
+    }
+    Ok(())
+}
+
+/// Name resolution has no timeout and cannot be interrupted, so a supervised client connects on a thread that it can abandon.
+pub(super) fn connect(
+    address: &str,
+    timeout: Duration,
+    wait: &Wait,
+) -> Result<TcpStream, ClientError> {
+    if !wait.is_supervised() {
+        return connect_blocking(address, timeout);
+    }
+    wait.awaits(|| format!("a connection to {address}"));
+    let (sender, connected) = channel();
+    let target = address.to_owned();
+    thread::spawn(move || drop(sender.send(connect_blocking(&target, timeout))));
+    loop {
+        match connected.recv_timeout(POLL_INTERVAL) {
+            Ok(result) => return result,
+            Err(RecvTimeoutError::Timeout) if !wait.is_over() => {}
+            Err(_) => {
+                return Err(ClientError::Connect {
+                    address: address.to_owned(),
+                    source: ErrorKind::TimedOut.into(),
+                });
+            }
+        }
+    }
+}
+
+/// A TCP connection that sends small frames at once.
+fn connect_blocking(address: &str, timeout: Duration) -> Result<TcpStream, ClientError> {
+    let bad_address = || ClientError::Address {
+        address: address.to_owned(),
+    };
+    let resolved = match address.to_socket_addrs() {
+        Ok(resolved) => resolved,
+        Err(error) if error.kind() == ErrorKind::InvalidInput => return Err(bad_address()),
+        Err(source) => {
+            return Err(ClientError::Connect {
+                address: address.to_owned(),
+                source,
+            });
+        }
+    };
+    let mut last = None;
+    for candidate in resolved {
+        match TcpStream::connect_timeout(&candidate, timeout) {
+            Ok(stream) => {
+                return match stream.set_nodelay(true) {
+                    Ok(()) => Ok(stream),
+                    Err(source) => Err(ClientError::Io {
+                        address: address.to_owned(),
+                        during: "set-up",
+                        source,
+                    }),
+                };
+            }
+            Err(error) => last = Some(error),
+        }
+    }
+    Err(match last {
+        Some(source) => ClientError::Connect {
+            address: address.to_owned(),
+            source,
+        },
+        None => bad_address(),
+    })
+}

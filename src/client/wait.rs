@@ -139,7 +139,12 @@ impl Wait {
         if self.is_over() {
             return false;
         }
-        self.with_clock(|clock| clock.last_error = Some(error.to_string()));
+        self.with_clock(|clock| {
+            // The first error says more than an earlier report could, so it does not wait for the next interval.
+            if clock.last_error.replace(error.to_string()).is_none() {
+                clock.report_at = clock.since + FIRST_REPORT_AFTER;
+            }
+        });
         sleep(self.remaining().map_or(delay, |left| left.min(delay)));
         !self.is_over()
     }

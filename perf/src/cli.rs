@@ -217,7 +217,8 @@ pub struct RunArgs {
     /// .yml or has a '/'
     #[arg(default_value = workload::DEFAULT)]
     pub workload: String,
-    /// Driver file of the OpenMessaging Benchmark for Kafka: cluster, topic, producer and consumer settings
+    /// Driver file of the OpenMessaging Benchmark for Kafka or Redpanda: cluster, topic, producer and consumer settings. What it
+    /// leaves unset has the default of Kafka's Java client, such as acks=all and idempotence
     #[arg(help_heading = CLUSTER, long, value_name = "FILE")]
     pub driver: Option<PathBuf>,
     /// Address of any broker, or several separated by commas; without a port 9092 [default: the driver's, or

@@ -59,15 +59,19 @@ pub struct Interval {
 pub struct Failures {
     /// Records that failed.
     pub errors: BTreeMap<String, u64>,
-    /// Records that an idempotent producer is to send again.
+    /// Records that a producer is to send again.
     pub resent: BTreeMap<String, u64>,
     /// Fetches and connections of consumers.
     pub consumer_errors: BTreeMap<String, u64>,
+    /// Requests that consumers repeated while a leader or coordinator moved.
+    #[serde(default)]
+    pub consumer_retries: BTreeMap<String, u64>,
 }
 
 impl Failures {
-    pub fn is_empty(&self) -> bool {
-        self.errors.is_empty() && self.resent.is_empty() && self.consumer_errors.is_empty()
+    /// A retry is no error.
+    pub fn has_errors(&self) -> bool {
+        !self.errors.is_empty() || !self.consumer_errors.is_empty()
     }
 
     pub fn add(&mut self, other: &Self) {
@@ -75,6 +79,7 @@ impl Failures {
             (&mut self.errors, &other.errors),
             (&mut self.resent, &other.resent),
             (&mut self.consumer_errors, &other.consumer_errors),
+            (&mut self.consumer_retries, &other.consumer_retries),
         ] {
             for (name, count) in more {
                 *all.entry(name.clone()).or_default() += count;
@@ -148,6 +153,10 @@ impl Live {
 
     pub fn consumer_failed(&self, failure: Failure) {
         count(&mut self.lock().failures.consumer_errors, failure, 1);
+    }
+
+    pub fn consumer_retried(&self, failure: Failure) {
+        count(&mut self.lock().failures.consumer_retries, failure, 1);
     }
 
     /// What was published since the last call.

@@ -46,6 +46,7 @@ mod series; // several runs in turn
 mod settings_file; // YAML whose keys are all known
 mod sizing; // how many brokers a load needs
 mod spelling; // what a misspelt name meant
+mod text_file; // UTF-8, UTF-16 and Latin-1
 mod timeline; // second by second
 mod unit_costs; // what a byte, a request, a partition cost
 mod worker; // load from other machines

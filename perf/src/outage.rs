@@ -1,4 +1,4 @@
-//! Outages: when acks stopped although the load went on, and when errors came beside them.
+//! Outages: when acks stopped although the load went on, and when errors came beside them. Retries alone are no outage.
 
 use std::fmt;
 
@@ -73,21 +73,25 @@ impl fmt::Display for Outage {
     }
 }
 
+/// The errors and retries of all seconds together.
+pub fn in_all(seconds: &[Second]) -> Failures {
+    let mut all = Failures::default();
+    seconds.iter().for_each(|second| all.add(&second.failures));
+    all
+}
+
 /// The outages of a step, in order.
 pub fn outages(seconds: &[Second]) -> Vec<Outage> {
     let mut outages = ack_gaps(seconds);
     let gap_count = outages.len();
     let mut goes_on = false;
     for second in seconds {
-        if second.failures.is_empty() {
-            goes_on = false;
-            continue;
-        }
         let of_gap = outages[..gap_count]
             .iter_mut()
             .find(|gap| gap.touches(second));
         match of_gap {
             Some(gap) => gap.failures.add(&second.failures),
+            None if !second.failures.has_errors() => {}
             None if goes_on => {
                 let last = outages.last_mut().expect("it was begun");
                 last.seconds = end_s(second) - last.start_s;
@@ -242,6 +246,15 @@ mod tests {
         for second in &mut seconds {
             second.requests_in_flight = 0;
         }
+        assert_eq!(outages(&seconds), []);
+    }
+
+    #[test]
+    fn retries_while_acks_come_are_no_outage() {
+        let mut seconds: Vec<_> = (0..4).map(|at| good(at, Some(1.0))).collect();
+        let moved = BTreeMap::from([("NOT_LEADER_OR_FOLLOWER".to_owned(), 2)]);
+        seconds[1].failures.resent = moved.clone();
+        seconds[2].failures.consumer_retries = moved;
         assert_eq!(outages(&seconds), []);
     }
 

@@ -2,13 +2,13 @@
 //! setting would otherwise measure something else than its author meant.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::io;
 use std::path::Path;
 
 use serde_norway::{Mapping, Value};
 
 use crate::spelling::{did_you_mean, nearest};
+use crate::text_file;
 
 /// What is wrong with a file; the message names the file and the key.
 #[derive(Debug, thiserror::Error)]
@@ -47,14 +47,24 @@ pub struct SettingsFile {
 
 impl SettingsFile {
     pub fn read(path: &Path, known: &[&'static str]) -> Result<Self, FileError> {
+        Self::read_any_keys(path)?.with_keys(known)
+    }
+
+    /// For a caller that looks at one key before it calls `with_keys`.
+    pub fn read_any_keys(path: &Path) -> Result<Self, FileError> {
         let file = path.display().to_string();
-        match fs::read_to_string(path) {
-            Ok(text) => Self::parse(file, &text, known),
+        match text_file::read(path) {
+            Ok(text) => Self::parse_any_keys(file, &text),
             Err(source) => Err(FileError::Read { file, source }),
         }
     }
 
+    #[cfg(test)]
     pub fn parse(file: String, text: &str, known: &[&'static str]) -> Result<Self, FileError> {
+        Self::parse_any_keys(file, text)?.with_keys(known)
+    }
+
+    pub fn parse_any_keys(file: String, text: &str) -> Result<Self, FileError> {
         let syntax = |reason: String| FileError::Syntax {
             file: file.clone(),
             reason,
@@ -69,13 +79,22 @@ impl SettingsFile {
                 key => Err(syntax(format!("{} is not a name", shown(&key)))),
             })
             .collect::<Result<BTreeMap<_, _>, _>>()?;
-        match entries.keys().find(|key| !known.contains(&key.as_str())) {
+        Ok(Self { file, entries })
+    }
+
+    /// Refuses every other key.
+    pub fn with_keys(self, known: &[&'static str]) -> Result<Self, FileError> {
+        match self
+            .entries
+            .keys()
+            .find(|key| !known.contains(&key.as_str()))
+        {
             Some(key) => Err(FileError::UnknownKey {
                 suggestion: nearest(key, known.iter().copied()),
                 key: key.clone(),
-                file,
+                file: self.file,
             }),
-            None => Ok(Self { file, entries }),
+            None => Ok(self),
         }
     }
 
@@ -102,26 +121,29 @@ impl SettingsFile {
     }
 
     pub fn text(&self, key: &str) -> Result<Option<String>, FileError> {
-        self.get(key, "a text", |value| value.as_str().map(str::to_owned))
+        self.get(key, "a text", scalar)
     }
 
     pub fn count(&self, key: &str) -> Result<Option<u32>, FileError> {
         self.get(key, "a whole number", |value| {
-            u32::try_from(value.as_u64()?).ok()
+            let number = number(value).filter(|number| number.fract() == 0.0)?;
+            u32::try_from(number as u64).ok()
         })
     }
 
     /// Zero or more.
     pub fn number(&self, key: &str) -> Result<Option<f64>, FileError> {
-        self.get(key, "a number", |value| {
-            value
-                .as_f64()
-                .filter(|number| number.is_finite() && *number >= 0.0)
-        })
+        self.get(key, "a number", number)
     }
 
     pub fn switch(&self, key: &str) -> Result<Option<bool>, FileError> {
-        self.get(key, "true or false", Value::as_bool)
+        self.get(key, "true or false", |value| {
+            match scalar(value)?.to_lowercase().as_str() {
+                "true" | "yes" | "on" => Some(true),
+                "false" | "no" | "off" => Some(false),
+                _ => None,
+            }
+        })
     }
 
     /// Kafka properties: a block of `name=value` lines, or a mapping.
@@ -139,16 +161,37 @@ impl SettingsFile {
     }
 }
 
+/// Zero or more. The benchmark reads YAML 1.1, which allows `100_000`, and takes a number in quotes.
+fn number(value: &Value) -> Option<f64> {
+    let number = match value {
+        Value::String(text) => text.trim().replace('_', "").parse().ok()?,
+        value => value.as_f64()?,
+    };
+    (number.is_finite() && number >= 0.0).then_some(number)
+}
+
+/// As in `java.util.Properties`: `=`, `:` or a space ends the name, and a backslash at the end continues the line.
 fn property_lines(block: &str) -> Option<BTreeMap<String, String>> {
-    block
-        .lines()
-        .map(str::trim)
-        .filter(|line| !line.is_empty() && !line.starts_with(['#', '!']))
-        .map(|line| {
-            let (name, value) = line.split_once(['=', ':'])?;
-            Some((name.trim().to_owned(), value.trim().to_owned()))
-        })
-        .collect()
+    let mut properties = BTreeMap::new();
+    let mut lines = block.lines().map(str::trim_start);
+    while let Some(line) = lines.next() {
+        if line.is_empty() || line.starts_with(['#', '!']) {
+            continue;
+        }
+        let mut line = line.to_owned();
+        while line.ends_with('\\') {
+            line.pop();
+            line.push_str(lines.next().unwrap_or_default());
+        }
+        let (name, rest) = line.split_at(line.trim_end().find(['=', ':', ' ', '\t'])?);
+        let rest = rest.trim();
+        let value = rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start();
+        properties.insert(
+            name.to_owned(),
+            value.replace("\\:", ":").replace("\\=", "="),
+        );
+    }
+    Some(properties)
 }
 
 fn scalar(value: &Value) -> Option<String> {
@@ -212,6 +255,41 @@ mod tests {
             [block, mapping].map(|text| parse(text).unwrap().properties("producerConfig").unwrap());
         assert_eq!(block, mapping);
         assert_eq!(block["linger.ms"], "1");
+    }
+
+    #[test]
+    fn a_file_with_a_byte_order_mark_and_crlf_is_read() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(
+            &file,
+            "\u{feff}name: a\r\nproducerConfig: |\r\n  acks=all\r\n\r\n",
+        )
+        .unwrap();
+        let file = SettingsFile::read(file.path(), &["name", "producerConfig"]).unwrap();
+        assert_eq!(file.properties("producerConfig").unwrap()["acks"], "all");
+    }
+
+    #[test]
+    fn a_whole_number_may_be_quoted_grouped_or_in_scientific_notation() {
+        let count = |text| {
+            parse(&format!("messageSize: {text}"))
+                .unwrap()
+                .count("messageSize")
+        };
+        for text in ["\"1000\"", "1_000", "1e3", "1000.0"] {
+            assert_eq!(count(text).unwrap(), Some(1000), "{text}");
+        }
+        for text in ["1.5", "-1", "1,000", "1e10", ".nan"] {
+            assert!(count(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn property_lines_follow_the_rules_of_java() {
+        let read =
+            property_lines("acks all\nbootstrap.servers = a\\:1,\\\n   b:2\nclient.id=\n").unwrap();
+        let values: Vec<_> = read.values().collect();
+        assert_eq!(values, ["all", "a:1,b:2", ""]);
     }
 
     #[test]

@@ -122,6 +122,7 @@ fn order(load: NullLoad<'_>, broker: &BrokerAddress, how_long: Duration) -> Load
         },
         drain_until_ns: end_ns + DRAIN.as_nanos() as u64,
         acks: plan.acks,
+        retry: plan.retry,
         linger: plan.linger,
         in_flight_max: plan.in_flight_max,
         message_bytes: plan.message_bytes,

@@ -1,6 +1,7 @@
 //! What a run asks of the cluster before and after the load: topics, leaders, offsets, settings, a producer id.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,6 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use rand::seq::SliceRandom;
 use serde::{Deserialize, Serialize};
 
 use super::connection::Connection;
@@ -55,12 +55,15 @@ pub struct Topic {
 }
 
 impl Topic {
-    /// As the first of `brokers` tells it that knows a leader for every partition. They are asked in any order, since one may be cut off.
+    /// As the first of `brokers` tells it that knows a leader for every partition. Each call starts with the next broker, since one may be cut off.
     pub fn look_up(name: &str, brokers: &[BrokerAddress]) -> Option<Self> {
-        let mut brokers: Vec<_> = brokers.iter().collect();
-        brokers.shuffle(&mut rand::rng());
-        brokers
-            .into_iter()
+        static CALL_COUNT: AtomicUsize = AtomicUsize::new(0);
+        let first = CALL_COUNT
+            .fetch_add(1, Relaxed)
+            .checked_rem(brokers.len())?;
+        brokers[first..]
+            .iter()
+            .chain(&brokers[..first])
             .find_map(|it| topic_now(&mut Connection::open(&it.0).ok()?, name).ok()?)
     }
 

@@ -39,6 +39,10 @@ impl Connection {
         self.0.set_response_timeout(OPTIONS.response_timeout + by)
     }
 
+    pub fn set_response_timeout(&mut self, timeout: Duration) -> Result<(), ClientError> {
+        self.0.set_response_timeout(timeout)
+    }
+
     pub fn address(&self) -> &str {
         self.0.address()
     }

@@ -22,6 +22,8 @@ pub struct FetchLimits {
     pub response_bytes_min: i32,
     /// How long the broker may wait for that.
     pub wait_ms_max: i32,
+    /// How long a response may take. None: the default of the connection.
+    pub request_timeout: Option<std::time::Duration>,
 }
 
 /// Asks for `(partition, offset)` each, without a fetch session.

@@ -8,6 +8,7 @@ pub mod group;
 mod passes;
 mod reader;
 mod replay;
+mod retries;
 mod tail;
 mod verify;
 
@@ -82,6 +83,7 @@ mod tests {
             partition_bytes_max: 1,
             response_bytes_min: 1,
             wait_ms_max: 0,
+            request_timeout: None,
         };
         let plans = plans(&topic, 2, &[(0, 9), (0, 9), (5, 5), (0, 9), (0, 9)], limits);
         let read: Vec<_> = plans

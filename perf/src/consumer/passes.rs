@@ -5,28 +5,28 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::sleep;
-use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
 use super::reader::{Position, ReadPlan, Reader};
+use super::retries::{RETRY_DELAY, RetryStreak};
 use crate::client::batches::whole_batches;
 use crate::client::cluster::{BrokerAddress, Topic};
 use crate::client::error::ClientError;
+use crate::client::failure::Failure;
 use crate::client::fetch::FetchLimits;
 use crate::client::offsets::OffsetAt;
 use crate::clock::Clock;
 use crate::live::Live;
 use crate::replay_from::ReplayFrom;
 
-/// How long to leave a broker alone that failed, and how long to wait where there is nothing to read yet.
-const RETRY_DELAY: Duration = Duration::from_millis(100);
-
 /// What one thread reads over and over from one broker.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PassesPlan {
     pub topic: String,
     pub leader: BrokerAddress,
+    /// Who can be asked where a leader has gone.
+    pub brokers: Vec<BrokerAddress>,
     pub partitions: Vec<usize>,
     #[serde(with = "crate::replay_from::as_written")]
     pub from: ReplayFrom,
@@ -47,11 +47,29 @@ impl PassesPlan {
         by_leader.map(move |(leader, partitions)| Self {
             topic: topic.name.clone(),
             leader: leader.clone(),
+            brokers: topic.brokers.clone(),
             partitions,
             from,
             once,
             limits,
         })
+    }
+
+    /// One plan for each broker that leads some of its partitions now.
+    fn as_led_now(&self) -> Vec<Self> {
+        let leaders =
+            Topic::look_up(&self.topic, &self.brokers).map_or(Vec::new(), |topic| topic.leaders);
+        let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for &partition in &self.partitions {
+            let leader = leaders.get(partition).unwrap_or(&self.leader);
+            by_leader.entry(leader.clone()).or_default().push(partition);
+        }
+        let plan = |(leader, partitions)| Self {
+            leader,
+            partitions,
+            ..self.clone()
+        };
+        by_leader.into_iter().map(plan).collect()
     }
 }
 
@@ -64,6 +82,7 @@ pub struct PassesResult {
     pub errors: BTreeMap<String, u64>,
 }
 
+#[derive(PartialEq)]
 enum Pass {
     ToTheEnd,
     /// Nothing lies between the beginning and the end.
@@ -71,13 +90,28 @@ enum Pass {
     Ended,
 }
 
-/// Reads until `done`. A broker that goes away is asked again until it is back, and the pass begins anew.
+/// Reads until `done`. After an error the pass begins anew, at the brokers that lead the partitions then, one after the other.
 pub fn passes(plan: &PassesPlan, clock: Clock, live: &Live, done: &AtomicBool) -> PassesResult {
     let mut result = PassesResult::default();
-    let mut reader = None;
+    let mut parts = vec![(plan.clone(), None)];
+    let mut streak = RetryStreak::default();
     let is_ended = || done.load(Relaxed) || live.is_stopped();
     while !is_ended() {
-        match pass(&mut reader, plan, clock, live, &is_ended, &mut result) {
+        let fetches_before = result.fetches;
+        let passed = parts
+            .iter_mut()
+            .try_fold(Pass::Nothing, |so_far, (part, reader)| {
+                let passed = pass(reader, part, clock, live, &is_ended, &mut result)?;
+                Ok::<_, ClientError>(if so_far == Pass::Ended || passed == Pass::Nothing {
+                    so_far
+                } else {
+                    passed
+                })
+            });
+        if passed.is_ok() || result.fetches > fetches_before {
+            streak.end();
+        }
+        match passed {
             Ok(Pass::ToTheEnd) => {
                 result.passes += 1;
                 if plan.once {
@@ -87,9 +121,17 @@ pub fn passes(plan: &PassesPlan, clock: Clock, live: &Live, done: &AtomicBool) -
             Ok(Pass::Nothing) => sleep(RETRY_DELAY),
             Ok(Pass::Ended) => break,
             Err(error) => {
-                reader = None;
-                *result.errors.entry(error.to_string()).or_default() += 1;
+                if streak.absorbs(&error) {
+                    live.consumer_retried(Failure::from(&error));
+                } else {
+                    *result.errors.entry(error.to_string()).or_default() += 1;
+                }
                 sleep(RETRY_DELAY);
+                parts = plan
+                    .as_led_now()
+                    .into_iter()
+                    .map(|part| (part, None))
+                    .collect();
             }
         }
     }

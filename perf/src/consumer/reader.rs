@@ -80,7 +80,10 @@ pub struct Reader {
 
 impl Reader {
     pub fn open(plan: ReadPlan) -> Result<Self, ClientError> {
-        let connection = Connection::open(&plan.leader.0)?;
+        let mut connection = Connection::open(&plan.leader.0)?;
+        if let Some(timeout) = plan.limits.request_timeout {
+            connection.set_response_timeout(timeout)?;
+        }
         connection.versions().choose(
             connection.address(),
             ApiKey::Fetch,

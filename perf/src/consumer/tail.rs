@@ -7,6 +7,7 @@ use std::thread::{self, sleep};
 use std::time::Duration;
 
 use super::reader::{Fetched, ReadPlan, Reader};
+use super::retries::{RETRY_DELAY, RetryStreak};
 use crate::client::batches::whole_batches;
 use crate::client::error::ClientError;
 use crate::client::failure::Failure;
@@ -16,8 +17,6 @@ use crate::live::Live;
 use crate::load_stage::LoadStage;
 use crate::producer::Window;
 use crate::record::{RunId, Stamp};
-
-const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// How often a consumer that pauses looks whether it may go on.
 const PAUSE_TICK: Duration = Duration::from_millis(10);
@@ -74,6 +73,7 @@ pub fn tail(
 ) -> TailResult {
     let live = &following.live;
     let mut result = TailResult::new();
+    let mut streak = RetryStreak::default();
     while !is_over() {
         if live.stage() == LoadStage::Building {
             sleep(PAUSE_TICK);
@@ -83,6 +83,9 @@ pub fn tail(
             let mut step = Ok(true);
             while step.is_ok() && !is_over() && live.stage() != LoadStage::Building {
                 step = reader.step(|fetched| result.take(fetched, following, handover));
+                if step.is_ok() {
+                    streak.end();
+                }
                 live.moved(reader.take_traffic());
                 Live::add(&live.fetches, u64::from(step.is_ok()));
             }
@@ -90,7 +93,7 @@ pub fn tail(
             step
         });
         let Err(error) = read else { continue };
-        result.fail(&error, live);
+        result.back_off(&error, &mut streak, live);
         match <[_; 1]>::try_from(plan.as_led_now()) {
             Ok([only]) => plan = only,
             Err(parts) => thread::scope(|scope| {
@@ -152,10 +155,14 @@ impl TailResult {
         }
     }
 
-    /// Counts it, and leaves the broker alone for a moment.
-    pub fn fail(&mut self, error: &ClientError, live: &Live) {
-        live.consumer_failed(Failure::from(error));
-        *self.errors.entry(error.to_string()).or_default() += 1;
+    /// Counts the error as a retry or as a failure, and sleeps before the next attempt.
+    pub fn back_off(&mut self, error: &ClientError, streak: &mut RetryStreak, live: &Live) {
+        if streak.absorbs(error) {
+            live.consumer_retried(Failure::from(error));
+        } else {
+            live.consumer_failed(Failure::from(error));
+            *self.errors.entry(error.to_string()).or_default() += 1;
+        }
         sleep(RETRY_DELAY);
     }
 }

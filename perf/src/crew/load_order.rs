@@ -13,6 +13,7 @@ use crate::plan::KeyPlan;
 use crate::producer::Window;
 use crate::producer::batch::ProducerIdentity;
 use crate::producer::frame::Acks;
+use crate::producer::retry::RetryPolicy;
 use crate::record::{ProducerNumber, RunId};
 use crate::schedule::Schedule;
 
@@ -35,6 +36,7 @@ pub struct LoadOrder {
     /// Until when unanswered requests are waited for.
     pub drain_until_ns: u64,
     pub acks: Acks,
+    pub retry: RetryPolicy,
     pub linger: Duration,
     /// Requests under way from one producer to one broker.
     pub in_flight_max: usize,

@@ -104,6 +104,7 @@ impl Crew {
                 window: order.window,
                 drain_until_ns: order.drain_until_ns,
                 acks: order.acks,
+                retry: order.retry,
                 linger: order.linger,
                 in_flight_max: order.in_flight_max,
                 message_bytes: order.message_bytes,

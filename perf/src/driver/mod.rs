@@ -3,13 +3,14 @@
 //!
 //! Owns: the names that a driver file may use. Must never know: the load.
 
+mod catalogue;
 mod properties;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use self::properties::{Properties, Side};
+use self::properties::Properties;
 use crate::compression::Compression;
 use crate::consumer::group::Assignor;
 use crate::producer::frame::Acks;
@@ -24,7 +25,32 @@ const KEYS: &[&str] = &[
     "commonConfig",
     "producerConfig",
     "consumerConfig",
+    // Added by forks of the benchmark.
+    "batchSize",
+    "maxConcurrentTransactions",
+    "skipCreateTopic",
+    "sync",
+    "useTransactions",
 ];
+
+/// Switches of forks that the load follows only when they are off, and what they ask for.
+const SWITCHES_OFF: [(&str, &str); 3] = [
+    (
+        "useTransactions",
+        "corelog-perf does not support transactions",
+    ),
+    (
+        "sync",
+        "corelog-perf never waits for an ack before the next record is due",
+    ),
+    (
+        "skipCreateTopic",
+        "remove it and name the existing topic with --topic",
+    ),
+];
+
+/// The default of `retries`.
+pub const RETRIES_UNLIMITED: u64 = i32::MAX as u64;
 
 /// What a driver file sets; None where it leaves the default.
 #[derive(Clone, Debug, Default)]
@@ -37,6 +63,8 @@ pub struct Driver {
     pub topic_config: BTreeMap<String, String>,
     pub producer: ProducerConfig,
     pub consumer: ConsumerConfig,
+    /// Properties that are accepted although the load does not apply them.
+    pub not_applied: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -48,6 +76,8 @@ pub struct ProducerConfig {
     pub in_flight_max: Option<u64>,
     pub idempotence: Option<bool>,
     pub compression: Option<Compression>,
+    pub retries: Option<u64>,
+    pub request_timeout: Option<Duration>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -56,6 +86,7 @@ pub struct ConsumerConfig {
     pub partition_fetch_bytes_max: Option<u64>,
     pub fetch_bytes_min: Option<u64>,
     pub fetch_wait_ms_max: Option<u64>,
+    pub request_timeout: Option<Duration>,
     pub group: GroupConfig,
 }
 
@@ -74,17 +105,17 @@ pub struct GroupConfig {
 
 impl Driver {
     pub fn read(path: &Path) -> Result<Self, FileError> {
-        Self::of(&SettingsFile::read(path, KEYS)?)
+        Self::of(SettingsFile::read_any_keys(path)?)
     }
 
-    fn of(file: &SettingsFile) -> Result<Self, FileError> {
-        let class = file.text("driverClass")?;
-        if let Some(class) = class.filter(|class| !class.to_lowercase().contains("kafka")) {
-            return Err(FileError::NotSupported {
-                file: file.file().to_owned(),
-                key: "driverClass".to_owned(),
-                reason: format!("is {class}; corelog-perf speaks Kafka's protocol only"),
-            });
+    fn of(file: SettingsFile) -> Result<Self, FileError> {
+        // First, because the file of another system has other keys too.
+        check_class(&file)?;
+        let file = file.with_keys(KEYS)?;
+        for (key, reason) in SWITCHES_OFF {
+            if file.switch(key)? == Some(true) {
+                return Err(not_supported(&file, key, format!("is true; {reason}")));
+            }
         }
         // Every run has a topic of its own and deletes it, so nothing is left to be reset.
         file.switch("reset")?;
@@ -93,18 +124,23 @@ impl Driver {
         let mut producer = Properties::new(
             file.file(),
             "producerConfig",
+            catalogue::PRODUCER,
             &common,
             file.properties("producerConfig")?,
         );
-        let bootstrap = producer.text("bootstrap.servers")?;
+        let bootstrap = producer
+            .text("bootstrap.servers")?
+            .map(|servers| substituted(&servers));
         common.remove("bootstrap.servers");
         let mut consumer = Properties::new(
             file.file(),
             "consumerConfig",
+            catalogue::CONSUMER,
             &common,
             file.properties("consumerConfig")?,
         );
-        let driver = Self {
+        let mut driver = Self {
+            not_applied: BTreeSet::new(),
             name: file.text("name")?,
             bootstrap,
             replication_factor: replication_factor
@@ -118,12 +154,15 @@ impl Driver {
                 in_flight_max: producer.whole("max.in.flight.requests.per.connection")?,
                 idempotence: producer.switch("enable.idempotence")?,
                 compression: producer.compression()?,
+                retries: producer.whole("retries")?,
+                request_timeout: producer.milliseconds("request.timeout.ms")?,
             },
             consumer: ConsumerConfig {
                 fetch_bytes_max: consumer.whole("fetch.max.bytes")?,
                 partition_fetch_bytes_max: consumer.whole("max.partition.fetch.bytes")?,
                 fetch_bytes_min: consumer.whole("fetch.min.bytes")?,
                 fetch_wait_ms_max: consumer.whole("fetch.max.wait.ms")?,
+                request_timeout: consumer.milliseconds("request.timeout.ms")?,
                 group: GroupConfig {
                     assignor: consumer.assignor()?,
                     session_timeout: consumer.milliseconds("session.timeout.ms")?,
@@ -134,10 +173,57 @@ impl Driver {
                 },
             },
         };
-        producer.finish(Side::Producer)?;
-        consumer.finish(Side::Consumer)?;
+        driver.not_applied.extend(producer.finish(&consumer)?);
+        driver.not_applied.extend(consumer.finish(&producer)?);
+        // The load retries without limit or not at all.
+        if let Some(1..RETRIES_UNLIMITED) = driver.producer.retries {
+            driver.not_applied.insert("the limit of retries".to_owned());
+        }
+        if file.count("batchSize")?.is_some_and(|records| records > 1) {
+            driver.not_applied.insert("batchSize".to_owned());
+        }
         Ok(driver)
     }
+}
+
+/// The drivers for Kafka and for Redpanda both use Kafka's Java client.
+fn check_class(file: &SettingsFile) -> Result<(), FileError> {
+    let Some(class) = file.text("driverClass")? else {
+        return Ok(());
+    };
+    let lowercase = class.to_lowercase();
+    let reason = if !lowercase.contains("kafka") && !lowercase.contains("redpanda") {
+        "corelog-perf speaks Kafka's protocol only"
+    } else if lowercase.contains(".tx.") {
+        "corelog-perf does not support transactions"
+    } else {
+        return Ok(());
+    };
+    Err(not_supported(
+        file,
+        "driverClass",
+        format!("is {class}; {reason}"),
+    ))
+}
+
+fn not_supported(file: &SettingsFile, key: &str, reason: String) -> FileError {
+    FileError::NotSupported {
+        file: file.file().to_owned(),
+        key: key.to_owned(),
+        reason,
+    }
+}
+
+/// Some forks write `${NAME:-DEFAULT}`: the environment variable, or the default if it is not set.
+fn substituted(value: &str) -> String {
+    let reference = value
+        .strip_prefix("${")
+        .and_then(|rest| rest.strip_suffix('}'));
+    let Some(reference) = reference else {
+        return value.to_owned();
+    };
+    let (name, default) = reference.split_once(":-").unwrap_or((reference, value));
+    std::env::var(name).unwrap_or_else(|_| default.to_owned())
 }
 
 #[cfg(test)]
@@ -145,7 +231,7 @@ mod tests {
     use super::*;
 
     fn driver(text: &str) -> Result<Driver, FileError> {
-        Driver::of(&SettingsFile::parse("kafka.yaml".to_owned(), text, KEYS)?)
+        Driver::of(SettingsFile::parse_any_keys("kafka.yaml".to_owned(), text)?)
     }
 
     const KAFKA: &str = "
@@ -198,8 +284,10 @@ consumerConfig: |
     #[test]
     fn a_known_property_that_would_be_ignored_is_refused() {
         for text in [
-            "producerConfig: 'buffer.memory=1'",
-            "consumerConfig: 'group.id=a'",
+            "producerConfig: 'transactional.id=a'",
+            "consumerConfig: 'group.instance.id=a'",
+            "useTransactions: true",
+            "driverClass: a.redpanda.tx.RedpandaBenchmarkDriver\nrequestsPerTransaction: 2",
             "consumerConfig: 'group.protocol=consumer'",
             "commonConfig: 'security.protocol=SSL'",
         ] {
@@ -222,6 +310,22 @@ consumerConfig: |
         assert_eq!(group.auto_commit_interval, Some(Duration::from_secs(1)));
         let sticky = "consumerConfig: 'partition.assignment.strategy=CooperativeStickyAssignor'";
         assert!(driver(sticky).unwrap_err().to_string().contains("range"));
+    }
+
+    #[test]
+    fn a_driver_for_redpanda_is_one_for_the_java_client() {
+        let text = "driverClass: a.redpanda.swarm.RedpandaBenchmarkDriver\ntopicConfig: |\ncommonConfig: |\n  \
+                    bootstrap.servers=${CORELOG_TEST_UNSET:-one:1}\n  request.timeout.ms=7000\n  linger.ms=3\n  \
+                    send.buffer.bytes=1\nconsumerConfig: group.id=any\n";
+        let driver = driver(text).unwrap();
+        assert_eq!(driver.bootstrap.as_deref(), Some("one:1"));
+        let timeouts = [
+            driver.producer.request_timeout,
+            driver.consumer.request_timeout,
+        ];
+        assert_eq!(timeouts, [Some(Duration::from_secs(7)); 2]);
+        assert_eq!(driver.producer.linger, Some(Duration::from_millis(3)));
+        assert_eq!(Vec::from_iter(driver.not_applied), ["send.buffer.bytes"]);
     }
 
     #[test]

@@ -3,70 +3,21 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::catalogue::{self, COMMON, Catalogue, Treatment};
 use crate::compression::Compression;
 use crate::consumer::group::Assignor;
 use crate::producer::frame::Acks;
 use crate::settings_file::FileError;
 use crate::spelling::nearest;
 
-/// What becomes of a property that is not among those that the load follows.
-enum Otherwise {
-    /// It cannot change what is measured.
-    NoMatter,
-    /// Only with these values the load does what the property says.
-    Only(&'static [&'static str]),
-    /// Known to Kafka, and not to this tool.
-    NotSupported,
-}
-
-use Otherwise::{NoMatter, NotSupported, Only};
-
-const COMMON: &[(&str, Otherwise)] = &[
-    ("client.id", NoMatter),
-    ("default.api.timeout.ms", NoMatter),
-    ("metadata.max.age.ms", NoMatter),
-    ("security.protocol", Only(&["PLAINTEXT"])),
-    ("request.timeout.ms", NotSupported),
-    ("send.buffer.bytes", NotSupported),
-    ("receive.buffer.bytes", NotSupported),
-    ("sasl.mechanism", NotSupported),
-    ("sasl.jaas.config", NotSupported),
-];
-
-const PRODUCER: &[(&str, Otherwise)] = &[
-    ("key.serializer", NoMatter),
-    ("value.serializer", NoMatter),
-    // Of a schedule that never waits, nothing ever blocks for room.
-    ("max.block.ms", NoMatter),
-    ("buffer.memory", NotSupported),
-    ("delivery.timeout.ms", NotSupported),
-    // What may be in the log already is sent again by an idempotent producer alone: the audit counts doubles.
-    ("retries", Only(&["2147483647"])),
-    ("partitioner.class", NotSupported),
-    ("transactional.id", NotSupported),
-];
-
-const CONSUMER: &[(&str, Otherwise)] = &[
-    ("key.deserializer", NoMatter),
-    ("value.deserializer", NoMatter),
-    // A consumer is there before the first record, so both its ends are the same.
-    ("auto.offset.reset", Only(&["earliest", "latest"])),
-    // An answer is handed on whole.
-    ("max.poll.records", NoMatter),
-    ("isolation.level", Only(&["read_uncommitted"])),
-    // One cluster for both sides, named in the commonConfig.
-    ("bootstrap.servers", NotSupported),
-    ("group.id", NotSupported),
-    ("group.instance.id", NotSupported),
-    ("group.protocol", Only(&["classic"])),
-    ("check.crcs", NotSupported),
-];
-
 /// One of a driver file's blocks of properties, of which each is taken once.
 pub struct Properties<'a> {
     file: &'a str,
     block: &'static str,
+    catalogue: Catalogue,
     entries: BTreeMap<String, String>,
+    /// The names that come from commonConfig alone.
+    inherited: Vec<String>,
     taken: Vec<&'static str>,
 }
 
@@ -75,15 +26,23 @@ impl<'a> Properties<'a> {
     pub fn new(
         file: &'a str,
         block: &'static str,
+        catalogue: Catalogue,
         common: &BTreeMap<String, String>,
         own: BTreeMap<String, String>,
     ) -> Self {
+        let inherited = common
+            .keys()
+            .filter(|name| !own.contains_key(*name))
+            .cloned()
+            .collect();
         let mut entries = common.clone();
         entries.extend(own);
         Self {
             file,
             block,
+            catalogue,
             entries,
+            inherited,
             taken: Vec::new(),
         }
     }
@@ -100,7 +59,7 @@ impl<'a> Properties<'a> {
         };
         read(&value).map(Some).ok_or_else(|| FileError::Value {
             file: self.file.to_owned(),
-            key: format!("{}: {name}", self.block),
+            key: self.key(name),
             expected,
             got: value,
         })
@@ -115,20 +74,22 @@ impl<'a> Properties<'a> {
     }
 
     pub fn switch(&mut self, name: &'static str) -> Result<Option<bool>, FileError> {
-        self.take(name, "true or false", |value| value.parse().ok())
+        self.take(name, "true or false", |value| {
+            value.to_lowercase().parse().ok()
+        })
     }
 
     pub fn milliseconds(&mut self, name: &'static str) -> Result<Option<Duration>, FileError> {
         Ok(self.whole(name)?.map(Duration::from_millis))
     }
 
-    /// By its name in the protocol, or by Kafka's class.
+    /// By its name in the protocol, or by Kafka's class. Of a list the first applies, as in a group whose members all have that list.
     pub fn assignor(&mut self) -> Result<Option<Assignor>, FileError> {
         let expected = "range or roundrobin (RangeAssignor, RoundRobinAssignor)";
         self.take(
             "partition.assignment.strategy",
             expected,
-            |value| match value.rsplit('.').next()? {
+            |value| match value.split(',').next()?.trim().rsplit('.').next()? {
                 "range" | "RangeAssignor" => Some(Assignor::Range),
                 "roundrobin" | "RoundRobinAssignor" => Some(Assignor::RoundRobin),
                 _ => None,
@@ -137,11 +98,13 @@ impl<'a> Properties<'a> {
     }
 
     pub fn acks(&mut self) -> Result<Option<Acks>, FileError> {
-        self.take("acks", "0, 1, all or -1", |value| match value {
-            "0" => Some(Acks::None),
-            "1" => Some(Acks::Leader),
-            "all" | "-1" => Some(Acks::All),
-            _ => None,
+        self.take("acks", "0, 1, all or -1", |value| {
+            match value.to_lowercase().as_str() {
+                "0" => Some(Acks::None),
+                "1" => Some(Acks::Leader),
+                "all" | "-1" => Some(Acks::All),
+                _ => None,
+            }
         })
     }
 
@@ -149,42 +112,55 @@ impl<'a> Properties<'a> {
         self.take("compression.type", Compression::NAMES, Compression::named)
     }
 
-    /// Accounts for what is left: without effect here, not supported, or not known.
-    pub fn finish(self, side: Side) -> Result<(), FileError> {
-        let lists: &[&[(&str, Otherwise)]] = match side {
-            Side::Producer => &[COMMON, PRODUCER],
-            Side::Consumer => &[COMMON, CONSUMER],
+    fn key(&self, name: &str) -> String {
+        let is_inherited = self.inherited.iter().any(|inherited| inherited == name);
+        let block = if is_inherited {
+            "commonConfig"
+        } else {
+            self.block
         };
-        let listed = || lists.iter().copied().flatten();
+        format!("{block}: {name}")
+    }
+
+    fn knows(&self, name: &str) -> bool {
+        self.taken.contains(&name) || catalogue::treatment(self.catalogue, name).is_some()
+    }
+
+    /// Accounts for the properties that were not taken, and returns those that are accepted but not applied. commonConfig may hold
+    /// properties that only the `other` client has.
+    pub fn finish(&self, other: &Self) -> Result<Vec<String>, FileError> {
+        let mut not_applied = Vec::new();
         for (name, value) in &self.entries {
-            let key = format!("{}: {name}", self.block);
-            match listed()
-                .find(|(known, _)| known == name)
-                .map(|(_, otherwise)| otherwise)
-            {
-                Some(NoMatter) => {}
-                Some(Only(values)) if values.contains(&value.as_str()) => {}
-                Some(Only(values)) => {
+            let key = self.key(name);
+            match catalogue::treatment(self.catalogue, name) {
+                Some(Treatment::NoEffect) => {}
+                Some(Treatment::NotApplied) => not_applied.push(name.clone()),
+                Some(Treatment::Only(values))
+                    if values
+                        .iter()
+                        .any(|allowed| allowed.eq_ignore_ascii_case(value)) => {}
+                Some(Treatment::Only(values)) => {
                     let values = values.join(" or ");
                     let reason = format!("is '{value}'; corelog-perf supports {values} only");
                     return Err(self.not_supported(key, reason));
                 }
-                Some(NotSupported) => {
+                Some(Treatment::NotSupported) => {
                     let reason =
                         "is a Kafka property that corelog-perf does not support".to_owned();
                     return Err(self.not_supported(key, reason));
                 }
+                None if self.inherited.contains(name) && other.knows(name) => {}
                 None => {
-                    let known = self.taken.iter().copied();
+                    let listed = COMMON.iter().chain(self.catalogue).map(|(name, _)| *name);
                     return Err(FileError::UnknownKey {
                         file: self.file.to_owned(),
-                        suggestion: nearest(name, known.chain(listed().map(|(name, _)| *name))),
+                        suggestion: nearest(name, self.taken.iter().copied().chain(listed)),
                         key,
                     });
                 }
             }
         }
-        Ok(())
+        Ok(not_applied)
     }
 
     fn not_supported(&self, key: String, reason: String) -> FileError {
@@ -194,10 +170,4 @@ impl<'a> Properties<'a> {
             reason,
         }
     }
-}
-
-#[derive(Clone, Copy, Debug)]
-pub enum Side {
-    Producer,
-    Consumer,
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicI64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use uuid::Uuid;
@@ -77,8 +77,10 @@ impl Topics {
 
 impl Topic {
     fn new(partitions: u32) -> Self {
+        // Kafka reserves the ids 0 and 1, so the upper half is not zero.
+        static TOPIC_COUNT: AtomicU64 = AtomicU64::new(0);
         Self {
-            id: Uuid::new_v4(),
+            id: Uuid::from_u64_pair(1, TOPIC_COUNT.fetch_add(1, Relaxed)),
             next_offsets: (0..partitions).map(|_| AtomicI64::new(0)).collect(),
         }
     }

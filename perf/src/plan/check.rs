@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::{LoadPlan, PlanError};
 use crate::producer::frame::Acks;
+use crate::producer::retry::Retries;
 use crate::quantity::Rate;
 use crate::record::STAMP_BYTES;
 
@@ -64,6 +65,9 @@ impl LoadPlan {
             return Err(PlanError::IdempotenceInFlight {
                 got: self.in_flight_max,
             });
+        }
+        if self.idempotence && self.retry.retries == Retries::Never {
+            return Err(PlanError::IdempotenceNeedsRetries);
         }
         let mut max_known = false;
         for rate in self.offer.rates() {

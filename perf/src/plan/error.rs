@@ -30,6 +30,8 @@ pub enum PlanError {
         "idempotence allows at most {IDEMPOTENT_IN_FLIGHT_MAX} requests under way, not {got}; --in-flight sets them"
     )]
     IdempotenceInFlight { got: usize },
+    #[error("idempotence needs retries, and the driver sets retries=0")]
+    IdempotenceNeedsRetries,
     #[error("--rate {percent}% needs 'max' before it, as in --rate max,{percent}%")]
     PercentWithoutMax { percent: f64 },
     #[error("--rate search stands alone: a run searches or offers rates, not both")]
@@ -48,10 +50,6 @@ pub enum PlanError {
         flag: &'static str,
         reason: &'static str,
     },
-    #[error(
-        "consumerConfig: enable.auto.commit=true needs consumers in groups; --group-assignment puts them into one"
-    )]
-    AutoCommitWithoutGroup,
     #[error("a backlog needs consumers that pause and then drain it; --consumers sets them")]
     BacklogWithoutConsumers,
     #[error("a backlog is built at a fixed rate, not in a search; --rate sets it")]

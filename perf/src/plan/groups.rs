@@ -8,11 +8,10 @@ use crate::cli::{GroupAssignmentArg, RunArgs};
 use crate::consumer::group::{Assignor, GroupSettings};
 use crate::driver::GroupConfig;
 
-/// Those of Kafka's consumers, but for the last: nobody here works on what was polled.
+/// Those of Kafka's consumers.
 const SESSION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(45);
 const HEARTBEAT_INTERVAL_DEFAULT: Duration = Duration::from_secs(3);
 const COMMIT_INTERVAL_DEFAULT: Duration = Duration::from_secs(5);
-const REBALANCE_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 /// Kafka's brokers take no longer session (`group.max.session.timeout.ms`).
 const TIMEOUT_MAX: Duration = Duration::from_secs(1800);
@@ -29,11 +28,13 @@ impl RunArgs {
             Some(GroupAssignmentArg::None) => None,
             Some(GroupAssignmentArg::Range) => Some(Assignor::Range),
             Some(GroupAssignmentArg::RoundRobin) => Some(Assignor::RoundRobin),
-            None if of_workload => Some(driver.assignor.unwrap_or(Assignor::Range)),
+            None if of_workload || driver.auto_commit == Some(true) => {
+                Some(driver.assignor.unwrap_or(Assignor::Range))
+            }
             None => driver.assignor,
         };
         let Some(assignor) = assignor.filter(|_| consumers > 0) else {
-            return self.refuse_what_only_groups_need(driver);
+            return self.refuse_what_only_groups_need();
         };
         let settings = GroupSettings {
             assignor,
@@ -41,9 +42,11 @@ impl RunArgs {
             heartbeat_interval: driver
                 .heartbeat_interval
                 .unwrap_or(HEARTBEAT_INTERVAL_DEFAULT),
+            // Files set max.poll.interval.ms to the largest integer to mean no limit.
             rebalance_timeout: driver
                 .rebalance_timeout
-                .unwrap_or(REBALANCE_TIMEOUT_DEFAULT),
+                .map(|timeout| timeout.min(TIMEOUT_MAX))
+                .unwrap_or(self.client_defaults().rebalance_timeout),
             commit_interval: self.commit_interval.unwrap_or(match driver.auto_commit {
                 Some(false) => Duration::ZERO,
                 _ => driver
@@ -70,10 +73,7 @@ impl RunArgs {
         Ok(Some(settings))
     }
 
-    fn refuse_what_only_groups_need(
-        &self,
-        driver: &GroupConfig,
-    ) -> Result<Option<GroupSettings>, PlanError> {
+    fn refuse_what_only_groups_need(&self) -> Result<Option<GroupSettings>, PlanError> {
         let without_groups =
             "where consumers are in no group; --group-assignment puts them into one";
         let flags = [
@@ -85,7 +85,6 @@ impl RunArgs {
                 flag,
                 reason: without_groups,
             }),
-            None if driver.auto_commit == Some(true) => Err(PlanError::AutoCommitWithoutGroup),
             None => Ok(None),
         }
     }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use super::check::{ZIPF_EXPONENT_MAX, within};
+use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX, within};
+use super::client_defaults::ClientDefaults;
 use super::{KeyPlan, LoadPlan, PlanError, ReplayPlan};
 use crate::bootstrap;
 use crate::cli::{AcksArg, RunArgs};
@@ -13,6 +14,7 @@ use crate::keys::{KEY_COUNT_DEFAULT, KEY_COUNT_MAX, KeyDistributor, ZIPF_EXPONEN
 use crate::offer::Offer;
 use crate::payload::Payload;
 use crate::producer::frame::Acks;
+use crate::producer::retry::{Retries, RetryPolicy};
 use crate::quantity::Bytes;
 use crate::replay_from::ReplayFrom;
 use crate::workload::{self, Backlog, Workload};
@@ -20,13 +22,11 @@ use crate::workload::{self, Backlog, Workload};
 const DURATION_DEFAULT: Duration = Duration::from_secs(20);
 const WARMUP_DEFAULT: Duration = Duration::from_secs(2);
 const BATCH_BYTES_DEFAULT: u64 = 131_072;
-const REQUEST_BYTES_DEFAULT: u64 = 1_000_000;
 const LINGER_DEFAULT: Duration = Duration::from_millis(5);
 const IN_FLIGHT_DEFAULT: usize = 5;
-const FETCH_BYTES_DEFAULT: u64 = 16 * 1024 * 1024;
-/// How long a consumer's fetch may wait at the log's end.
-const FETCH_WAIT_MS_DEFAULT: u64 = 100;
 
+/// The largest that a Produce request can carry.
+const REQUEST_TIMEOUT_MS_MAX: u64 = i32::MAX as u64;
 const BATCH_BYTES_MAX: u64 = 100 * 1024 * 1024;
 const MESSAGE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const FETCH_BYTES_MAX: u64 = 256 * 1024 * 1024;
@@ -47,7 +47,24 @@ impl RunArgs {
         Ok(plan)
     }
 
+    pub(super) fn client_defaults(&self) -> ClientDefaults {
+        match self.driver {
+            Some(_) => ClientDefaults::JAVA,
+            None => ClientDefaults::OWN,
+        }
+    }
+
+    fn request_timeout(&self, of_driver: Option<Duration>) -> Result<Option<Duration>, PlanError> {
+        let name = "request.timeout.ms";
+        match of_driver.map(|timeout| timeout.as_millis() as u64) {
+            None => Ok(self.client_defaults().request_timeout),
+            Some(0) => Err(PlanError::Zero { name }),
+            Some(timeout_ms) => within(name, timeout_ms, REQUEST_TIMEOUT_MS_MAX).map(|_| of_driver),
+        }
+    }
+
     fn merge(&self, load: Workload, driver: Driver) -> Result<LoadPlan, PlanError> {
+        let defaults = self.client_defaults();
         let bytes = |flag: Option<Bytes>| flag.map(|size| size.0);
         let warmup = self.warmup.or(load.warmup).unwrap_or(WARMUP_DEFAULT);
         let duration = self
@@ -60,16 +77,34 @@ impl RunArgs {
         }
         let batch_bytes = bytes(self.batch_bytes)
             .or(driver.producer.batch_bytes)
+            .or(defaults.batch_bytes)
             .or(load.batch_bytes)
             .unwrap_or(BATCH_BYTES_DEFAULT);
         let request_bytes = bytes(self.request_bytes)
             .or(driver.producer.request_bytes)
-            .unwrap_or(REQUEST_BYTES_DEFAULT);
+            .unwrap_or(defaults.request_bytes);
         let in_flight_max = match (self.in_flight, driver.producer.in_flight_max) {
             (Some(flag), _) => flag,
             (None, Some(driver)) => driver as usize,
             (None, None) => IN_FLIGHT_DEFAULT,
         };
+        let acks = match self.acks {
+            Some(AcksArg::None) => Acks::None,
+            Some(AcksArg::Leader) => Acks::Leader,
+            Some(AcksArg::All) => Acks::All,
+            None => driver.producer.acks.unwrap_or(defaults.acks),
+        };
+        let retry = RetryPolicy {
+            retries: match driver.producer.retries {
+                Some(0) => Retries::Never,
+                _ => defaults.retries,
+            },
+            request_timeout: self.request_timeout(driver.producer.request_timeout)?,
+        };
+        // As in the Java client, a conflicting property turns the default off and is an error only if idempotence was asked for.
+        let allows_idempotence = acks == Acks::All
+            && in_flight_max <= IDEMPOTENT_IN_FLIGHT_MAX
+            && retry.retries != Retries::Never;
         let mut topic_settings = driver.topic_config;
         topic_settings.extend(self.topic_settings.iter().cloned());
         // Where nothing is produced, nothing is to be followed.
@@ -83,6 +118,7 @@ impl RunArgs {
                 .driver
                 .as_ref()
                 .map(|path| driver.name.unwrap_or_else(|| path.display().to_string())),
+            not_applied: driver.not_applied.into_iter().collect(),
             bootstrap: bootstrap::with_ports(
                 &self
                     .bootstrap
@@ -119,12 +155,7 @@ impl RunArgs {
                 _ => self.backlog_plan(load.backlog)?,
             },
             replay: self.replay_plan()?,
-            acks: match self.acks {
-                Some(AcksArg::None) => Acks::None,
-                Some(AcksArg::Leader) => Acks::Leader,
-                Some(AcksArg::All) => Acks::All,
-                None => driver.producer.acks.unwrap_or(Acks::Leader),
-            },
+            acks,
             linger: self
                 .linger_ms
                 .map(Duration::from_millis)
@@ -134,7 +165,8 @@ impl RunArgs {
             idempotence: self
                 .idempotence
                 .or(driver.producer.idempotence)
-                .unwrap_or(false),
+                .unwrap_or(defaults.idempotence && allows_idempotence),
+            retry,
             compression: self
                 .compression
                 .or(driver.producer.compression)
@@ -259,21 +291,24 @@ impl RunArgs {
     }
 
     fn fetch_limits(&self, driver: &ConsumerConfig) -> Result<FetchLimits, PlanError> {
+        let defaults = self.client_defaults();
         let flag = self.fetch_bytes.map(|size| size.0);
         let fetch_bytes = flag
             .or(driver.fetch_bytes_max)
-            .unwrap_or(FETCH_BYTES_DEFAULT);
+            .unwrap_or(defaults.fetch_bytes);
         let partition_bytes = flag
             .or(driver.partition_fetch_bytes_max)
+            .or(defaults.partition_fetch_bytes)
             .unwrap_or(fetch_bytes);
         let bytes_min = driver.fetch_bytes_min.unwrap_or(1);
-        let wait_ms = driver.fetch_wait_ms_max.unwrap_or(FETCH_WAIT_MS_DEFAULT);
+        let wait_ms = driver.fetch_wait_ms_max.unwrap_or(defaults.fetch_wait_ms);
         Ok(FetchLimits {
             response_bytes_max: within("fetch size", fetch_bytes, FETCH_BYTES_MAX)? as i32,
             partition_bytes_max: within("partition fetch size", partition_bytes, FETCH_BYTES_MAX)?
                 as i32,
             response_bytes_min: within("least fetch size", bytes_min, FETCH_BYTES_MAX)? as i32,
             wait_ms_max: within("fetch wait", wait_ms, FETCH_WAIT_MS_MAX)? as i32,
+            request_timeout: self.request_timeout(driver.request_timeout)?,
         })
     }
 }

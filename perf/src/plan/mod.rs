@@ -3,6 +3,7 @@
 //! Owns: the precedence and the limits. Must never know: how the load is put on a broker.
 
 mod check;
+mod client_defaults;
 mod error;
 mod groups;
 mod merge;
@@ -20,10 +21,12 @@ use serde::{Deserialize, Serialize};
 use crate::client::fetch::FetchLimits;
 use crate::compression::Compression;
 use crate::consumer::group::GroupSettings;
+use crate::driver::RETRIES_UNLIMITED;
 use crate::keys::KeyDistributor;
 use crate::offer::Offer;
 use crate::payload::Payload;
 use crate::producer::frame::Acks;
+use crate::producer::retry::{Retries, RetryPolicy};
 use crate::replay_from::ReplayFrom;
 use crate::workload::Backlog;
 
@@ -49,6 +52,8 @@ pub struct LoadPlan {
     pub workload: String,
     /// None where no driver file was given.
     pub driver: Option<String>,
+    /// Properties of the driver file that the load does not apply.
+    pub not_applied: Vec<String>,
     pub bootstrap: String,
     pub replication: u16,
     pub topic_settings: Vec<(String, String)>,
@@ -75,6 +80,7 @@ pub struct LoadPlan {
     pub linger: Duration,
     pub in_flight_max: usize,
     pub idempotence: bool,
+    pub retry: RetryPolicy,
     pub compression: Compression,
     /// None: this process puts the load on.
     pub workers: Vec<String>,
@@ -89,7 +95,7 @@ impl LoadPlan {
 
     /// The producers' settings under Kafka's names.
     pub fn producer_config(&self) -> BTreeMap<String, String> {
-        named([
+        let mut settings = named([
             ("acks", self.acks.on_wire().to_string()),
             ("batch.size", self.batch_bytes_max.to_string()),
             ("max.request.size", self.request_bytes_max.to_string()),
@@ -100,7 +106,20 @@ impl LoadPlan {
             ),
             ("enable.idempotence", self.idempotence.to_string()),
             ("compression.type", self.compression.name().to_owned()),
-        ])
+        ]);
+        // Only a driver file sets these.
+        if let Some(timeout) = self.retry.request_timeout {
+            let retries = if self.retry.retries == Retries::Never {
+                0
+            } else {
+                RETRIES_UNLIMITED
+            };
+            settings.extend(named([
+                ("request.timeout.ms", timeout.as_millis().to_string()),
+                ("retries", retries.to_string()),
+            ]));
+        }
+        settings
     }
 
     /// The consumers' settings under Kafka's names.
@@ -115,6 +134,12 @@ impl LoadPlan {
             ("fetch.min.bytes", fetch.response_bytes_min.to_string()),
             ("fetch.max.wait.ms", fetch.wait_ms_max.to_string()),
         ]);
+        if let Some(timeout) = fetch.request_timeout {
+            settings.extend(named([(
+                "request.timeout.ms",
+                timeout.as_millis().to_string(),
+            )]));
+        }
         if let Some(group) = &self.groups {
             settings.extend(groups::consumer_config(group));
         }

@@ -125,7 +125,81 @@ fn the_driver_overrides_the_defaults_and_a_flag_the_driver() {
         merged.topic_settings,
         [("min.insync.replicas".to_owned(), "2".to_owned())]
     );
-    assert_eq!((merged.in_flight_max, merged.idempotence), (5, false));
+    assert_eq!((merged.in_flight_max, merged.idempotence), (5, true));
+}
+
+fn plan_of_driver(text: &str, arguments: &[&str]) -> Result<LoadPlan, PlanError> {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, text).unwrap();
+    plan(&[&["--driver", file.path().to_str().unwrap()], arguments].concat())
+}
+
+fn listed(config: BTreeMap<String, String>) -> String {
+    let pairs: Vec<_> = config
+        .iter()
+        .map(|(name, value)| format!("{name}={value}"))
+        .collect();
+    pairs.join(" ")
+}
+
+#[test]
+fn what_a_driver_leaves_unset_is_the_default_of_the_java_client() {
+    let plan = plan_of_driver("name: empty", &["--group-assignment", "range"]).unwrap();
+    assert_eq!(
+        listed(plan.producer_config()),
+        "acks=-1 batch.size=16384 compression.type=none enable.idempotence=true linger.ms=5 \
+         max.in.flight.requests.per.connection=5 max.request.size=1048576 request.timeout.ms=30000 retries=2147483647"
+    );
+    assert_eq!(
+        listed(plan.consumer_config()),
+        "auto.commit.interval.ms=5000 enable.auto.commit=true fetch.max.bytes=52428800 fetch.max.wait.ms=500 fetch.min.bytes=1 \
+         heartbeat.interval.ms=3000 max.partition.fetch.bytes=1048576 max.poll.interval.ms=300000 \
+         partition.assignment.strategy=range request.timeout.ms=30000 session.timeout.ms=45000"
+    );
+}
+
+#[test]
+fn without_a_driver_the_clients_keep_the_defaults_of_published_results() {
+    let plan = plan_of_file(&["--acks", "all", "--group-assignment", "none"]).unwrap();
+    assert_eq!(
+        listed(plan.producer_config()),
+        "acks=-1 batch.size=131072 compression.type=none enable.idempotence=false linger.ms=5 \
+         max.in.flight.requests.per.connection=5 max.request.size=1000000"
+    );
+    assert_eq!(
+        listed(plan.consumer_config()),
+        "fetch.max.bytes=16777216 fetch.max.wait.ms=100 fetch.min.bytes=1 max.partition.fetch.bytes=16777216"
+    );
+    assert_eq!(plan_of_file(&[]).unwrap().acks, Acks::Leader);
+}
+
+#[test]
+fn a_conflicting_property_turns_idempotence_off_unless_it_was_asked_for() {
+    for property in [
+        "acks=1",
+        "acks=0",
+        "retries=0",
+        "max.in.flight.requests.per.connection=6",
+    ] {
+        let text = format!("producerConfig: {property}");
+        assert!(
+            !plan_of_driver(&text, &[]).unwrap().idempotence,
+            "{property}"
+        );
+        assert!(
+            plan_of_driver(&text, &["--idempotence"]).is_err(),
+            "{property}"
+        );
+    }
+}
+
+#[test]
+fn a_driver_that_commits_automatically_puts_consumers_into_groups() {
+    let plan = plan_of_driver(
+        "consumerConfig: enable.auto.commit=true",
+        &["--consumers", "1"],
+    );
+    assert!(plan.unwrap().groups.is_some());
 }
 
 #[test]

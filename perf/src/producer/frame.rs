@@ -3,6 +3,7 @@
 
 use std::io::{self, IoSlice, Write};
 use std::ops::Range;
+use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 
@@ -15,9 +16,6 @@ use crate::client::wire::{Cursor, Truncated};
 /// The versions whose layout is written and read here: before compact encodings.
 pub const PRODUCE_VERSION_MIN: i16 = 3;
 pub const PRODUCE_VERSION_MAX: i16 = 8;
-
-/// How long the broker may take to have the records on all replicas.
-const PRODUCE_TIMEOUT_MS: i32 = 30_000;
 
 /// One request's partitions at most: two slices each must fit one `writev`.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 500;
@@ -59,7 +57,14 @@ pub struct ProduceFrame {
 }
 
 impl ProduceFrame {
-    pub fn new(version: i16, acks: Acks, topic: &str, slots: Vec<Vec<u8>>) -> Self {
+    /// `timeout` is how long the broker may take to replicate the records.
+    pub fn new(
+        version: i16,
+        acks: Acks,
+        timeout: Duration,
+        topic: &str,
+        slots: Vec<Vec<u8>>,
+    ) -> Self {
         let mut heads = vec![0; 4];
         heads.extend((ApiKey::Produce as i16).to_be_bytes());
         heads.extend(version.to_be_bytes());
@@ -67,7 +72,11 @@ impl ProduceFrame {
         put_short_string(&mut heads, CLIENT_ID);
         heads.extend((-1i16).to_be_bytes()); // no transaction
         heads.extend(acks.on_wire().to_be_bytes());
-        heads.extend(PRODUCE_TIMEOUT_MS.to_be_bytes());
+        heads.extend(
+            i32::try_from(timeout.as_millis())
+                .unwrap_or(i32::MAX)
+                .to_be_bytes(),
+        );
         heads.extend(1i32.to_be_bytes());
         put_short_string(&mut heads, topic);
         let partition_count_at = heads.len();
@@ -246,7 +255,13 @@ mod tests {
     #[test]
     fn another_decoder_reads_the_request_in_every_version_also_when_it_was_written_in_pieces() {
         for version in PRODUCE_VERSION_MIN..=PRODUCE_VERSION_MAX {
-            let mut frame = ProduceFrame::new(version, Acks::All, "topic", vec![vec![0; 8]; 2]);
+            let mut frame = ProduceFrame::new(
+                version,
+                Acks::All,
+                Duration::from_secs(30),
+                "topic",
+                vec![vec![0; 8]; 2],
+            );
             for correlation_id in [5, 6] {
                 frame.clear();
                 for (partition, batch) in [(3, &b"third"[..]), (1, b"first")] {

@@ -18,6 +18,7 @@ const RECEIVE_BYTES: usize = 64 * 1024;
 /// A request that waits for its answer.
 pub struct InFlight {
     correlation_id: i32,
+    started_ns: u64,
     pub spans: Vec<BatchSpan>,
 }
 
@@ -94,11 +95,18 @@ impl Link {
         self.in_flight.len() + usize::from(self.writing.is_some())
     }
 
+    /// When the oldest unanswered request was started.
+    pub fn waiting_since_ns(&self) -> Option<u64> {
+        let oldest = self.in_flight.front().or(self.writing.as_ref());
+        oldest.map(|request| request.started_ns)
+    }
+
     /// Makes the next request of these batches, at most `batches_per_request_max`; `encode` writes one into its slot
     /// and returns its size. Only when the last request has been written whole. Returns the request's size.
     pub fn start(
         &mut self,
         spans: Vec<BatchSpan>,
+        now_ns: u64,
         mut encode: impl FnMut(&mut Vec<u8>, &BatchSpan) -> usize,
     ) -> usize {
         assert!(
@@ -115,6 +123,7 @@ impl Link {
         self.frame.seal(correlation_id);
         self.writing = Some(InFlight {
             correlation_id,
+            started_ns: now_ns,
             spans,
         });
         self.frame.total_bytes()

@@ -16,6 +16,7 @@ mod outcome;
 mod path;
 mod plan;
 mod record_sums;
+pub mod retry;
 mod routes;
 pub mod span;
 #[cfg(test)]
@@ -38,6 +39,7 @@ use self::frame::{
 use self::link::Link;
 use self::outcome::Outcomes;
 use self::path::Path;
+use self::retry::REQUEST_TIMEOUT_DEFAULT;
 use self::routes::Routes;
 use self::span::BatchSpan;
 use crate::client::cluster::Topic;
@@ -141,7 +143,18 @@ impl Producer {
                     .clamp(1, PARTITIONS_PER_REQUEST_MAX)
                     .min(self.plan.topic.leaders.len());
                 let slots = (0..slot_count).map(|_| self.encoder.slot()).collect();
-                ProduceFrame::new(version, self.plan.acks, &self.plan.topic.name, slots)
+                let timeout = self
+                    .plan
+                    .retry
+                    .request_timeout
+                    .unwrap_or(REQUEST_TIMEOUT_DEFAULT);
+                ProduceFrame::new(
+                    version,
+                    self.plan.acks,
+                    timeout,
+                    &self.plan.topic.name,
+                    slots,
+                )
             },
         )
         .map(Box::new)
@@ -162,6 +175,7 @@ impl Producer {
         loop {
             self.heed_end();
             let now_ns = self.clock.now_ns();
+            self.expire_requests(now_ns);
             self.follow_leaders(now_ns);
             self.reconnect(now_ns);
             let next = if self.outcomes.has_resends() {
@@ -229,7 +243,7 @@ impl Producer {
             unreachable!("a ready path is up")
         };
         let (schedule, encoder, clock) = (&self.plan.schedule, &mut self.encoder, &self.clock);
-        let wire_bytes = link.start(spans, |slot, span| {
+        let wire_bytes = link.start(spans, clock.now_ns(), |slot, span| {
             encoder.encode(slot, span, schedule, clock)
         });
         Live::add(&self.live.wire_bytes, wire_bytes as u64);
@@ -260,6 +274,21 @@ impl Producer {
             }
         }
         Next::At(now_ns + RESEND_DELAY_NS)
+    }
+
+    /// Closes each connection whose oldest request has waited for `request.timeout.ms`, as Kafka's Java client does.
+    fn expire_requests(&mut self, now_ns: u64) {
+        let Some(timeout) = self.plan.retry.request_timeout else {
+            return;
+        };
+        for broker in 0..self.paths.len() {
+            if let Path::Up { link, .. } = &self.paths[broker]
+                && let Some(since_ns) = link.waiting_since_ns()
+                && now_ns.saturating_sub(since_ns) > timeout.as_nanos() as u64
+            {
+                self.broke(broker, "no answer within request.timeout.ms");
+            }
+        }
     }
 
     /// Asks who leads, if a leader is away or silent, or has refused something.

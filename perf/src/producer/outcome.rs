@@ -7,6 +7,7 @@ use super::frame::ack_of;
 use super::latencies::Latencies;
 use super::ledger::Ledger;
 use super::link::Answer;
+use super::retry::Retries;
 use super::span::BatchSpan;
 use super::{ProducerPlan, ProducerResult, RESEND_DELAY_NS};
 use crate::client::error::ErrorCode;
@@ -20,8 +21,8 @@ pub struct Outcomes {
     clock: Clock,
     schedule: Schedule,
     message_bytes: u64,
-    /// Only an idempotent producer may send again without knowing what became of the first try.
-    may_resend: bool,
+    is_idempotent: bool,
+    retries: Retries,
     pub ledger: Ledger,
     latencies: Latencies,
     errors: BTreeMap<String, u64>,
@@ -34,11 +35,17 @@ pub struct Outcomes {
 
 impl Outcomes {
     pub fn new(plan: &ProducerPlan, clock: Clock) -> Self {
+        let is_idempotent = plan.identity != ProducerIdentity::NONE;
         Self {
             clock,
             schedule: plan.schedule,
             message_bytes: plan.message_bytes as u64,
-            may_resend: plan.identity != ProducerIdentity::NONE,
+            is_idempotent,
+            retries: if is_idempotent {
+                Retries::Retriable
+            } else {
+                plan.retry.retries
+            },
             ledger: Ledger::new(plan.number, plan.topic.leaders.len()),
             latencies: Latencies::new(plan.window),
             errors: BTreeMap::new(),
@@ -69,11 +76,11 @@ impl Outcomes {
                 None => self.failed(&span, Failure::NoAnswerForPartition, None, live),
                 Some(ack) if ack.error.is_ok() => self.acked(&span, ack.base_offset, now_ns, live),
                 Some(ack)
-                    if ack.error == ErrorCode::DUPLICATE_SEQUENCE_NUMBER && self.may_resend =>
+                    if ack.error == ErrorCode::DUPLICATE_SEQUENCE_NUMBER && self.is_idempotent =>
                 {
                     self.acked(&span, None, now_ns, live)
                 }
-                Some(ack) if ack.error.is_retriable() && self.may_resend => {
+                Some(ack) if self.retries.covers(Failure::Code(ack.error)) => {
                     self.resend_later(span, Failure::Code(ack.error), now_ns, live)
                 }
                 Some(ack) => {
@@ -115,7 +122,7 @@ impl Outcomes {
     /// The connection broke before these were answered.
     pub fn unanswered(&mut self, spans: Vec<BatchSpan>, reason: &str, now_ns: u64, live: &Live) {
         for span in spans {
-            match self.may_resend {
+            match self.retries.covers(Failure::ConnectionLost) {
                 true => self.resend_later(span, Failure::ConnectionLost, now_ns, live),
                 false => self.failed(&span, Failure::ConnectionLost, Some(reason), live),
             }
@@ -207,6 +214,13 @@ impl Outcomes {
             }
             !take
         });
+        // Without idempotence the first attempt may be in the log too, even after NOT_LEADER_OR_FOLLOWER. New sequences keep the two
+        // apart: the audit counts the first as present without an ack, and still finds what the broker itself duplicates or reorders.
+        if !self.is_idempotent {
+            for span in &mut taken {
+                span.first_sequence = self.ledger.send(span.partition, span.record_count);
+            }
+        }
         taken
     }
 

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::batch::ProducerIdentity;
 use super::frame::Acks;
 use super::ledger::Ledger;
+use super::retry::RetryPolicy;
 use crate::client::cluster::Topic;
 use crate::compression::Compression;
 use crate::histogram::LatencyHistogram;
@@ -50,6 +51,7 @@ pub struct ProducerPlan {
     /// Until when unanswered requests are waited for.
     pub drain_until_ns: u64,
     pub acks: Acks,
+    pub retry: RetryPolicy,
     pub linger: Duration,
     /// Requests under way to one broker.
     pub in_flight_max: usize,

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::batch::ProducerIdentity;
 use super::frame::Acks;
+use super::retry::Retries;
 use super::{Producer, ProducerPlan, ProducerResult, Window};
 use crate::audit::{AuditFindings, PartitionAudit};
 use crate::client::batches::whole_batches;
@@ -56,6 +57,7 @@ fn produce_with(
         },
         drain_until_ns: end_ns + 20_000_000_000,
         acks: Acks::All,
+        retry: Default::default(),
         linger: Duration::from_millis(10),
         in_flight_max: 1,
         message_bytes: 100,
@@ -241,6 +243,43 @@ fn an_idempotent_producer_sends_again_in_order_what_a_broker_could_not_take() {
         result.resent.keys().collect::<Vec<_>>(),
         ["CONNECTION_LOST", "NOT_LEADER_OR_FOLLOWER"]
     );
+}
+
+#[test]
+fn without_idempotence_a_leader_change_fails_no_record_unless_retries_are_off() {
+    for (retries, fails) in [(Retries::LeaderChanges, false), (Retries::Never, true)] {
+        let broker = FakeBroker::start(|number| match number {
+            1 => Reaction::Refuse(6),
+            _ => Reaction::Append,
+        });
+        let result = produce(&broker, |plan| {
+            plan.retry.retries = retries;
+            plan.in_flight_max = 5;
+        });
+        let findings = audit(&broker, &result);
+        assert!(findings.anomalies.is_empty(), "{findings:?}");
+        assert_eq!(findings.records_acked < RECORDS, fails);
+        assert_eq!(result.errors.contains_key("NOT_LEADER_OR_FOLLOWER"), fails);
+    }
+}
+
+#[test]
+fn a_request_that_times_out_is_sent_again_and_its_first_attempt_is_no_anomaly() {
+    let broker = FakeBroker::start(|number| match number {
+        1 => Reaction::AppendAfter(Duration::from_secs(1)),
+        _ => Reaction::Append,
+    });
+    let result = produce(&broker, |plan| {
+        plan.retry.retries = Retries::Retriable;
+        plan.retry.request_timeout = Some(Duration::from_millis(300));
+    });
+    let findings = audit(&broker, &result);
+    assert!(
+        findings.anomalies.is_empty() && result.errors.is_empty(),
+        "{findings:?}"
+    );
+    assert_eq!(findings.records_acked, RECORDS);
+    assert!(findings.records_unacked_but_present > 0);
 }
 
 #[test]

@@ -72,7 +72,7 @@ pub struct NoReport {
 
 /// The text of the report that `write_directory` left.
 pub fn read_text(directory: &Path) -> Result<String, NoReport> {
-    fs::read_to_string(directory.join(TEXT_FILE)).map_err(|source| NoReport {
+    crate::text_file::read(&directory.join(TEXT_FILE)).map_err(|source| NoReport {
         directory: directory.to_owned(),
         source,
     })

@@ -176,6 +176,8 @@ pub struct StepReport {
     /// Records that failed, by Kafka's name of the error or what else happened, warm-up included.
     pub errors: BTreeMap<String, u64>,
     pub consumer_errors: BTreeMap<String, u64>,
+    /// Requests that consumers repeated while a leader or coordinator moved.
+    pub consumer_retries: BTreeMap<String, u64>,
     /// Records that were sent again, by the reason.
     pub resent: BTreeMap<String, u64>,
     /// Records of the window that never got their turn: the broker did not keep up.

@@ -160,6 +160,7 @@ fn step(rate: Rate, latency: &LatencyHistogram) -> StepReport {
         },
         errors: BTreeMap::new(),
         consumer_errors: BTreeMap::new(),
+        consumer_retries: BTreeMap::new(),
         resent: BTreeMap::new(),
         unsent_records: 0,
         replay_mb_per_s: None,

@@ -1,7 +1,6 @@
 //! A report, read back.
 
 use std::fmt;
-use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -67,11 +66,11 @@ impl StoredReport {
             true => path.join("report.json"),
             false => path.to_owned(),
         };
-        let text = match fs::read(&path) {
+        let text = match crate::text_file::read(&path) {
             Ok(text) => text,
             Err(source) => return Err(StoredError::Io { path, source }),
         };
-        let value: Value = match serde_json::from_slice(&text) {
+        let value: Value = match serde_json::from_str(&text) {
             Ok(value) => value,
             Err(source) => return Err(StoredError::Json { path, source }),
         };

@@ -298,6 +298,12 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
             "ERROR at {rate}: a consumer failed {count} times: {error}"
         )?;
     }
+    for (reason, count) in &step.consumer_retries {
+        writeln!(
+            out,
+            "At {rate}: consumers retried {count} requests: {reason}"
+        )?;
+    }
     for (reason, records) in &step.resent {
         writeln!(
             out,

@@ -142,6 +142,12 @@ fn run(
     let started_unix_ms = unix_ms_now();
     let clock = Clock::start();
     let mut progress = Progress::new();
+    if !plan.not_applied.is_empty() {
+        let names = plan.not_applied.join(", ");
+        progress.note(&format!(
+            "warning: corelog-perf does not apply these settings of the driver file: {names}"
+        ));
+    }
     progress.phase("connecting", None);
     let crews = Crews::open(&plan.workers, clock)?;
     let cluster = Cluster::connect(&plan.bootstrap)?;

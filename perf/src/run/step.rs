@@ -14,7 +14,7 @@ use crate::client::error::ClientError;
 use crate::consumer::{ReadPlan, plans};
 use crate::crew::{LoadOrder, LoadYield, ProducerOrder};
 use crate::histogram::LatencyHistogram;
-use crate::outage::outages;
+use crate::outage::{in_all, outages};
 use crate::producer::Window;
 use crate::producer::batch::ProducerIdentity;
 use crate::producer::ledger::Ledger;
@@ -176,6 +176,7 @@ impl Run<'_> {
             window,
             drain_until_ns: window.end_ns + DRAIN.as_nanos() as u64,
             acks: self.plan.acks,
+            retry: self.plan.retry,
             linger: self.plan.linger,
             in_flight_max: self.plan.in_flight_max,
             message_bytes: self.plan.message_bytes,
@@ -335,6 +336,7 @@ impl Run<'_> {
             generator: advised(with_workers(generator, &workers), &cpu.machine),
             errors,
             consumer_errors,
+            consumer_retries: in_all(&course.timeline.seconds).consumer_retries,
             resent,
             unsent_records,
             replay_mb_per_s: self

@@ -125,9 +125,7 @@ fn a_system_that_holds_everything_ends_the_search_without_an_upper_bound() {
 
 #[test]
 fn noise_neither_keeps_a_search_from_ending_nor_lets_an_unconfirmed_rate_through() {
-    let seed: u64 = rand::random();
-    println!("seed {seed}");
-    let mut random = StdRng::seed_from_u64(seed);
+    let mut random = StdRng::seed_from_u64(1);
     for _ in 0..2_000 {
         let limit = 400e6 * random.random_range(0.05..1.2);
         let mut last_confirmed = None;

@@ -1,7 +1,6 @@
 //! A load that is run several times: the flags of `corelog-perf run`, under a name. A set of them is a YAML file.
 
 use std::collections::BTreeSet;
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
@@ -180,7 +179,7 @@ struct SetCase {
 /// The cases of a file in its order, those that `wanted` names, or all where it names none; each with `more` flags, which go
 /// before the case's own of the same name.
 pub fn read_set(path: &Path, wanted: &[String], more: &[String]) -> Result<Vec<Case>, SeriesError> {
-    let text = fs::read_to_string(path).map_err(|source| SeriesError::Read {
+    let text = crate::text_file::read(path).map_err(|source| SeriesError::Read {
         path: path.to_owned(),
         source,
     })?;
@@ -240,7 +239,7 @@ mod tests {
     fn set(text: &str, wanted: &[&str], more: &[&str]) -> Result<Vec<Case>, SeriesError> {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("set.yaml");
-        fs::write(&path, text).expect("it is written");
+        std::fs::write(&path, text).expect("it is written");
         let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect::<Vec<_>>();
         read_set(&path, &owned(wanted), &owned(more))
     }

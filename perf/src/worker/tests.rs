@@ -64,6 +64,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
         },
         drain_until_ns: 20 * END_NS,
         acks: Acks::All,
+        retry: Default::default(),
         linger: Duration::from_millis(10),
         in_flight_max: 1,
         message_bytes: 100,

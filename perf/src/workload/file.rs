@@ -27,6 +27,8 @@ const KEYS: &[&str] = &[
     "backlogDrainRatio",
     "warmupDurationMinutes",
     "testDurationMinutes",
+    // How often Redpanda's fork samples its results. The timeline has one entry per second.
+    "sampleRateMillis",
 ];
 
 /// Where a file says nothing about the warm-up, as in the OpenMessaging Benchmark.

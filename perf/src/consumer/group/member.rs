@@ -9,9 +9,11 @@ use std::time::{Duration, Instant};
 use super::attendance::{Attendance, Commits, End, refusal};
 use super::desk::Desk;
 use super::{Handed, MemberPlan, Seen, Shared};
+use crate::client::cluster::BrokerAddress;
 use crate::client::coordinator::{Coordinator, Joined, Membership, Share};
 use crate::client::error::{ClientError, ErrorCode};
 use crate::consumer::reader::{Position, ReadPlan};
+use crate::consumer::retries::RetryStreak;
 use crate::consumer::tail::{Following, TailResult, tail};
 use crate::histogram::LatencyHistogram;
 
@@ -51,6 +53,7 @@ pub struct Member {
     /// How often it has been away.
     absences: u32,
     read: TailResult,
+    streak: RetryStreak,
     generations: BTreeSet<i32>,
     pause: LatencyHistogram,
     partitions: usize,
@@ -74,6 +77,7 @@ impl Member {
             paused_at: None,
             absences: 0,
             read: TailResult::new(),
+            streak: RetryStreak::default(),
             generations: BTreeSet::new(),
             pause: LatencyHistogram::new(),
             partitions: 0,
@@ -100,7 +104,8 @@ impl Member {
             }
             let comes_back = code.is_some_and(|code| code.is_retriable() || is_exclusion(code));
             if self.following.begun.get().is_some() {
-                self.read.fail(&error, &self.following.live);
+                self.read
+                    .back_off(&error, &mut self.streak, &self.following.live);
             } else if comes_back {
                 // A coordinator that has just been made one: what nobody measures is no failure.
                 sleep(RETRY_DELAY);
@@ -128,11 +133,24 @@ impl Member {
         self.shared.done.load(Relaxed)
     }
 
+    /// Asks the other brokers if the bootstrap broker is down.
+    fn open_coordinator(&self) -> Result<Coordinator, ClientError> {
+        let plan = &self.plan;
+        let open =
+            |broker: &BrokerAddress| Coordinator::open(&broker.0, &plan.group, plan.timeouts());
+        open(&plan.bootstrap).or_else(|error| {
+            let mut others = plan
+                .topic
+                .brokers
+                .iter()
+                .filter(|broker| **broker != plan.bootstrap);
+            others.find_map(|broker| open(broker).ok()).ok_or(error)
+        })
+    }
+
     /// As long as one connection to the coordinator lasts; Ok when everybody leaves.
     fn belong(&mut self) -> Result<(), ClientError> {
-        let timeouts = self.plan.timeouts();
-        let mut coordinator =
-            Coordinator::open(&self.plan.bootstrap.0, &self.plan.group, timeouts)?;
+        let mut coordinator = self.open_coordinator()?;
         while !self.is_done() {
             let (membership, share) = self.enter(&mut coordinator)?;
             let end = self.take_part(&mut coordinator, &membership, share);
@@ -176,6 +194,7 @@ impl Member {
         share: Share,
     ) -> Result<End, ClientError> {
         let plans = self.positions(coordinator, &share)?;
+        self.streak.end();
         let paused_at = self.paused_at.take();
         if self.following.begun.get().is_some() {
             self.generations.insert(membership.generation);
@@ -269,8 +288,7 @@ impl Member {
         if self.id.is_empty() {
             return;
         }
-        let timeouts = self.plan.timeouts();
-        let opened = Coordinator::open(&self.plan.bootstrap.0, &self.plan.group, timeouts);
+        let opened = self.open_coordinator();
         let _left = opened.and_then(|mut coordinator| self.leave(&mut coordinator));
     }
 

@@ -66,6 +66,7 @@ fn members(coordinator: &FakeCoordinator, count: u32, settings: GroupSettings) -
             partition_bytes_max: 1 << 20,
             response_bytes_min: 1,
             wait_ms_max: 5,
+            request_timeout: None,
         },
         settings,
     };

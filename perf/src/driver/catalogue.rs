@@ -1,0 +1,95 @@
+//! The properties of Kafka's Java clients that the load does not read, and what happens to each.
+
+#[derive(Clone, Copy, Debug)]
+pub enum Treatment {
+    /// It cannot change what is measured.
+    NoEffect,
+    /// It tunes a part of the Java client that the load generator lacks. Accepted with a warning.
+    NotApplied,
+    /// Only with these values the load does what the property says.
+    Only(&'static [&'static str]),
+    /// It asks for another load than the generator can make.
+    NotSupported,
+}
+
+use Treatment::{NoEffect, NotApplied, NotSupported, Only};
+
+/// A name that ends in a dot stands for every property that starts with it.
+pub type Catalogue = &'static [(&'static str, Treatment)];
+
+pub const COMMON: Catalogue = &[
+    ("security.protocol", Only(&["PLAINTEXT"])),
+    // Kafka ignores both families under PLAINTEXT.
+    ("sasl.", NoEffect),
+    ("ssl.", NoEffect),
+    ("enable.ssl.certificate.verification", NoEffect),
+    ("client.id", NoEffect),
+    ("client.dns.lookup", NoEffect),
+    ("connections.max.idle.ms", NoEffect),
+    ("default.api.timeout.ms", NoEffect),
+    ("enable.metrics.push", NoEffect),
+    ("metadata.", NoEffect),
+    ("metric.reporters", NoEffect),
+    ("metrics.", NoEffect),
+    ("socket.connection.setup.timeout.ms", NoEffect),
+    ("socket.connection.setup.timeout.max.ms", NoEffect),
+    ("client.rack", NotApplied),
+    ("interceptor.classes", NotApplied),
+    ("receive.buffer.bytes", NotApplied),
+    ("send.buffer.bytes", NotApplied),
+    ("reconnect.backoff.ms", NotApplied),
+    ("reconnect.backoff.max.ms", NotApplied),
+    ("retry.backoff.ms", NotApplied),
+    ("retry.backoff.max.ms", NotApplied),
+];
+
+pub const PRODUCER: Catalogue = &[
+    ("key.serializer", NoEffect),
+    ("value.serializer", NoEffect),
+    ("transaction.timeout.ms", NoEffect),
+    // The schedule never waits, so nothing blocks for buffer space.
+    ("max.block.ms", NoEffect),
+    ("buffer.memory", NotApplied),
+    ("delivery.timeout.ms", NotApplied),
+    ("compression.gzip.level", NotApplied),
+    ("compression.lz4.level", NotApplied),
+    ("compression.zstd.level", NotApplied),
+    ("partitioner.adaptive.partitioning.enable", NotApplied),
+    ("partitioner.availability.timeout.ms", NotApplied),
+    ("partitioner.ignore.keys", Only(&["false"])),
+    (
+        "partitioner.class",
+        Only(&["org.apache.kafka.clients.producer.internals.DefaultPartitioner"]),
+    ),
+    ("transactional.id", NotSupported),
+];
+
+pub const CONSUMER: Catalogue = &[
+    ("key.deserializer", NoEffect),
+    ("value.deserializer", NoEffect),
+    ("allow.auto.create.topics", NoEffect),
+    ("exclude.internal.topics", NoEffect),
+    // The benchmark replaces it with the name of the subscription.
+    ("group.id", NoEffect),
+    // A fetch response is handled whole.
+    ("max.poll.records", NoEffect),
+    // A consumer is there before the first record, so both ends of its log are the same.
+    ("auto.offset.reset", Only(&["earliest", "latest"])),
+    // Without transactions both levels read the same records.
+    (
+        "isolation.level",
+        Only(&["read_uncommitted", "read_committed"]),
+    ),
+    ("group.protocol", Only(&["classic"])),
+    ("check.crcs", NotApplied),
+    // One cluster for both sides, named in commonConfig.
+    ("bootstrap.servers", NotSupported),
+    ("group.instance.id", NotSupported),
+];
+
+pub fn treatment(catalogue: Catalogue, name: &str) -> Option<Treatment> {
+    let covers = |known: &str| known == name || (known.ends_with('.') && name.starts_with(known));
+    let mut all = COMMON.iter().chain(catalogue);
+    all.find(|(known, _)| covers(known))
+        .map(|(_, treatment)| *treatment)
+}

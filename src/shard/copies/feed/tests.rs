@@ -192,20 +192,16 @@ fn without_a_lease_a_silent_follower_sends_clients_away_until_it_reports_again()
 fn without_a_lease_a_leadership_transfer_holds_no_batches() {
     TestShard::run(async |shard| {
         let (partition, feed) = followed(&shard).await;
+        let now = shard.parts.context.clock().monotonic();
+        partition
+            .replica
+            .borrow_mut()
+            .leader_mut()
+            .unwrap()
+            .begin_hand_over(Some(FOLLOWER), now);
+        let held = shard.produce(&partition, 10);
         executor::spawn_local(shard.parts.review.clone().run()).detach();
-        shard
-            .change_partition(&partition, |state| state.successor = Some(FOLLOWER))
-            .await;
-        shard.pass(1).await;
-        assert!(
-            partition
-                .replica
-                .borrow()
-                .leader()
-                .unwrap()
-                .hand_over()
-                .is_some()
-        );
+        assert!(matches!(held.await, Err(PartitionError::NotLeader)));
         let produced = shard.produce(&partition, 10);
         shard.pass(1).await;
         feed.send_live(partition.partition);

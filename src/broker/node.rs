@@ -297,6 +297,11 @@ impl Node {
         tell_of_strays(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
+        let log_dir = LogDir::new(data);
+        log_dir.high_watermarks().load(log_dir.path())?;
+        for partition in &mut recovered.partitions {
+            partition.restore_high_watermark(&log_dir)?;
+        }
         let strays = [strays.found, strays.earlier].concat();
         let doubtful = recovered.doubtful();
         let partitions = by_owner(recovered, shard_count, strays);
@@ -304,7 +309,6 @@ impl Node {
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
-        let log_dir = LogDir::new(data);
         let cache_budget = CacheBudget::new(parts.tail_cache_bytes, threads);
         let mut lanes = Vec::with_capacity(threads);
         let mut all_ended = Vec::with_capacity(threads);

@@ -184,6 +184,8 @@ impl BrokerConfig {
             replication: ReplicationConfig {
                 default_factor: values.optional_number("default.replication.factor")?,
                 offsets_factor: values.optional_number("offsets.topic.replication.factor")?,
+                high_watermark_interval_ms: values
+                    .number("replica.high.watermark.checkpoint.interval.ms")?,
                 lag_time_max_ms: values.number("replica.lag.time.max.ms")?,
                 rebalance_interval_s: values
                     .parsed("auto.leader.rebalance.enable", parse_boolean)?

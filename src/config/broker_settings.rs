@@ -394,6 +394,11 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("How long a partition remembers an idempotent producer, counted from the timestamp of its last batch."),
+    Setting::long("replica.high.watermark.checkpoint.interval.ms", "5000")
+        .high()
+        .at_least(0)
+        .ms()
+        .doc("The time within which a broker stores the high watermarks of its replicated partitions, all in one file."),
     Setting::long("replica.lag.time.max.ms", "30000")
         .high()
         .at_least(1000)

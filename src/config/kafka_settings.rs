@@ -106,7 +106,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          log.flush.start.offset.checkpoint.interval.ms log.initial.task.delay.ms metadata.log.max.snapshot.interval.ms
          metadata.log.segment.bytes metadata.log.segment.min.bytes metadata.log.segment.ms metadata.max.idle.interval.ms
          metadata.max.retention.bytes metadata.max.retention.ms offsets.commit.timeout.ms producer.id.expiration.check.interval.ms
-         replica.high.watermark.checkpoint.interval.ms unclean.leader.election.interval.ms",
+         unclean.leader.election.interval.ms",
     ),
     // Kafka's own versions and formats, and configs that it has removed or uses only with ZooKeeper.
     (

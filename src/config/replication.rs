@@ -7,6 +7,7 @@ const USUAL_FACTOR: usize = 3;
 pub struct ReplicationConfig {
     pub(super) default_factor: Option<i16>,
     pub(super) offsets_factor: Option<i16>,
+    pub high_watermark_interval_ms: u64,
     pub lag_time_max_ms: u64,
     /// `None`: `auto.leader.rebalance.enable` is off.
     pub rebalance_interval_s: Option<u64>,

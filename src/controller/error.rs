@@ -208,7 +208,7 @@ pub enum ElectionError {
     UnknownPartition(TopicPartition),
     #[error("the partition needs no such election")]
     NotNeeded,
-    #[error("the preferred leader is not in sync")]
+    #[error("the preferred leader is not in sync, or its disk is full")]
     PreferredNotInSync,
     #[error("no replica can lead")]
     NoCandidate,

@@ -22,6 +22,8 @@ pub enum Wish {
     RaiseStart(Offset),
     /// Of the leader, which takes no more batches. Its epoch ends even if the successor has dropped out.
     HandOver(NodeId),
+    /// Of the leader: the successor that an election has named has a full disk. The leader and its epoch stay.
+    DeclineSuccessor,
     /// Of any copy while nobody leads.
     Stand(LogEnd),
     /// The same, by `unclean.leader.election.enable`.
@@ -74,6 +76,9 @@ impl Petition {
             }
             Wish::HandOver(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
+            Wish::DeclineSuccessor if leads && before.successor.is_some() => {
+                before.changed(|it| it.successor = None)
+            }
             Wish::Stand(end) if is_vacant => before.changed(|it| {
                 it.candidates.retain(|it| it.node != from);
                 it.candidates.push(Candidate { node: from, end });

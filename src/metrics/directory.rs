@@ -1,6 +1,6 @@
 use super::single_writer::SingleWriterU64;
 
-/// The file system of the log directory, as the one shard that looks at it has seen it last.
+/// The file system of the log directory, as last measured. The values are only ever set, so any shard may write them.
 #[derive(Debug, Default)]
 pub struct DirectoryFigures {
     used_bytes: SingleWriterU64,

@@ -156,7 +156,7 @@ impl ShardMetrics {
         self.figures.deleted_bytes[why.index()].add(bytes);
     }
 
-    /// What the log directory's file system holds. One shard only may say so.
+    /// What the log directory's file system holds. Any shard may say so.
     pub fn record_directory(&self, space: DirectorySpace) {
         self.directory.record(space);
     }

@@ -8,7 +8,7 @@
 //! Batches lie outside the frame's checksum: each has its own. The archived layout is the protocol.
 
 use crate::metadata::LogEnd;
-use crate::model::{LeaderEpoch, Offset, TopicPartition};
+use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 
 /// Items of one message, which then fits into a frame. The others go with the next one.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
@@ -31,6 +31,32 @@ pub struct Report {
     /// Messages that have arrived since the last report, of those that want a receipt.
     pub receipt_count: u32,
     pub items: Vec<(Ticket, FromFollower)>,
+}
+
+/// The follower's disk guard level, unless it is 0, travels as one more item at the end of every report: a `Cancel` for this partition, which no topic
+/// has, with the level as the ticket's number. A leader that does not know the item finds nothing to cancel.
+const GUARD_LEVEL_PARTITION: TopicPartition = TopicPartition {
+    topic: TopicId::ZERO,
+    partition: PartitionIndex(-1),
+};
+
+impl Report {
+    pub fn push_guard_level(&mut self, level: u64) {
+        if level > 0 {
+            let ticket = Ticket {
+                partition: GUARD_LEVEL_PARTITION,
+                leader_epoch: LeaderEpoch::UNKNOWN,
+                number: level,
+            };
+            self.items.push((ticket, FromFollower::Cancel));
+        }
+    }
+
+    pub fn pop_guard_level(&mut self) -> u64 {
+        self.items
+            .pop_if(|(ticket, _)| ticket.partition == GUARD_LEVEL_PARTITION)
+            .map_or(0, |(ticket, _)| ticket.number)
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -108,6 +134,8 @@ mod tests {
     fn the_largest_messages_fit_a_frame() {
         let item_bytes = size_of::<rkyv::Archived<(Ticket, FromFollower)>>()
             .max(size_of::<rkyv::Archived<(Ticket, FromLeader)>>());
-        assert!(ITEMS_PER_MESSAGE_MAX * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES);
+        assert!(
+            (ITEMS_PER_MESSAGE_MAX + 1) * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES
+        );
     }
 }

@@ -10,6 +10,25 @@
 //! Reads, deletions, retention and changes of metadata go on everywhere: they are how space comes back. The metadata log has a
 //! reserve of its own, see `METADATA_RESERVE_BYTES`.
 
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64};
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::io::disk::FileSystemSpace;
+
+/// The file system is measured again once the broker has allocated this fraction of the space left below the next mark. So several
+/// brokers on one disk do not pass a mark together unnoticed.
+const BUDGET_DIVISOR: u64 = 8;
+const BUDGET_BYTES_MIN: u64 = 256 * 1024;
+
+/// How long a change of the room must last before leadership moves because of it. Brokers that share a disk all notice the change within
+/// this time, and preallocated space is released within it.
+const ROOM_SETTLES_IN: Duration = Duration::from_secs(1);
+
+/// How long the disk counts as full for leadership after it refused space that the file system reports as free, as under a quota.
+const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
+
 /// How far below a mark of the disk guard the used share must fall before what was refused is taken again.
 const DISK_GUARD_HYSTERESIS_RATIO: f64 = 0.01;
 
@@ -31,6 +50,14 @@ pub struct DiskMarks {
 
 impl Room {
     pub const ALL: [Self; 3] = [Self::Free, Self::Reserve, Self::Full];
+
+    /// From `room as u64`. An unknown level counts as full.
+    pub fn of_level(level: u64) -> Self {
+        Self::ALL
+            .into_iter()
+            .find(|room| *room as u64 == level)
+            .unwrap_or(Self::Full)
+    }
 
     /// The room at `used_ratio`, where it was `self` before.
     #[must_use]
@@ -67,6 +94,119 @@ impl Room {
             Self::Free => true,
             Self::Reserve => is_own,
             Self::Full => false,
+        }
+    }
+}
+
+/// What the shards of a broker know of their file system. Any shard measures it; the fields need not agree with each other, since the
+/// next measurement replaces them.
+#[derive(Debug)]
+pub struct DiskGuard {
+    /// Indexes of `Room::ALL`.
+    room: AtomicU8,
+    room_before: AtomicU8,
+    settled_at_ns: AtomicU64,
+    refused_until_ns: AtomicU64,
+    headroom_bytes: AtomicU64,
+    /// What may still be allocated before the next measurement.
+    budget_bytes: AtomicI64,
+}
+
+impl Default for DiskGuard {
+    /// Nothing is limited before the first measurement.
+    fn default() -> Self {
+        Self {
+            room: AtomicU8::new(Room::Free as u8),
+            room_before: AtomicU8::new(Room::Free as u8),
+            settled_at_ns: AtomicU64::new(0),
+            refused_until_ns: AtomicU64::new(0),
+            headroom_bytes: AtomicU64::new(u64::MAX),
+            budget_bytes: AtomicI64::new(i64::MAX),
+        }
+    }
+}
+
+impl DiskGuard {
+    /// What may be appended now.
+    pub fn room(&self) -> Room {
+        Room::ALL[usize::from(self.room.load(Relaxed))]
+    }
+
+    /// Returns the room before.
+    pub fn set_room(&self, room: Room, now: Monotonic) -> Room {
+        let before = self.room.swap(room as u8, Relaxed);
+        if before != room as u8 {
+            self.room_before.store(before, Relaxed);
+            self.settled_at_ns
+                .store((now + ROOM_SETTLES_IN).as_ns(), Relaxed);
+        }
+        Room::ALL[usize::from(before)]
+    }
+
+    /// Returns the room before and after.
+    pub fn on_measured(
+        &self,
+        space: FileSystemSpace,
+        marks: DiskMarks,
+        now: Monotonic,
+    ) -> (Room, Room) {
+        let room = self.room().at(space.used_ratio(), marks);
+        let left_below = |mark: f64| {
+            ((space.total_bytes() as f64 * mark) as u64).saturating_sub(space.used_bytes)
+        };
+        let (headroom_bytes, to_next_mark_bytes) = match room {
+            Room::Free => (left_below(marks.high), left_below(marks.high)),
+            Room::Reserve | Room::Full => (0, left_below(marks.reserve)),
+        };
+        let budget_bytes = (to_next_mark_bytes / BUDGET_DIVISOR).max(BUDGET_BYTES_MIN);
+        self.headroom_bytes.store(headroom_bytes, Relaxed);
+        self.budget_bytes.store(budget_bytes as i64, Relaxed);
+        (self.set_room(room, now), room)
+    }
+
+    /// The space left before produce is refused, as last measured.
+    pub fn headroom_bytes(&self) -> u64 {
+        self.headroom_bytes.load(Relaxed)
+    }
+
+    /// Whether `bytes` may be allocated without measuring the file system first.
+    pub fn budget_covers(&self, bytes: u64) -> bool {
+        self.budget_bytes.load(Relaxed) >= bytes as i64
+    }
+
+    /// To be called before `bytes` are allocated.
+    pub fn charge(&self, bytes: u64) {
+        self.budget_bytes.fetch_sub(bytes as i64, Relaxed);
+    }
+
+    /// An allocation for a batch has failed, and the file system was measured since.
+    pub fn on_refused(&self, now: Monotonic) {
+        if self.room() == Room::Free {
+            self.refused_until_ns
+                .store((now + REFUSAL_COUNTS_FOR).as_ns(), Relaxed);
+        }
+    }
+
+    /// The room by which this broker gives up leadership. It worsens late.
+    pub fn room_to_keep_leading(&self, now: Monotonic) -> Room {
+        let [before, room] = self.recent_rooms(now);
+        before.min(room)
+    }
+
+    /// The room by which this broker is offered leadership. It improves late.
+    pub fn room_to_begin_leading(&self, now: Monotonic) -> Room {
+        let [before, room] = self.recent_rooms(now);
+        before.max(room)
+    }
+
+    fn recent_rooms(&self, now: Monotonic) -> [Room; 2] {
+        if now.as_ns() < self.refused_until_ns.load(Relaxed) {
+            [Room::Full; 2]
+        } else if now.as_ns() < self.settled_at_ns.load(Relaxed) {
+            let before = Room::ALL[usize::from(self.room_before.load(Relaxed))];
+            [before, self.room()]
+        } else {
+            [self.room(); 2]
         }
     }
 }
@@ -115,5 +255,35 @@ mod tests {
         };
         assert_eq!(Room::Free.at(0.9999, off), Room::Free);
         assert_eq!(Room::Free.at(1.0, off), Room::Full);
+    }
+
+    #[test]
+    fn brokers_on_one_disk_never_see_room_at_each_other_that_they_lack_themselves() {
+        let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
+        let (early, late) = (DiskGuard::default(), DiskGuard::default());
+        for ms in (0..8_000).step_by(100) {
+            match ms {
+                1_000 => _ = early.set_room(Room::Reserve, at(ms)),
+                1_800 => _ = late.set_room(Room::Reserve, at(ms)),
+                5_000 => _ = early.set_room(Room::Free, at(ms)),
+                5_800 => _ = late.set_room(Room::Free, at(ms)),
+                _ => {}
+            }
+            for (leader, follower) in [(&early, &late), (&late, &early)] {
+                let own = leader.room_to_keep_leading(at(ms));
+                assert!(own <= follower.room_to_begin_leading(at(ms)), "{ms}");
+                assert!(ms != 4_000 || own == Room::Reserve);
+            }
+        }
+    }
+
+    #[test]
+    fn a_refusal_that_the_file_system_does_not_explain_counts_for_leadership_for_a_while() {
+        let guard = DiskGuard::default();
+        guard.on_refused(Monotonic::ZERO);
+        assert_eq!(guard.room(), Room::Free);
+        assert_eq!(guard.room_to_keep_leading(Monotonic::ZERO), Room::Full);
+        let later = Monotonic::ZERO + REFUSAL_COUNTS_FOR;
+        assert_eq!(guard.room_to_begin_leading(later), Room::Free);
     }
 }

@@ -1,10 +1,10 @@
 //! The health of a log directory, shared by all shards: one I/O error takes it offline for good; how much room is left goes up and down.
 
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use crate::shard::disk_guard::Room;
+use crate::shard::disk_guard::{DiskGuard, Room};
+use crate::shard::shared_high_watermarks::SharedHighWatermarks;
 
 /// Once offline nothing is appended or confirmed in it until the broker is started anew: after a failed fsync nobody knows what
 /// the disk holds, and a second fsync would lie.
@@ -17,8 +17,8 @@ pub struct LogDir {
 struct Inner {
     path: PathBuf,
     failure: OnceLock<Arc<str>>,
-    /// An index of `Room::ALL`. One shard looks at the disk and says what all go by.
-    room: AtomicU8,
+    guard: DiskGuard,
+    high_watermarks: SharedHighWatermarks,
 }
 
 impl LogDir {
@@ -27,7 +27,8 @@ impl LogDir {
             inner: Arc::new(Inner {
                 path,
                 failure: OnceLock::new(),
-                room: AtomicU8::new(Room::Free as u8),
+                guard: DiskGuard::default(),
+                high_watermarks: SharedHighWatermarks::default(),
             }),
         }
     }
@@ -43,11 +44,21 @@ impl LogDir {
 
     /// What may be appended.
     pub fn room(&self) -> Room {
-        Room::ALL[usize::from(self.inner.room.load(Ordering::Relaxed))]
+        self.inner.guard.room()
     }
 
+    #[cfg(test)]
     pub fn set_room(&self, room: Room) {
-        self.inner.room.store(room as u8, Ordering::Relaxed);
+        self.guard()
+            .set_room(room, crate::io::clock::Monotonic::ZERO);
+    }
+
+    pub fn guard(&self) -> &DiskGuard {
+        &self.inner.guard
+    }
+
+    pub fn high_watermarks(&self) -> &SharedHighWatermarks {
+        &self.inner.high_watermarks
     }
 
     /// The first failure counts; it alone is logged.

@@ -32,6 +32,7 @@ mod reply_group;
 mod retention_clock;
 pub mod router;
 pub mod runtime;
+pub mod shared_high_watermarks;
 mod slots;
 #[cfg(test)]
 mod test_shard;

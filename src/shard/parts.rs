@@ -30,6 +30,7 @@ use crate::shard::write::activity::Activity;
 use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
 use crate::shard::write::flusher::Flusher;
 use crate::shard::write::intake::Intake;
+use crate::shard::write::preallocation::Preallocation;
 use crate::shard::write::preparer::Preparer;
 use crate::shard::write::sealer::Sealer;
 use crate::shard::write::syncer::Syncer;
@@ -43,6 +44,7 @@ pub struct Parts {
     pub checkpointer: Rc<Checkpointer>,
     pub activity: Rc<Activity>,
     pub flusher: Rc<Flusher>,
+    pub preallocation: Rc<Preallocation>,
     pub intake: Rc<Intake>,
     pub reader: Rc<Reader>,
     pub polls: Rc<Polls>,
@@ -74,7 +76,15 @@ impl Parts {
         let sealer = Sealer::new(&context, &replies, &checkpointer);
         let activity = Activity::new(&context, &checkpointer, &sealer);
         let flusher = Flusher::new(&context, &replies, &cache, &syncer, &sealer, &activity);
-        let preparer = Preparer::new(&context, &replies, &cache, &sealer, &flusher);
+        let preallocation = Preallocation::new(&context, &activity);
+        let preparer = Preparer::new(
+            &context,
+            &replies,
+            &cache,
+            &sealer,
+            &flusher,
+            &preallocation,
+        );
         let intake = Intake::new(&context, &table, &replies, &cache, &preparer, &flusher);
 
         let reader = Reader::new(&context, &table);
@@ -108,6 +118,7 @@ impl Parts {
             checkpointer,
             activity,
             flusher,
+            preallocation,
             intake,
             reader,
             polls,

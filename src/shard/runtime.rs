@@ -26,6 +26,7 @@ use crate::shard::parts::Parts;
 use crate::shard::read::lookups::Lookups;
 use crate::shard::router::Router;
 use crate::shard::upkeep::disk_watch::DiskWatch;
+use crate::shard::write::high_watermark_saver::HighWatermarkSaver;
 
 /// What a start found of the partitions that a shard owns.
 #[derive(Default)]
@@ -67,6 +68,8 @@ impl Shard {
         executor::spawn_local(parts.sources.clone().run()).detach();
         executor::spawn_local(parts.review.clone().run()).detach();
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
+        executor::spawn_local(parts.preallocation.clone().run()).detach();
+        executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();
         if parts.context.is_first() {
             executor::spawn_local(DiskWatch::new(&parts.context).run()).detach();
         }

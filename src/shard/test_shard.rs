@@ -91,6 +91,8 @@ impl TestShard {
             },
             open_files_max: 32,
         });
+        let log_dir = parts.context.log_dir();
+        log_dir.high_watermarks().load(log_dir.path()).unwrap();
         for (id, _) in image.topics().flat_map(|it| it.partitions_from(0)) {
             parts
                 .table
@@ -110,6 +112,11 @@ impl TestShard {
     /// Stops it, and starts another on the same directory.
     pub async fn restart(self) -> Self {
         self.parts.stop().await.unwrap();
+        Self::start(self.disk, self.parts.context.image()).await
+    }
+
+    /// Starts another on the same directory, without a stop. This one must have nothing in flight.
+    pub async fn restart_after_kill(self) -> Self {
         Self::start(self.disk, self.parts.context.image()).await
     }
 

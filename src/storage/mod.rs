@@ -11,6 +11,7 @@ pub mod copied_run;
 pub mod directory;
 #[cfg(test)]
 mod fault_sweep;
+pub mod high_watermarks;
 pub mod index;
 pub mod leader_epochs;
 pub mod log;

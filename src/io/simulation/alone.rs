@@ -18,6 +18,12 @@ impl TestDisk {
         self.world.set_disk_faults(self.node, faults);
     }
 
+    pub fn set_free_bytes(&self, free_bytes: u64) {
+        let used_bytes = self.world.disk_used_bytes(self.node);
+        self.world
+            .set_disk_capacity_bytes(self.node, used_bytes + free_bytes);
+    }
+
     pub fn set_full(&self, is_full: bool) {
         let used_bytes = self.world.disk_used_bytes(self.node);
         self.world

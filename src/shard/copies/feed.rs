@@ -25,6 +25,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
 use crate::shard::copies::outbox::{Message, Outbox, Pace};
 use crate::shard::copies::refills::{Checked, Refills};
+use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::write::syncer::Syncer;
@@ -63,6 +64,8 @@ pub struct Feed {
     follower_had_clients: Cell<bool>,
     is_over: Cell<bool>,
     heard_at: Cell<Option<Monotonic>>,
+    /// Of the follower's disk, as last reported.
+    room: Cell<Room>,
 }
 
 struct Subscription {
@@ -109,6 +112,7 @@ impl Feed {
             follower_had_clients: Cell::new(false),
             is_over: Cell::new(false),
             heard_at: Cell::new(None),
+            room: Cell::new(Room::Free),
         })
     }
 
@@ -137,10 +141,15 @@ impl Feed {
         Some((self.follower.node, self.heard_at.get()?))
     }
 
+    pub fn follower_room(&self) -> (NodeId, Room) {
+        (self.follower.node, self.room.get())
+    }
+
     async fn receive(self: Rc<Self>, mut inflow: Inflow) -> UntilEnd {
         loop {
-            let report: Report =
+            let mut report: Report =
                 archive::decode(&inflow.message().await?).map_err(Refusal::body)?;
+            self.room.set(Room::of_level(report.pop_guard_level()));
             self.take_report(report)?;
             executor::yield_if_needed().await;
         }

@@ -9,6 +9,7 @@ use crate::model::{NodeId, TopicPartition};
 use crate::peer::ShardStream;
 use crate::shard::context::ShardContext;
 use crate::shard::copies::feed::Feed;
+use crate::shard::disk_guard::Room;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::write::syncer::Syncer;
 
@@ -58,6 +59,16 @@ impl Feeds {
     /// A subscription may have come before the image that it is about.
     pub fn on_new_role(&self, id: TopicPartition) {
         self.open.borrow().iter().for_each(|it| it.judge(id));
+    }
+
+    /// What that broker last reported of its disk; `None` while it has no connection to this shard.
+    pub fn room_of(&self, node: NodeId) -> Option<Room> {
+        let open = self.open.borrow();
+        let rooms = open.iter().map(|feed| feed.follower_room());
+        rooms
+            .filter(|(of, _)| *of == node)
+            .map(|(_, room)| room)
+            .max()
     }
 
     /// When each broker was last heard.

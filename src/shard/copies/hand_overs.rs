@@ -1,10 +1,12 @@
-//! Leaders that make way: for the preferred replica, or because their broker stops.
+//! Leaders that make way: for the preferred replica, because their disk is full, or because their broker stops.
 //!
 //! ```text
 //! new batches are held -> all others are confirmed -> the controller names the successor -> those held are told who leads
 //! ```
 //!
 //! So nothing is lost, not with acks=1 either. Nor is anything sent twice, unless a follower stalls: then the successor alone has it all.
+//!
+//! Followers report their disk guard level. A follower without room is made the successor only by a leader that must go and has no other.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -15,7 +17,10 @@ use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::metadata::{Partition, Wish};
 use crate::model::NodeId;
+use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::shard::context::ShardContext;
+use crate::shard::copies::feeds::Feeds;
+use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 
@@ -31,15 +36,24 @@ const LEAVE_MAX: Duration = Duration::from_secs(3);
 pub struct HandOvers {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
+    feeds: Rc<Feeds>,
+    /// Spreads the partitions of a full disk over the followers.
+    shed_count: Cell<usize>,
     is_leaving: Cell<bool>,
     balanced_at: Cell<Monotonic>,
 }
 
 impl HandOvers {
-    pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        feeds: &Rc<Feeds>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
+            feeds: feeds.clone(),
+            shed_count: Cell::new(0),
             is_leaving: Cell::new(false),
             balanced_at: Cell::new(context.clock().monotonic()),
         })
@@ -63,8 +77,13 @@ impl HandOvers {
                 .iter()
                 .copied()
                 .filter(|it| *it != self.context.me());
-            let to =
-                others.min_by_key(|it| (*it != state.replicas[0], given_counts.get(it).copied()));
+            let to = others.min_by_key(|it| {
+                (
+                    self.lacks_room(&partition, *it),
+                    *it != state.replicas[0],
+                    given_counts.get(it).copied(),
+                )
+            });
             if let Some(to) = to {
                 *given_counts.entry(to).or_default() += 1;
             }
@@ -122,6 +141,7 @@ impl HandOvers {
             if let Some(state) = image.partition(partition.partition)
                 && state.replicas[0] != self.context.me()
                 && state.isr.contains(&state.replicas[0])
+                && self.has_room(&partition, state.replicas[0])
             {
                 self.begin(&partition, Some(state.replicas[0]));
             }
@@ -134,8 +154,22 @@ impl HandOvers {
         partition: &Rc<HostedPartition>,
         state: &Partition,
     ) -> Option<Wish> {
-        if state.successor.is_some() || self.is_leaving.get() {
+        let has_begun = partition
+            .replica
+            .borrow()
+            .leader()
+            .ok()?
+            .hand_over()
+            .is_some();
+        if self.is_leaving.get() {
             self.begin(partition, state.successor);
+        } else if let Some(successor) = state.successor {
+            if !has_begun && self.lacks_room(partition, successor) {
+                return Some(Wish::DeclineSuccessor);
+            }
+            self.begin(partition, Some(successor));
+        } else if !has_begun && let Some(to) = self.successor_with_room(partition, state) {
+            self.begin(partition, Some(to));
         }
         let replica = partition.replica.borrow();
         let leader = replica.leader().ok()?;
@@ -160,12 +194,56 @@ impl HandOvers {
             || self.is_time(partition)
     }
 
+    /// If this broker's disk is full: an in-sync follower that has room and everything acknowledged. Without one the leader stays, and
+    /// serves reads.
+    fn successor_with_room(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+    ) -> Option<NodeId> {
+        let now = self.context.clock().monotonic();
+        if can_lead(
+            self.context.log_dir().guard().room_to_keep_leading(now),
+            partition,
+        ) {
+            return None;
+        }
+        let replica = partition.replica.borrow();
+        let followers = replica.leader().ok()?.followers();
+        let mut candidates = state.isr.clone();
+        candidates.retain(|&node| {
+            let is_foremost = followers.foremost(node).is_some_and(|(foremost, durable)| {
+                foremost == node && durable >= replica.high_watermark()
+            });
+            is_foremost && self.has_room(partition, node)
+        });
+        if candidates.is_empty() || candidates[0] == state.replicas[0] {
+            return candidates.first().copied();
+        }
+        self.shed_count.update(|count| count + 1);
+        Some(candidates[self.shed_count.get() % candidates.len()])
+    }
+
+    /// Neither this nor `lacks_room` holds for a follower that is not connected.
+    fn has_room(&self, partition: &HostedPartition, follower: NodeId) -> bool {
+        let room = self.feeds.room_of(follower);
+        room.is_some_and(|room| can_lead(room, partition))
+    }
+
+    fn lacks_room(&self, partition: &HostedPartition, follower: NodeId) -> bool {
+        let room = self.feeds.room_of(follower);
+        room.is_some_and(|room| !can_lead(room, partition))
+    }
+
     /// The one who is meant, if it has the whole log. For a leader that stops or withdraws any in sync will do.
     fn ready_successor(&self, partition: &HostedPartition) -> Option<NodeId> {
         let replica = partition.replica.borrow();
         let leader = replica.leader().ok()?;
         let to = leader.hand_over()?.to?;
         let (node, durable) = leader.followers().foremost(to)?;
+        if node == to && !self.is_leaving.get() && self.lacks_room(partition, to) {
+            return None;
+        }
         let will_do = node == to || to == self.context.me() || self.is_leaving.get();
         (will_do && durable == replica.log().end().offset).then_some(node)
     }
@@ -206,6 +284,11 @@ impl HandOvers {
         })
         .detach();
     }
+}
+
+/// Whether a broker with that room accepts what clients write to the partition.
+fn can_lead(room: Room, partition: &HostedPartition) -> bool {
+    room.takes(partition.topic.as_str() == OFFSETS_TOPIC)
 }
 
 /// All copies in sync have the whole log.
@@ -265,7 +348,7 @@ mod tests {
                 ("withdraws", 1, 3, false, [None, Some(3), Some(3)]),
             ] {
                 let partition = led(&shard, name, complete).await;
-                let hand_overs = HandOvers::new(context, &shard.parts.table);
+                let hand_overs = HandOvers::new(context, &shard.parts.table, &shard.parts.feeds);
                 hand_overs.is_leaving.set(is_leaving);
                 hand_overs.begin(&partition, Some(NodeId(to)));
                 let image = context.newest_image();
@@ -286,7 +369,8 @@ mod tests {
     fn a_broker_that_stops_and_is_made_leader_anew_waits_for_all_its_followers() {
         TestShard::run(async |shard| {
             let partition = led(&shard, "t", 2).await;
-            let hand_overs = HandOvers::new(&shard.parts.context, &shard.parts.table);
+            let hand_overs =
+                HandOvers::new(&shard.parts.context, &shard.parts.table, &shard.parts.feeds);
             let mut left = pin!(hand_overs.leave());
             assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
             shard.elect(&partition, Some(TestShard::NODE)).await;

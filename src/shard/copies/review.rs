@@ -52,7 +52,7 @@ impl Review {
             vacancies: Vacancies::new(context.me()),
             feeds: feeds.clone(),
             petitions: Petitions::new(context),
-            hand_overs: HandOvers::new(context, table),
+            hand_overs: HandOvers::new(context, table, feeds),
         })
     }
 
@@ -149,7 +149,9 @@ impl Review {
         if !is_usable {
             partition.streams.call();
         }
-        let is_stuck = !is_usable || partition.health.is_full(self.context.clock().monotonic());
+        let is_stuck = !is_usable
+            || partition.health.is_full(self.context.clock().monotonic())
+            || partition.awaits_room();
         (is_stuck && state.is_electable(self.context.me())).then_some(Loss::Something)
     }
 

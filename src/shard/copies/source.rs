@@ -181,7 +181,7 @@ impl Source {
         let mut served_count = self.context.served_count();
         while !self.members.borrow().is_empty() {
             let news = std::iter::from_fn(|| self.due.take()).filter_map(|id| self.news_of(id));
-            let report = Report {
+            let mut report = Report {
                 window_bytes: self.window_bytes.get() as u32,
                 has_clients: served_count != self.context.served_count(),
                 receipt_count: self.owed_receipt_count.take(),
@@ -189,6 +189,11 @@ impl Source {
             };
             if self.owes_pulse.take() || report.receipt_count > 0 || !report.items.is_empty() {
                 served_count = self.context.served_count();
+                let (guard, now) = (
+                    self.context.log_dir().guard(),
+                    self.context.clock().monotonic(),
+                );
+                report.push_guard_level(guard.room_to_begin_leading(now) as u64);
                 outflow.send(&archive::encode(&report), &[]).await?;
             } else {
                 self.due.wait().await;
@@ -209,8 +214,11 @@ impl Source {
                 true => it.received.offset,
                 false => it.partition.replica.borrow().durable_end(),
             };
-            return (std::mem::replace(&mut it.acknowledged, durable) < durable)
-                .then_some((it.ticket, FromFollower::Acknowledge(durable)));
+            if std::mem::replace(&mut it.acknowledged, durable) >= durable {
+                return None;
+            }
+            it.partition.health.on_progress();
+            return Some((it.ticket, FromFollower::Acknowledge(durable)));
         }
         let Some(partition) = self.member(id) else {
             members.remove(&id);
@@ -236,7 +244,11 @@ impl Source {
         let (role, end, health) = (replica.follower()?, replica.log_end(), &partition.health);
         let image = self.context.newest_image();
         let state = image.partition(partition.partition)?;
+        // Retention stops at the follower's high watermark, which moves only with a subscription.
+        let could_free_space =
+            replica.high_watermark() < state.log_start && replica.log().start() < end.offset;
         let is_ready = health.is_ready(self.context.clock().monotonic())
+            && (could_free_space || !partition.awaits_room())
             && !health
                 .damage()
                 .is_some_and(|it| it.is_counted_on(state, self.context.me()))
@@ -381,6 +393,7 @@ impl Subscription {
 mod tests {
     use super::*;
     use crate::metadata::{NodeRecord, Registration};
+    use crate::shard::disk_guard::Room;
     use crate::shard::test_shard::TestShard;
 
     #[test]
@@ -425,6 +438,66 @@ mod tests {
             assert_eq!([asked_from(), asked_from()], [Some(Offset(2)), None]);
             partition.report_damage(Offset(1), &parts.context);
             assert_eq!(asked_from(), Some(Offset(1)));
+        });
+    }
+
+    #[test]
+    fn a_follower_that_met_a_full_disk_subscribes_again_only_for_room_or_to_delete_records() {
+        TestShard::run(async |shard| {
+            let (parts, leader) = (&shard.parts, Registration::example(NodeId(2), None));
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            shard.add_silent_follower(&partition).await;
+            let _unacknowledged = shard.produce(&partition, 10);
+            shard.pass(1).await;
+            shard
+                .apply(NodeRecord::BrokerRegistered(leader).into())
+                .await;
+            shard
+                .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
+                .await;
+            shard.elect(&partition, Some(NodeId(2))).await;
+            let leader = LeadingShard::of(&partition, &parts.context).unwrap();
+            let source = Source::new(
+                &parts.context,
+                &parts.table,
+                &parts.intake,
+                &parts.cutter,
+                &Rc::default(),
+                leader,
+            );
+            let subscribes = || source.subscribe(partition.clone()).is_some();
+            let meet_full_disk = || {
+                partition
+                    .health
+                    .on_setback(true, parts.context.clock().monotonic())
+            };
+
+            parts.context.log_dir().set_room(Room::Full);
+            assert!(subscribes(), "an idle partition stays in sync");
+            meet_full_disk();
+            shard.pass(60).await;
+            assert!(!subscribes());
+            parts.context.log_dir().set_room(Room::Reserve);
+            assert!(subscribes());
+
+            // A disk that refuses although the guard does not is tried less and less often.
+            let mut attempt_count = 0;
+            for _ in 0..60 {
+                if subscribes() {
+                    attempt_count += 1;
+                    meet_full_disk();
+                }
+                shard.pass(1).await;
+            }
+            assert!((5..10).contains(&attempt_count), "{attempt_count}");
+
+            parts.context.log_dir().set_room(Room::Full);
+            shard.pass(60).await;
+            shard
+                .change_partition(&partition, |state| state.log_start = Offset(50))
+                .await;
+            assert!(subscribes());
         });
     }
 }

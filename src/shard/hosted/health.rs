@@ -10,6 +10,9 @@ use crate::model::{LeaderEpoch, NodeId, Offset};
 /// After a setback a copy subscribes again no sooner.
 const REST: Duration = Duration::from_millis(500);
 
+/// The rest doubles with each setback on a full disk in a row, up to this. Each attempt costs the leader a window of batches.
+const FULL_DISK_REST_MAX: Duration = Duration::from_secs(16);
+
 #[derive(Debug, Default)]
 pub struct Health {
     damage: Cell<Option<Damage>>,
@@ -17,7 +20,8 @@ pub struct Health {
     is_known_compacted: Cell<bool>,
     setback_count: Cell<u64>,
     rests_until: Cell<Monotonic>,
-    is_full: Cell<bool>,
+    /// The last rest, if a full disk caused it and nothing was appended since.
+    full_disk_rest: Cell<Option<Duration>>,
     is_being_cut: Cell<bool>,
 }
 
@@ -77,8 +81,23 @@ impl Health {
     /// Batches that it was sent were dropped, which ends its subscription.
     pub fn on_setback(&self, is_full: bool, now: Monotonic) {
         self.setback_count.update(|it| it + 1);
-        self.rests_until.set(now + REST);
-        self.is_full.set(is_full);
+        let rest = match self.full_disk_rest.get() {
+            // Batches that were already in flight do not count as another attempt.
+            Some(before) if is_full && now < self.rests_until.get() => before,
+            Some(before) if is_full => FULL_DISK_REST_MAX.min(2 * before),
+            _ => REST,
+        };
+        self.rests_until.set(now + rest);
+        self.full_disk_rest.set(is_full.then_some(rest));
+    }
+
+    /// Batches of a subscription have become durable.
+    pub fn on_progress(&self) {
+        self.full_disk_rest.set(None);
+    }
+
+    pub fn has_met_full_disk(&self) -> bool {
+        self.full_disk_rest.get().is_some()
     }
 
     pub fn setback_count(&self) -> u64 {
@@ -87,7 +106,7 @@ impl Health {
 
     /// It rests because its disk had no room.
     pub fn is_full(&self, now: Monotonic) -> bool {
-        self.is_full.get() && now < self.rests_until.get()
+        self.has_met_full_disk() && now < self.rests_until.get()
     }
 
     pub fn set_being_cut(&self, is_so: bool) {

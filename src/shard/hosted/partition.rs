@@ -95,6 +95,15 @@ pub enum Spare {
     Failed,
 }
 
+impl Spare {
+    pub fn size_bytes(self) -> u64 {
+        match self {
+            Self::Ready(prepared) => prepared.0,
+            Self::Absent | Self::Failed => 0,
+        }
+    }
+}
+
 impl HostedPartition {
     pub fn new(
         partition: TopicPartition,
@@ -242,6 +251,20 @@ impl HostedPartition {
     pub fn is_behind(&self) -> bool {
         self.has_grown()
             || self.replica.borrow().high_watermark() > self.checkpoints.last().high_watermark
+    }
+
+    /// Whether it follows, has dropped batches for lack of space, and the disk guard would refuse them again.
+    pub fn awaits_room(&self) -> bool {
+        self.health.has_met_full_disk()
+            && !self.log_dir.room().takes(true)
+            && self.follower().is_some()
+    }
+
+    /// The unused end of the active segment, and the spare file.
+    pub fn preallocated_bytes(&self) -> u64 {
+        let replica = self.replica.borrow();
+        let active = replica.log().active();
+        active.space.prepared().0 - active.size().0 + self.preparation.spare.get().size_bytes()
     }
 
     /// How much a recovery would read.

@@ -58,6 +58,10 @@ impl Schedule {
         wanted.map(|(_, it)| it.clone()).collect()
     }
 
+    pub fn count(&self) -> usize {
+        self.by_time.borrow().len()
+    }
+
     pub fn all(&self) -> Vec<Rc<HostedPartition>> {
         self.earliest(|_, _| true)
     }

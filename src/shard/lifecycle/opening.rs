@@ -12,7 +12,7 @@ use crate::io::planted::Planted;
 use crate::io::{dir, fs};
 use crate::metadata::{Loss, Partition, Topic};
 use crate::model::limits::PAGE_BYTES;
-use crate::model::{NodeId, Offset, TopicName, TopicPartition};
+use crate::model::{LogMark, NodeId, Offset, TopicName, TopicPartition};
 use crate::partition::replica::Replica;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::Checkpointed;
@@ -51,6 +51,8 @@ pub struct RecoveredPartition {
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
+    /// At or above that of `recovered`, which is the partition checkpoint's.
+    high_watermark: LogMark,
     active_times: SegmentTimes,
     tail_page: Box<[u8]>,
 }
@@ -181,6 +183,7 @@ impl PartitionToOpen {
             damaged_from: missing_from.or(recovered.damaged_from()),
             config,
             directory,
+            high_watermark: recovered.high_watermark,
             recovered,
             active_times,
             tail_page,
@@ -226,6 +229,16 @@ impl RecoveredPartition {
         &self.recovered
     }
 
+    /// Raises the high watermark to the one in the broker's high watermark file, as far as the log bears that out. Blocks.
+    pub fn restore_high_watermark(&mut self, log_dir: &LogDir) -> Result<(), FileError> {
+        if let Some(stored) = log_dir.high_watermarks().get(self.partition)
+            && let Some(mark) = stored.locate(&self.directory, &self.recovered)?
+        {
+            self.high_watermark = mark;
+        }
+        Ok(())
+    }
+
     /// The partition, without a role yet.
     pub(super) fn into_hosted(self, id: LogId, context: &ShardContext) -> HostedPartition {
         let Self {
@@ -256,7 +269,7 @@ impl RecoveredPartition {
         let replica = Replica::new(
             log,
             recovered.producers,
-            recovered.high_watermark,
+            self.high_watermark,
             config.flush_message_count,
         );
         HostedPartition::new(
@@ -330,7 +343,10 @@ pub(super) fn open_all(
             continue;
         }
         let found = config.and_then(|config| {
-            partition.open(log_dir.path(), config, now_ns, &mut opened.displaced)
+            let mut found =
+                partition.open(log_dir.path(), config, now_ns, &mut opened.displaced)?;
+            found.restore_high_watermark(log_dir)?;
+            Ok(found)
         });
         match found {
             Ok(found) => {

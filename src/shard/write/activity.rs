@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use crate::io::disk::OpenMode;
 use crate::io::{executor, fs};
+use crate::model::FilePosition;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::{HostedPartition, Spare};
@@ -58,6 +59,14 @@ impl Activity {
         if partition.places.active.get().is_none() {
             self.active.set(partition, self.context.clock().monotonic());
         }
+    }
+
+    pub fn active(&self) -> Vec<Rc<HostedPartition>> {
+        self.active.all()
+    }
+
+    pub fn active_count(&self) -> usize {
+        self.active.count()
     }
 
     pub fn on_written(&self, bytes: usize) {
@@ -131,43 +140,57 @@ impl Activity {
 
     /// Frees what an idle partition holds: prepared space, open files, what of its memory is not cache.
     pub async fn put_to_rest(&self, partition: &Rc<HostedPartition>, turn: DirectoryTurn) {
-        let to_cut = {
+        let end = {
             let mut replica = partition.replica.borrow_mut();
             let log = replica.log_mut();
             if !log.is_all_written() || !log.is_sealed_up() {
                 return;
             }
-            let end = log.active().size();
-            let (key, path) = (log.active_key(), log.active().path().to_owned());
-            // From here on nothing has room: what comes waits for this turn's end.
-            let gives_back = log.space().give_back(end);
             log.release_memory();
             self.sealer
                 .store_indexes(partition, log.sealed().with_unstored_indexes());
-            gives_back.then_some((key, path, end))
+            log.active().size()
         };
         self.set_inactive(partition);
+        self.release_space(partition, end, &turn).await;
+        drop(turn);
+        if !partition.preparation.is_under_way.get() {
+            self.context.files().close_log(partition.log_id());
+        }
+    }
+
+    /// Removes the spare file and truncates the active segment to `kept`, which no write in flight may pass.
+    pub async fn release_space(
+        &self,
+        partition: &HostedPartition,
+        kept: FilePosition,
+        turn: &DirectoryTurn,
+    ) {
+        let to_cut = {
+            let mut replica = partition.replica.borrow_mut();
+            let log = replica.log_mut();
+            assert!(kept >= log.active().size(), "only unused space is released");
+            // From here on a batch that needs more space waits for the end of this turn.
+            let gives_back = log.space().give_back(kept);
+            gives_back.then(|| (log.active_key(), log.active().path().to_owned()))
+        };
         if let Spare::Ready(_) = partition.preparation.spare.take() {
             let _ = turn
                 .change(|dir| fs::remove_file(dir.join(segment_name::spare_file())))
                 .await;
         }
-        if let Some((key, path, end)) = to_cut {
+        if let Some((key, path)) = to_cut {
             let cut = async {
                 self.context
                     .files()
                     .get(key, &path, OpenMode::Existing)
                     .await?
-                    .truncate(end.0)
+                    .truncate(kept.0)
                     .await
             };
             if let Err(error) = cut.await {
                 tracing::warn!(%error, "unused space was not given back");
             }
-        }
-        drop(turn);
-        if !partition.preparation.is_under_way.get() {
-            self.context.files().close_log(partition.log_id());
         }
     }
 }

@@ -13,12 +13,15 @@ use crate::model::FilePosition;
 use crate::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
+use crate::shard::disk_guard::Room;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::{HostedPartition, Spare};
 use crate::shard::hosted::replies::Replies;
 use crate::shard::write::flusher::Flusher;
+use crate::shard::write::preallocation::Preallocation;
 use crate::shard::write::sealer::Sealer;
+use crate::shard::write::space_check::check_space;
 use crate::storage::log::{Admission, SegmentKey};
 use crate::storage::segment::next_segment::NextSegment;
 use crate::storage::segment::segment_name;
@@ -34,7 +37,7 @@ enum Need {
         first_bytes: u64,
     },
     /// The active segment is half full: the next one is made ready.
-    Spare,
+    Spare(FilePosition),
 }
 
 pub struct Preparer {
@@ -43,6 +46,7 @@ pub struct Preparer {
     cache: Rc<Cache>,
     sealer: Rc<Sealer>,
     flusher: Rc<Flusher>,
+    preallocation: Rc<Preallocation>,
 }
 
 impl Preparer {
@@ -52,6 +56,7 @@ impl Preparer {
         cache: &Rc<Cache>,
         sealer: &Rc<Sealer>,
         flusher: &Rc<Flusher>,
+        preallocation: &Rc<Preallocation>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
@@ -59,6 +64,7 @@ impl Preparer {
             cache: cache.clone(),
             sealer: sealer.clone(),
             flusher: flusher.clone(),
+            preallocation: preallocation.clone(),
         })
     }
 
@@ -69,9 +75,17 @@ impl Preparer {
     /// Completes when the partition has the next thing that it needs. The error is what the batches that wait for room are to be told.
     pub async fn prepare(&self, partition: &Rc<HostedPartition>) -> Result<(), PartitionError> {
         self.let_seals_catch_up(partition).await;
+        let growth_bytes = self.growth_bytes(partition);
+        self.preallocation.refresh_guard(growth_bytes).await;
         let turn = partition.directory.turn().await;
         let turn = turn.ok_or_else(|| partition.why_gone())?;
         let state = &partition.preparation;
+        let guard = self.context.log_dir().guard();
+        let growth_bytes = self.growth_bytes(partition);
+        if growth_bytes > 0 && guard.room() == Room::Full {
+            return Err(PartitionError::NoRoom(Room::Full));
+        }
+        guard.charge(growth_bytes);
         // What it needs may have changed while others had their turn.
         let prepared = match self.need(partition) {
             None => return Ok(()),
@@ -82,8 +96,8 @@ impl Preparer {
                 state.is_rolling.set(false);
                 prepared
             }
-            Some(Need::Spare) => {
-                self.prepare_spare(partition, &turn).await;
+            Some(Need::Spare(prepared)) => {
+                self.prepare_spare(partition, prepared, &turn).await;
                 return Ok(());
             }
         };
@@ -95,6 +109,12 @@ impl Preparer {
             return Ok(());
         };
         let why = self.space_error(error);
+        if matches!(why, PartitionError::DiskFull(_)) {
+            check_space(&self.context).await;
+            if partition.parked.first_extent().is_some() {
+                guard.on_refused(self.context.clock().monotonic());
+            }
+        }
         let is_told = matches!(why, PartitionError::Shortage(_));
         if !is_told && !state.is_out_of_space.replace(true) {
             let (topic, index) = (&partition.topic, partition.partition.partition);
@@ -163,6 +183,9 @@ impl Preparer {
         let replica = partition.replica.borrow();
         let log = replica.log();
         let space = &log.active().space;
+        let spare = partition.preparation.spare.get();
+        let limit_bytes = self.preallocation.limit_bytes(partition);
+        let ahead_bytes_max = limit_bytes.saturating_sub(spare.size_bytes());
         if let Some(first) = partition.parked.first_extent() {
             let batch_bytes = first.size_bytes;
             if log.admission(first, self.context.append_time()) == Admission::AfterRoll {
@@ -171,15 +194,52 @@ impl Preparer {
                 });
             }
             let end = log.active().size().plus(batch_bytes);
-            return space.next_step(end).map(Need::Step);
+            return space.next_step(end, ahead_bytes_max).map(Need::Step);
         }
         let end = log.active().size();
-        if let Some(to) = space.next_step(end) {
+        if let Some(to) = space.next_step(end, ahead_bytes_max) {
             return Some(Need::Step(to));
         }
         let is_half_full = end.0 >= partition.config.get().segment_bytes / 2;
+        if !is_half_full || spare != Spare::Absent {
+            return None;
+        }
+        // The other half of the limit stays with the active segment.
+        let prepared = segment_space(partition, 0, limit_bytes / 2);
+        let fits = prepared.0 + partition.preallocated_bytes() <= limit_bytes;
+        (fits && prepared > FilePosition::ZERO).then_some(Need::Spare(prepared))
+    }
 
-        (is_half_full && partition.preparation.spare.get() == Spare::Absent).then_some(Need::Spare)
+    /// How much disk space the partition's next need takes.
+    fn growth_bytes(&self, partition: &HostedPartition) -> u64 {
+        match self.need(partition) {
+            None => 0,
+            Some(Need::Step(to)) => {
+                to.0 - partition.replica.borrow().log().active().space.prepared().0
+            }
+            Some(Need::Segment { first_bytes }) => {
+                let spare = partition.preparation.spare.get();
+                self.first_space(partition, spare, first_bytes).0 - spare.size_bytes()
+            }
+            Some(Need::Spare(prepared)) => prepared.0,
+        }
+    }
+
+    /// The space that the next segment starts with.
+    fn first_space(
+        &self,
+        partition: &HostedPartition,
+        spare: Spare,
+        first_bytes: u64,
+    ) -> FilePosition {
+        match spare {
+            Spare::Ready(prepared) if prepared.0 >= first_bytes => prepared,
+            _ => segment_space(
+                partition,
+                first_bytes,
+                self.preallocation.limit_bytes(partition),
+            ),
+        }
     }
 
     async fn prepare_step(
@@ -289,14 +349,10 @@ impl Preparer {
             .files()
             .get(key, next.spare_path(), OpenMode::Create);
         let file = file.await?;
-        let prepared = match spare {
-            Spare::Ready(prepared) if prepared.0 >= first_bytes => prepared,
-            _ => {
-                let prepared = segment_space(partition, first_bytes);
-                file.allocate(prepared.0).await?;
-                prepared
-            }
-        };
+        let prepared = self.first_space(partition, spare, first_bytes);
+        if spare != Spare::Ready(prepared) {
+            file.allocate(prepared.0).await?;
+        }
         let names = next.clone();
         sync_names(partition, turn).await?;
         turn.change(move |_| names.put_in_place()).await?;
@@ -306,9 +362,13 @@ impl Preparer {
     }
 
     /// Makes the file that will become the next segment. It is only a help: without it the roll makes one.
-    async fn prepare_spare(&self, partition: &HostedPartition, turn: &DirectoryTurn) {
+    async fn prepare_spare(
+        &self,
+        partition: &HostedPartition,
+        prepared: FilePosition,
+        turn: &DirectoryTurn,
+    ) {
         let path = turn.path().join(segment_name::spare_file());
-        let prepared = segment_space(partition, 0);
         let made = async {
             let file = self
                 .context
@@ -354,13 +414,14 @@ async fn sync_names(partition: &HostedPartition, turn: &DirectoryTurn) -> Result
 
 /// The space that a new segment starts with, by the one before: after a full one it is likely to fill as well, after one that was rolled for
 /// its age it may stay as small.
-fn segment_space(partition: &HostedPartition, first_bytes: u64) -> FilePosition {
+fn segment_space(partition: &HostedPartition, first_bytes: u64, limit_bytes: u64) -> FilePosition {
     let before_bytes = partition.replica.borrow().log().active().size().0;
     let most_bytes = partition
         .config
         .get()
         .segment_bytes
-        .min(PREPARE_STEP_BYTES_MAX);
+        .min(PREPARE_STEP_BYTES_MAX)
+        .min(limit_bytes);
     let prepared = most_bytes.min(2 * before_bytes).max(first_bytes);
     FilePosition(prepared.next_multiple_of(PREPARE_STEP_BYTES_MIN))
 }
@@ -380,7 +441,9 @@ mod tests {
                 shard.produce(&partition, 100).await,
                 Err(PartitionError::DiskFull(_))
             ));
+            assert_eq!(shard.parts.context.log_dir().room(), Room::Full);
             shard.disk.set_full(false);
+            check_space(&shard.parts.context).await;
             assert_eq!(shard.produce(&partition, 100).await.unwrap(), Offset(0));
         });
     }
@@ -389,11 +452,12 @@ mod tests {
     fn a_half_full_segment_has_a_spare_so_that_its_roll_needs_no_space() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            shard.fill_segments(&partition, 1).await;
+            // A shorter log may not preallocate a whole batch of this size.
+            shard.fill_segments(&partition, 12).await;
             assert!(matches!(partition.preparation.spare.get(), Spare::Ready(_)));
             shard.disk.set_full(true);
             shard.fill_segments(&partition, 1).await;
-            assert_eq!(file_count(&partition, ".log"), 2);
+            assert_eq!(file_count(&partition, ".log"), 13);
         });
     }
 

@@ -1,6 +1,6 @@
 //! The space prepared ahead of a segment's end, so that no write ever extends a file.
 //!
-//! A segment grows by `fallocate` in steps that double while it is busy. A batch is admitted only if it fits what is
+//! A segment grows by `fallocate` in steps that double while it is busy, up to a limit that its shard sets. A batch is admitted only if it fits what is
 //! prepared; else it waits for the step, and a full disk is told to its producer before anything of it is in the log.
 //! An idle segment gives its unused space back.
 
@@ -40,19 +40,18 @@ impl PreparedSpace {
         end <= self.prepared
     }
 
-    /// The size to which the file should be extended now, if it should: `end` is where the log will end once what waits is appended.
-    pub fn next_step(&self, end: FilePosition) -> Option<FilePosition> {
-        let low = self.prepared.0.saturating_sub(self.step_bytes / 2);
-        if end.0 <= low && self.prepared.0 > 0 {
+    /// The size to which the file should be extended now, if it should: `end` is where the log will end once what waits is appended. That
+    /// size lies at most `ahead_bytes_max` after `end`, rounded up to the smallest step.
+    pub fn next_step(&self, end: FilePosition, ahead_bytes_max: u64) -> Option<FilePosition> {
+        let low_bytes = self.step_bytes.min(ahead_bytes_max) / 2;
+        if self.holds(end.plus(low_bytes)) {
             return None;
         }
-        let full = self.prepared.0 >= self.segment_bytes;
-        if full && self.holds(end) {
-            return None;
-        }
-        let to = (self.prepared.0 + self.step_bytes).min(self.segment_bytes.max(self.prepared.0));
-        let to = to.max(end.0).next_multiple_of(PREPARE_STEP_BYTES_MIN);
-        Some(FilePosition(to))
+        let to = (self.prepared.0 + self.step_bytes)
+            .min(end.0.saturating_add(ahead_bytes_max))
+            .min(self.segment_bytes)
+            .max(end.0);
+        (to > self.prepared.0).then(|| FilePosition(to.next_multiple_of(PREPARE_STEP_BYTES_MIN)))
     }
 
     /// The file has been extended to `to`.
@@ -82,7 +81,7 @@ mod tests {
         let mut space = PreparedSpace::new(1 << 30, FilePosition::ZERO);
         let mut steps = Vec::new();
         for end in (0..64 << 20).step_by(100_000) {
-            if let Some(to) = space.next_step(FilePosition(end)) {
+            if let Some(to) = space.next_step(FilePosition(end), u64::MAX) {
                 steps.push(to.0);
                 space.on_step(to);
             }
@@ -95,11 +94,11 @@ mod tests {
     #[test]
     fn a_batch_larger_than_the_segment_still_gets_its_space() {
         let mut space = PreparedSpace::new(1 << 20, FilePosition::ZERO);
-        let to = space.next_step(FilePosition(3_000_000)).unwrap();
+        let to = space.next_step(FilePosition(3_000_000), u64::MAX).unwrap();
         assert!(to.0 >= 3_000_000);
         space.on_step(to);
         assert_eq!(
-            space.next_step(FilePosition(3_000_000)),
+            space.next_step(FilePosition(3_000_000), u64::MAX),
             None,
             "the segment is full"
         );
@@ -108,12 +107,26 @@ mod tests {
     #[test]
     fn an_idle_segment_gives_its_space_back_and_begins_with_small_steps_again() {
         let mut space = PreparedSpace::new(1 << 30, FilePosition::ZERO);
-        let first = space.next_step(FilePosition(100)).unwrap();
+        let first = space.next_step(FilePosition(100), u64::MAX).unwrap();
         space.on_step(first);
         assert!(space.give_back(FilePosition(100)));
         assert!(!space.give_back(FilePosition(100)));
         assert!(!space.holds(FilePosition(101)));
-        let next = space.next_step(FilePosition(101)).unwrap();
+        let next = space.next_step(FilePosition(101), u64::MAX).unwrap();
         assert!(next <= first.plus(PREPARE_STEP_BYTES_MIN), "{next}");
+    }
+
+    #[test]
+    fn a_step_stays_within_its_limit_and_still_holds_what_waits() {
+        for ahead_bytes_max in [0, 1_000, 300_000, 5 << 20] {
+            let mut space = PreparedSpace::new(1 << 30, FilePosition::ZERO);
+            for end in (1..64 << 20).step_by(70_001).map(FilePosition) {
+                if let Some(to) = space.next_step(end, ahead_bytes_max) {
+                    space.on_step(to);
+                }
+                assert!(space.holds(end));
+                assert!(space.prepared() < end.plus(ahead_bytes_max + PREPARE_STEP_BYTES_MIN));
+            }
+        }
     }
 }

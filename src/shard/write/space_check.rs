@@ -1,0 +1,54 @@
+//! Measures the log directory's file system and updates the disk guard. Any shard may do so.
+
+use crate::io::blocking;
+use crate::io::disk::FileSystemSpace;
+use crate::metrics::DirectorySpace;
+use crate::shard::context::ShardContext;
+use crate::shard::disk_guard::{DiskMarks, Room};
+
+pub async fn check_space(context: &ShardContext) {
+    let directory = context.log_dir().path().to_owned();
+    match blocking::run(move || FileSystemSpace::of(&directory)).await {
+        Ok(space) => on_measured(context, space),
+        Err(error) => {
+            let directory = context.log_dir().path().display();
+            tracing::warn!(%directory, %error, "the file system does not say how full it is");
+        }
+    }
+}
+
+fn on_measured(context: &ShardContext, space: FileSystemSpace) {
+    let config = context.config();
+    let marks = DiskMarks {
+        high: config.disk_high_watermark,
+        reserve: config.disk_reserve_watermark,
+    };
+    let (guard, now) = (context.log_dir().guard(), context.clock().monotonic());
+    let (before, room) = guard.on_measured(space, marks, now);
+    context.metrics().record_directory(DirectorySpace {
+        used_bytes: space.used_bytes,
+        free_bytes: space.free_bytes,
+        refused_from_bytes: (space.total_bytes() as f64 * marks.high) as u64,
+        guard_level: room as u64,
+    });
+    if room == before {
+        return;
+    }
+    let directory = context.log_dir().path().display();
+    let used_percent = (space.used_ratio() * 1_000.0).round() / 10.0;
+    match room {
+        Room::Free => {
+            tracing::info!(%directory, used_percent, "there is room again: produce is taken");
+        }
+        Room::Reserve => tracing::warn!(
+            %directory,
+            used_percent,
+            "the disk fills up: produce is refused; reads, deletions and retention go on"
+        ),
+        Room::Full => tracing::error!(
+            %directory,
+            used_percent,
+            "the disk is nearly full: nothing is appended, committed offsets included; reads, deletions and retention go on"
+        ),
+    }
+}

@@ -17,6 +17,7 @@ use rand::seq::IndexedRandom;
 
 use super::admin;
 use super::consumer::Consumer;
+use super::disk_rules;
 use super::disks::{self, Disks, WHOLE_TOPICS};
 use super::group::Member;
 use super::load::{Load, Topic};
@@ -131,6 +132,9 @@ impl Scenario {
                 }
             }
             self.stage.pause(500)?;
+        }
+        if self.stage.rng.random_bool(0.25) {
+            self.check_disk_rules()?;
         }
         self.heal()?;
         self.load.is_over.set(true);
@@ -264,6 +268,18 @@ impl Scenario {
             _ => self.harm(at)?,
         }
         Some(())
+    }
+
+    fn check_disk_rules(&mut self) -> Option<()> {
+        self.settle()?;
+        let stalled = self.may_stall_until.saturating_sub(self.stage.world.now());
+        self.stage.run_for(stalled.as_millis() as u64)?;
+        self.heal()?;
+        disk_rules::high_watermarks_are_stored(&mut self.stage, &self.load)?;
+        for machine in &mut self.stage.machines {
+            machine.excuses = DISK_ERRORS;
+        }
+        disk_rules::full_disks_do_not_lead(&mut self.stage, &self.load)
     }
 
     fn use_up_descriptors(&mut self, at: usize) {

@@ -1,0 +1,172 @@
+"""Full disks and stored high watermarks, on three brokers with a controller of their own."""
+
+import contextlib
+import os
+import subprocess
+import time
+
+from harness.cluster import corelog
+from harness.group_wire import Wire, commit, fetch_offsets, find_coordinator, int32
+from harness.local_cluster import LocalCluster, run, until
+from harness.replicated import ELECT_LEADERS, Replicated, batch, states
+
+MIB = 1 << 20
+DISK_BYTES = 192 * MIB
+PREFERRED_LEADER_NOT_AVAILABLE = 80
+AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
+
+# A busy machine must not move a leader that a check counts on.
+SETTINGS = ["broker.session.timeout.ms=4000", "offsets.topic.num.partitions=2"]
+
+
+class Disk:
+    """A small ext4 file system."""
+
+    def __init__(self, folder, number, ends):
+        image, self.path = folder / f"disk-{number}.img", folder / f"disk-{number}"
+        self.path.mkdir()
+        with open(image, "wb") as file:
+            file.truncate(DISK_BYTES)
+        run("mkfs.ext4", "-q", "-F", "-m", "0", image)
+        run(*AS_ROOT, "mount", "-o", "loop", image, self.path)
+        ends.callback(run, *AS_ROOT, "umount", "--lazy", self.path)
+        run(*AS_ROOT, "chmod", "777", self.path)
+
+    def used_and_total_bytes(self):
+        stat = os.statvfs(self.path)
+        used = (stat.f_blocks - stat.f_bfree) * stat.f_frsize
+        return used, used + stat.f_bavail * stat.f_frsize
+
+    def fill_to(self, ratio):
+        used, total = self.used_and_total_bytes()
+        with open(self.path / "ballast", "ab") as file:
+            if (missing := int(total * ratio) - used) > 0:
+                os.posix_fallocate(file.fileno(), file.tell(), missing)
+
+    def clear(self):
+        (self.path / "ballast").unlink()
+
+
+@contextlib.contextmanager
+def on_small_disks(binary, folder, *settings, is_shared=False):
+    with contextlib.ExitStack() as ends:
+        disks = {node: Disk(folder, node, ends) for node in ([1] if is_shared else [1, 2, 3])}
+        for node in (1, 2, 3):
+            data = disks.get(node, disks[1]).path / f"data-{node}"
+            data.mkdir()
+            (folder / f"node-{node}").mkdir()
+            (folder / f"node-{node}/data").symlink_to(data)
+        yield ends.enter_context(LocalCluster(binary, folder, 3, [*SETTINGS, *settings], controllers=1)), disks
+
+
+def fill(cluster, disks, node, ratio, level):
+    """The broker releases preallocated space in response, so the ballast is topped up until the level stays."""
+    for _ in range(3):
+        until(f"the guard is at {level}", lambda: disks[node].fill_to(ratio) or cluster.metric(node, "disk_guard_level") == level)
+        time.sleep(0.4)
+
+
+def leaders(cluster, topic):
+    return [(state.leader, state.epoch) for state in states(cluster.clients[2], topic)]
+
+
+def send(cluster, topic, size_bytes):
+    """Whether all was acknowledged."""
+    options = ["-X", "message.timeout.ms=8000", "-X", "sticky.partitioning.linger.ms=0"]
+    lines = (b"x" * 9_999 + b"\n") * (size_bytes // 10_000)
+    command = ["kcat", "-Pq", "-b", cluster.bootstrap, "-t", topic, *options]
+    return subprocess.run(command, input=lines, capture_output=True, timeout=120, check=False).returncode == 0
+
+
+def a_full_leader_transfers_leadership_and_takes_none_until_it_has_room(binary, folder):
+    with on_small_disks(binary, folder, "leader.imbalance.check.interval.seconds=1") as (cluster, disks):
+        p0 = Replicated(cluster, "moves", partitions=6)
+        p0.confirm(1, "abc")
+        fill(cluster, disks, 2, 0.97, 1)
+        fill(cluster, disks, 1, 0.97, 1)
+        until("the only broker with room leads", lambda: {leader for leader, _ in leaders(cluster, "moves")} == {3})
+        p0.confirm(3, "d")
+        before = leaders(cluster, "moves")
+        answer = p0.ask(3, ELECT_LEADERS, 0, p0.only(b"") + int32(10_000))
+        answer.take(">ii"), answer.string()
+        assert answer.take(">iih")[2] == PREFERRED_LEADER_NOT_AVAILABLE
+        new = Replicated(cluster, "new")
+        until("a new topic leaves the full broker", lambda: new.state(3).leader == 3)
+
+        fill(cluster, disks, 3, 0.97, 1)
+        time.sleep(3)
+        assert leaders(cluster, "moves") == before, "no leadership moves while every disk is full"
+        assert p0.produce(3, batch("x"))[0] != 0
+        assert p0.shown(3) == list("abcd")
+
+        disks[1].clear()
+        until("leadership returns", lambda: {leader for leader, _ in leaders(cluster, "moves")} == {1})
+        p0.confirm(1, "e")
+        assert p0.shown(1) == list("abcde")
+
+
+def a_full_follower_stops_fetching_and_catches_up_when_it_has_room(binary, folder):
+    with on_small_disks(binary, folder) as (cluster, disks):
+        p0 = Replicated(cluster, "backlog")
+        p0.confirm(1, "a")
+        fill(cluster, disks, 3, 0.995, 2)
+        assert send(cluster, "backlog", 10 * MIB)
+        p0.await_isr(1, 2)
+        time.sleep(1)
+        before = cluster.of_shards(3, "replication_received_bytes_total")
+        time.sleep(3)
+        received = cluster.of_shards(3, "replication_received_bytes_total") - before
+        assert received < MIB, f"the full follower has received {received} bytes"
+        disks[3].clear()
+        p0.await_isr(1, 2, 3)
+
+
+def brokers_on_one_disk_fill_it_with_records_and_stop_at_the_mark(binary, folder):
+    with on_small_disks(binary, folder, is_shared=True) as (cluster, disks):
+        corelog(cluster, 1, "topic", "create", "fills", "--partitions", 6)
+        empty, total = disks[1].used_and_total_bytes()
+        assert not send(cluster, "fills", DISK_BYTES // 2)
+        used, _ = disks[1].used_and_total_bytes()
+        assert 0.93 < used / total < 0.995, f"{used} of {total} bytes are used"
+        count = len(run("kcat", "-Cqe", "-b", cluster.bootstrap, "-t", "fills", "-f", "x"))
+        assert 3 * count * 10_000 > 0.9 * (used - empty), f"{count} records occupy {used - empty} bytes"
+
+
+def a_lone_replica_serves_records_and_groups_after_all_were_killed(binary, folder):
+    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+        topics = [Replicated(cluster, f"lone-{number}") for number in range(4)]
+
+        def ask_coordinator(nodes, ask):
+            with Wire(cluster.clients[nodes[0]]) as wire:
+                error, node, _ = find_coordinator(wire, "g")
+            if error or node not in nodes:
+                return None
+            with Wire(cluster.clients[node]) as wire:
+                return ask(wire)
+
+        place, offsets = ("lone-0", 0), {"lone-0": [(0, 42, -1, "")]}
+        until("42 is committed", lambda: ask_coordinator([1, 2, 3], lambda wire: commit(wire, "g", offsets)) == {place: 0})
+        for p0 in topics:
+            p0.confirm(1, "abc")
+        # Less than the 10 s after which an idle partition is checkpointed.
+        time.sleep(5)
+        # The controller goes first, so that every replica stays eligible.
+        for node in (4, 1, 2, 3):
+            cluster.script("kill", node)
+        # It returns with one shard instead of one for each core.
+        with open(cluster.path(2, "server.properties"), "a") as properties:
+            properties.write(f"cores={min(os.sched_getaffinity(0))}\n")
+        for node in (4, 2):
+            cluster.script("restart", node)
+        for p0 in topics:
+            until("the lone replica leads alone", lambda p0=p0: p0.state(2)[::3] == (2, {2}))
+            until("it serves every record", lambda p0=p0: p0.latest(2) == (0, 3) and p0.shown(2) == list("abc"))
+        until("its groups load", lambda: ask_coordinator([2], lambda wire: fetch_offsets(wire, "g")) == ({place: (42, -1, "", 0)}, 0))
+
+
+CHECKS = [
+    a_full_leader_transfers_leadership_and_takes_none_until_it_has_room,
+    a_full_follower_stops_fetching_and_catches_up_when_it_has_room,
+    brokers_on_one_disk_fill_it_with_records_and_stop_at_the_mark,
+    a_lone_replica_serves_records_and_groups_after_all_were_killed,
+]

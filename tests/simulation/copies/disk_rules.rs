@@ -1,0 +1,97 @@
+//! Rules about disks that hold only after some seconds without other faults. Each check begins with a cluster that is whole and under load.
+
+use std::path::Path;
+use std::time::Duration;
+
+use corelog::io::simulation::NodeId as Host;
+use corelog::model::{NodeId, PartitionIndex, TopicId, TopicPartition};
+use corelog::storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
+use rand::RngExt;
+
+use super::load::{Load, Topic};
+use crate::cluster::stage::Stage;
+
+/// `replica.high.watermark.checkpoint.interval.ms`
+const STORED_WITHIN_MS: u64 = 5_000;
+
+/// A full leader transfers leadership within this time of an in-sync replica having room.
+const TRANSFERS_WITHIN: Duration = Duration::from_secs(4);
+
+/// Long enough for a round of preferred-leader balancing after the transfers.
+const FULL_FOR: Duration = Duration::from_secs(8);
+
+/// Every replica stores a high watermark that covers what clients have been told by now.
+pub fn high_watermarks_are_stored(stage: &mut Stage, load: &Load) -> Option<()> {
+    let ends = Topic::ALL.map(|topic| load.history(topic).borrow().end());
+    let what = "every replica stores its high watermark";
+    stage.expect(what, STORED_WITHIN_MS, |stage| {
+        Topic::ALL.into_iter().zip(ends).all(|(topic, end)| {
+            let id = TopicPartition {
+                topic: TopicId(load.id(topic)),
+                partition: PartitionIndex(0),
+            };
+            let replicas = load.state(topic).replicas;
+            replicas.iter().all(|node| stored(stage, *node, id) >= end)
+        })
+    })
+}
+
+fn stored(stage: &Stage, node: NodeId, id: TopicPartition) -> i64 {
+    let path = Path::new("/data").join(HIGH_WATERMARKS_FILE);
+    let file: Vec<u8> = stage.world.with_files(Host(node.0 as u16), |files| {
+        let positions = (0..).step_by(ENTRY_BYTES);
+        let entries = positions.map_while(|position| files.read(&path, position, ENTRY_BYTES));
+        entries.flatten().collect()
+    });
+    let (all, _) = high_watermarks::decode(&file);
+    all.get(&id).map_or(0, |entry| entry.mark.offset.0)
+}
+
+/// Holds the disks of one, several or all brokers above a mark of the disk guard. They give up leadership wherever an in-sync replica has
+/// room, and no transfer goes to them.
+pub fn full_disks_do_not_lead(stage: &mut Stage, load: &Load) -> Option<()> {
+    let first = load.state(Topic::Kept).leader?;
+    let share = [0.0, 0.5, 1.0][stage.rng.random_range(0..3)];
+    let mut full = Vec::new();
+    for node in (stage.first_broker..stage.machines.len()).map(|at| NodeId(at as i32)) {
+        if node == first || stage.rng.random_bool(share) {
+            stage.counts.full_disks += 1;
+            full.push((node, [0.97, 0.995][stage.rng.random_range(0..2)]));
+        }
+    }
+    stage.world.tell(format_args!("disks fill up: {full:?}"));
+    let is_full = |node: NodeId| full.iter().any(|(other, _)| *other == node);
+    let (start, fencing_count) = (stage.world.now(), load.fencing_count.get());
+    let mut leaders = Topic::ALL.map(|topic| load.state(topic).leader);
+    let mut well_led_at = [start; 3];
+    stage.expect("time passes", 2 * FULL_FOR.as_millis() as u64, |stage| {
+        for &(node, used_ratio) in &full {
+            let host = Host(node.0 as u16);
+            let capacity_bytes = stage.world.disk_used_bytes(host) as f64 / used_ratio;
+            stage
+                .world
+                .set_disk_capacity_bytes(host, capacity_bytes as u64);
+        }
+        // A broker may exit when its metadata log finds no room, and the controller elects without regard to disks.
+        if load.fencing_count.get() != fencing_count {
+            return true;
+        }
+        let now = stage.world.now();
+        for (at, topic) in Topic::ALL.into_iter().enumerate() {
+            let state = load.state(topic);
+            let has_moved = std::mem::replace(&mut leaders[at], state.leader) != state.leader;
+            let has_full_leader = state.leader.is_some_and(is_full);
+            if !has_full_leader || state.isr.iter().copied().all(is_full) {
+                well_led_at[at] = now;
+            }
+            if now - well_led_at[at] > TRANSFERS_WITHIN {
+                let why = format!("a full broker keeps leadership: {topic:?}, {state:?}");
+                stage.world.fail(why);
+            } else if has_moved && has_full_leader && now - start > TRANSFERS_WITHIN {
+                let why = format!("a full broker is given leadership: {topic:?}, {state:?}");
+                stage.world.fail(why);
+            }
+        }
+        now - start >= FULL_FOR
+    })
+}

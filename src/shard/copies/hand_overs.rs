@@ -202,10 +202,8 @@ impl HandOvers {
         state: &Partition,
     ) -> Option<NodeId> {
         let now = self.context.clock().monotonic();
-        if can_lead(
-            self.context.log_dir().guard().room_to_keep_leading(now),
-            partition,
-        ) {
+        let room = self.context.log_dir().guard().room_to_keep_leading(now);
+        if can_lead(room, partition) || !self.context.holds_lease() {
             return None;
         }
         let replica = partition.replica.borrow();

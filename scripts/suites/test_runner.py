@@ -5,6 +5,7 @@ import re
 import resource
 import signal
 import subprocess
+import tempfile
 import time
 
 # The suite asks for a version, to skip what an older broker has not got.
@@ -83,8 +84,7 @@ class TestRunner:
 
     def run(self, number, limit_s):
         """All parts of the test of this number. The suite has time limits too, mostly of 30 s; this one is for what hangs."""
-        folder = self.folder / number
-        folder.mkdir()
+        folder = tempfile.mkdtemp(prefix=f"{number}.", dir=self.folder)
         environment = {
             **os.environ,
             "TESTS": number,

@@ -8,7 +8,6 @@ use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
-use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::error_code;
 use crate::api::group_coordinator::{ask, instance, wrong_answer};
@@ -36,7 +35,7 @@ struct TopicPlaces {
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitRequest) -> PendingReply {
     let group = GroupId::new(&request.group_id);
-    let image = context.image();
+    let image = context.shard.committed_image();
     let (topics, offsets) = sort_out(&image, &request, id.version);
     let is_any_asked = !offsets.is_empty();
     let commit = CommitRequest {
@@ -140,6 +139,7 @@ fn respond(topics: Vec<TopicPlaces>, reply: GroupReply) -> (OffsetCommitResponse
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::admin_context::AdminContext;
     use crate::api::test_context::{TestContext, read_back, string};
     use crate::group::GroupError;
     use kafka_protocol::messages::offset_commit_request::{

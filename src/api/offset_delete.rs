@@ -7,7 +7,6 @@ use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 
-use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::group_coordinator::{ask, code_of, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
@@ -23,7 +22,7 @@ struct TopicPlaces {
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteRequest) -> PendingReply {
     let group = GroupId::new(&request.group_id);
-    let image = context.image();
+    let image = context.shard.committed_image();
     let mut partitions = Vec::new();
     let topics = request.topics.into_iter().map(|topic| {
         let indexes: Vec<i32> = topic

@@ -8,7 +8,6 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::messages::{GroupId as WireGroupId, TopicName as WireTopicName};
 
-use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::group_coordinator::{
     DUPLICATE_GROUP, ask_each, code_of, first_mentions, topic_named, wrong_answer,
@@ -20,7 +19,7 @@ use crate::group::{
     GroupRequest, TopicPartitions,
 };
 use crate::metadata::MetadataImage;
-use crate::model::{PartitionIndex, TopicId, TopicName};
+use crate::model::{PartitionIndex, TopicName};
 use crate::shard::command::GroupReply;
 
 /// From this version on several groups are asked about, and each has its answer.
@@ -53,7 +52,7 @@ struct Place {
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest) -> PendingReply {
     let asked = asked(request, id.version);
     let groups = first_mentions(asked.iter().map(|it| it.group.as_str()));
-    let image = context.image();
+    let image = context.shard.committed_image();
     let requests = asked.iter().zip(&groups).filter_map(|(asked, group)| {
         let group = group.clone()?;
         let request = FetchOffsetsRequest {
@@ -110,12 +109,12 @@ fn partitions(
     FetchPartitions::These(topics.collect())
 }
 
-/// A coordinator that was down while a topic was deleted has its offsets until they expire.
+/// The coordinator keeps the offsets of a deleted topic until their tombstones are committed.
 fn hide_deleted(reply: &mut GroupReply, image: &MetadataImage) {
     let Ok(GroupAnswer::FetchOffsets(Ok(offsets))) = reply else {
         return;
     };
-    for fetched in offsets.iter_mut().filter(|it| it.topic_id != TopicId::ZERO) {
+    for fetched in offsets {
         if image.topic_by_id(fetched.topic_id).is_none() {
             fetched.committed = None;
         }
@@ -272,7 +271,7 @@ mod tests {
     use super::*;
     use crate::api::test_context::{read_back, string};
     use crate::group::GroupError;
-    use crate::model::{LeaderEpoch, Offset};
+    use crate::model::{LeaderEpoch, Offset, TopicId};
 
     fn fetched(topic: &str, index: i32, offset: Option<i64>) -> FetchedOffset {
         FetchedOffset {

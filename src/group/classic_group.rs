@@ -1,7 +1,9 @@
+mod outcome;
+
 use std::time::Duration;
 
 use super::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
-use super::group_offsets::{GroupOffsets, StoredOffset};
+use super::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
 use super::id::GroupId;
 use super::membership::Membership;
 use super::pending_writes::{Awaited, CommittingOffset};
@@ -11,8 +13,9 @@ use super::request::{
 };
 use super::rules::GroupRules;
 use super::state::GroupState;
+use super::timers::Alarm;
 use super::turn::Turn;
-use super::write::{GroupRecord, WriteRefused};
+use super::write::GroupRecord;
 use crate::model::{PartitionIndex, TimestampMs, TopicId, TopicName};
 
 /// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
@@ -32,6 +35,8 @@ pub struct ClassicGroup<T> {
     is_logged: bool,
     /// Its tombstones are on their way to the disk.
     is_ending: bool,
+    /// When group metadata that the log refused is written again.
+    rewrite: Alarm,
 }
 
 impl<T> ClassicGroup<T> {
@@ -42,6 +47,7 @@ impl<T> ClassicGroup<T> {
             writing: 0,
             is_logged: false,
             is_ending: false,
+            rewrite: Alarm::default(),
         }
     }
 
@@ -49,11 +55,9 @@ impl<T> ClassicGroup<T> {
         self.membership.group()
     }
 
+    /// A group that is being deleted stays empty until its tombstones are committed.
     pub fn state(&self) -> GroupState {
-        match self.is_ending {
-            true => GroupState::Dead,
-            false => self.membership.state(),
-        }
+        self.membership.state()
     }
 
     pub fn is_ending(&self) -> bool {
@@ -173,7 +177,8 @@ impl<T> ClassicGroup<T> {
             let checked = self.check_offset(turn, &wanted);
             results.push(checked);
             if checked.is_ok() {
-                self.offsets.begin(&wanted.topic, wanted.partition);
+                self.offsets
+                    .begin(&wanted.topic, wanted.topic_id, wanted.partition);
                 let stored = StoredOffset {
                     offset: wanted.offset,
                     leader_epoch: wanted.leader_epoch,
@@ -195,9 +200,8 @@ impl<T> ClassicGroup<T> {
             return turn.answer(token, GroupAnswer::Commit(results));
         }
         let awaited = Awaited::Commit {
-            token,
-            results,
             offsets,
+            answer: Some((token, results)),
         };
         turn.write(self.id(), records, awaited);
     }
@@ -263,17 +267,9 @@ impl<T> ClassicGroup<T> {
         self.write_offset_tombstones(turn, gone, Some((token, results)));
     }
 
-    /// What was committed for a topic that is no more.
-    pub fn forget_topics(&mut self, turn: &mut Turn<'_, T>, topics: &[TopicName]) {
-        let mut gone = Vec::new();
-        for topic in topics {
-            let partitions = self.offsets.partitions_of(topic);
-            gone.extend(
-                partitions
-                    .into_iter()
-                    .map(|partition| (topic.clone(), partition)),
-            );
-        }
+    /// Deletes the offsets of topics that no longer exist.
+    pub fn forget_deleted_topics(&mut self, turn: &mut Turn<'_, T>, topic_ids: TopicIds<'_>) {
+        let gone = self.offsets.of_deleted_topics(topic_ids);
         if !gone.is_empty() && !self.is_ending {
             self.write_offset_tombstones(turn, gone, None);
         }
@@ -315,6 +311,7 @@ impl<T> ClassicGroup<T> {
             records.push(GroupRecord {
                 key: encode_group_key(self.id()),
                 value: None,
+                topic_id: None,
             });
         }
         if records.is_empty() {
@@ -378,96 +375,17 @@ impl<T> ClassicGroup<T> {
             .is_ok_and(|age_ms| Duration::from_millis(age_ms) >= rules.offsets_retention)
     }
 
-    // ---- what has become of a write
-
-    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>, awaited: Awaited<T>) {
-        self.writing -= 1;
-        match awaited {
-            Awaited::Commit {
-                token,
-                results,
-                offsets,
-            } => {
-                for it in offsets {
-                    self.offsets.confirm(&it.topic, it.partition, it.stored);
-                }
-                turn.answer(token, GroupAnswer::Commit(results));
-            }
-            Awaited::Assignment {
-                generation,
-                assignments,
-            } => self
-                .membership
-                .on_assignment_confirmed(turn, generation, assignments),
-            Awaited::Takeover(takeover) => {
-                self.membership.on_takeover_confirmed(turn, takeover);
-            }
-            Awaited::Emptied => {}
-            Awaited::OffsetsGone { offsets, answer } => {
-                for (topic, partition) in offsets {
-                    self.offsets.remove(&topic, partition);
-                }
-                if let Some((token, results)) = answer {
-                    turn.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
-                }
-            }
-            Awaited::GroupGone { token } => {
-                self.is_logged = false;
-                self.is_ending = false;
-                self.offsets.remove_all();
-                self.membership.take_back_ids(turn);
-                if let Some(token) = token {
-                    turn.answer(token, GroupAnswer::DeleteGroup(Ok(())));
-                }
-            }
-        }
-    }
-
-    pub fn on_refused(&mut self, turn: &mut Turn<'_, T>, awaited: Awaited<T>, why: WriteRefused) {
-        self.writing -= 1;
-        match awaited {
-            Awaited::Commit {
-                token,
-                mut results,
-                offsets,
-            } => {
-                for it in offsets {
-                    self.offsets.refuse(&it.topic, it.partition);
-                    results[it.index] = Err(why.commit_error());
-                }
-                turn.answer(token, GroupAnswer::Commit(results));
-            }
-            Awaited::Assignment { generation, .. } => {
-                self.membership.on_assignment_refused(turn, generation, why);
-            }
-            Awaited::Takeover(takeover) => {
-                self.membership.on_takeover_refused(turn, takeover, why);
-            }
-            // The log then says that members are there; they are not heard of after a restart.
-            Awaited::Emptied => {}
-            Awaited::OffsetsGone { answer, .. } => {
-                if let Some((token, _)) = answer {
-                    turn.answer(token, GroupAnswer::DeleteOffsets(Err(why.commit_error())));
-                }
-            }
-            Awaited::GroupGone { token } => {
-                self.is_ending = false;
-                if let Some(token) = token {
-                    turn.answer(token, GroupAnswer::DeleteGroup(Err(why.error())));
-                }
-            }
-        }
-    }
-
     fn offset_record(
         &self,
         topic: &TopicName,
         partition: PartitionIndex,
         stored: &StoredOffset,
     ) -> GroupRecord {
+        let value = stored.value();
         GroupRecord {
             key: encode_offset_key(self.id(), topic, partition),
-            value: Some(stored.value().encode()),
+            value: Some(value.encode()),
+            topic_id: value.omitted_topic_id(),
         }
     }
 
@@ -475,6 +393,7 @@ impl<T> ClassicGroup<T> {
         GroupRecord {
             key: encode_offset_key(self.id(), topic, partition),
             value: None,
+            topic_id: None,
         }
     }
 }

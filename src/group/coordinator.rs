@@ -1,7 +1,7 @@
 use super::answer::{GroupAnswer, GroupError, ListedGroup};
 use super::check::check;
 use super::classic_group::ClassicGroup;
-use super::group_offsets::StoredOffset;
+use super::group_offsets::{StoredOffset, TopicIds};
 use super::id::GroupId;
 use super::membership::Membership;
 use super::pending_writes::{Awaited, PendingWrites};
@@ -17,7 +17,7 @@ use super::write::{Effects, GroupWriteId, WriteRefused};
 use crate::io::clock::Monotonic;
 use crate::io::random::KeyedMap;
 use crate::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
-use crate::model::{TimestampMs, TopicName};
+use crate::model::{TimestampMs, TopicId, TopicName};
 
 /// Groups of one partition of `__consumer_offsets`, those included that only hold offsets. At the limit a join to a new one:
 /// GROUP_MAX_SIZE_REACHED, a commit to a new one: INVALID_COMMIT_OFFSET_SIZE.
@@ -29,10 +29,10 @@ const GROUPS_SWEPT_PER_TICK_MAX: usize = 100;
 /// All groups of one partition of `__consumer_offsets`. `T` is where an answer goes; each one that came with a request is handed
 /// back with its answer exactly once.
 ///
-/// The life of one: `new`, `replay` of every record in the log's order, `loaded`, then `execute`, `tick`, `on_confirmed` and
-/// `on_refused` in any order, at last `stop`. Every write in `Effects` must be told of exactly once, with `on_confirmed` when its
-/// records are on disk or `on_refused` when they will never be; those that are confirmed, in the order of their ids. Both may come
-/// much later, and other calls meanwhile.
+/// The life of one: `new`, `replay` of every record in the log's order, `loaded`, then `execute`, `tick` and the outcomes of writes in any
+/// order, at last `stop`. Every write in `Effects` ends exactly once: with `on_confirmed` when the high watermark has passed its records,
+/// or with `on_refused` if they were never appended. Writes are confirmed in the order of their ids. `on_timed_out` may come before
+/// `on_confirmed`; it answers the clients and does not end the write.
 #[derive(Debug)]
 pub struct Coordinator<T> {
     rules: GroupRules,
@@ -90,8 +90,14 @@ impl<T> Coordinator<T> {
         self.bytes
     }
 
-    /// One record of the log, at the start. `value` is `None` for a tombstone. A bad record changes nothing.
-    pub fn replay(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<Replayed, BadRecord> {
+    /// One record of the log, at the start. `value` is `None` for a tombstone. A bad record changes nothing. `topic_id` is asked for an
+    /// offset whose value has none.
+    pub fn replay(
+        &mut self,
+        key: &[u8],
+        value: Option<&[u8]>,
+        topic_id: impl FnOnce(&TopicName) -> Option<TopicId>,
+    ) -> Result<Replayed, BadRecord> {
         match RecordKey::decode(key)? {
             RecordKey::Offset {
                 group,
@@ -99,7 +105,12 @@ impl<T> Coordinator<T> {
                 partition,
             } => {
                 let stored = value.map(OffsetValue::decode).transpose()?;
-                let stored = stored.as_ref().map(StoredOffset::of);
+                let mut stored = stored.as_ref().map(StoredOffset::of);
+                if let Some(stored) = &mut stored
+                    && stored.topic_id == TopicId::ZERO
+                {
+                    stored.topic_id = topic_id(&topic).unwrap_or(TopicId::ZERO);
+                }
                 self.replay_into(group, |group| {
                     group.restore_offset(&topic, partition, stored);
                 });
@@ -196,7 +207,7 @@ impl<T> Coordinator<T> {
                 return Ok(Admitted::Answered(GroupAnswer::FetchOffsets(Ok(offsets))));
             }
             GroupRequest::Describe(id) => {
-                let group = self.groups.get(id).filter(|group| !group.is_ending());
+                let group = self.groups.get(id);
                 let described = group.map(|group| group.membership.describe());
                 let described = described.ok_or(GroupError::GroupNotFound);
                 return Ok(Admitted::Answered(GroupAnswer::Describe(described)));
@@ -293,8 +304,7 @@ impl<T> Coordinator<T> {
             Some(states) => states.contains(&state),
             None => true,
         };
-        let groups = self.groups.iter().filter(|(_, group)| !group.is_ending());
-        let groups = groups.filter(|(_, group)| asked(group.state()));
+        let groups = self.groups.iter().filter(|(_, group)| asked(group.state()));
         let listed = groups.map(|(id, group)| ListedGroup {
             group: id.clone(),
             protocol_type: group.membership.protocol_type(),
@@ -303,9 +313,15 @@ impl<T> Coordinator<T> {
         listed.collect()
     }
 
-    /// What is due: sessions, rebalances, expired offsets; how old an offset is goes by `judging`, the time without what the wall clock may
-    /// have jumped ahead. To be called when `next_deadline` has come; earlier or more often does no harm.
-    pub fn tick(&mut self, now: Monotonic, wall: TimestampMs, judging: TimestampMs) -> Effects<T> {
+    /// What is due: sessions, rebalances, offsets that have expired or whose topic is deleted; how old an offset is goes by `judging`, the
+    /// time without what the wall clock may have jumped ahead. To be called when `next_deadline` has come; earlier or more often does no harm.
+    pub fn tick(
+        &mut self,
+        now: Monotonic,
+        wall: TimestampMs,
+        judging: TimestampMs,
+        topic_ids: TopicIds<'_>,
+    ) -> Effects<T> {
         let mut effects = Effects::default();
         while let Some(key) = self.timers.pop(now) {
             match key {
@@ -321,6 +337,9 @@ impl<T> Coordinator<T> {
                         }
                     });
                 }
+                TimerKey::Rewrite(id) => {
+                    self.on_group(&id, now, wall, &mut effects, ClassicGroup::on_rewrite_alarm);
+                }
             }
         }
         let again = now + self.rules.offsets_retention_check_interval;
@@ -330,6 +349,7 @@ impl<T> Coordinator<T> {
         for id in self.sweep.take(GROUPS_SWEPT_PER_TICK_MAX) {
             self.on_group(&id, now, wall, &mut effects, |group, turn| {
                 group.expire(turn, judging);
+                group.forget_deleted_topics(turn, topic_ids);
             });
         }
         effects
@@ -341,7 +361,7 @@ impl<T> Coordinator<T> {
         [self.timers.next(), sweep].into_iter().flatten().min()
     }
 
-    /// The records of that write are on disk.
+    /// The high watermark has passed the records of that write.
     pub fn on_confirmed(
         &mut self,
         write: GroupWriteId,
@@ -352,6 +372,24 @@ impl<T> Coordinator<T> {
         if let Some((id, awaited)) = self.writes.end(write) {
             self.on_group(&id, now, wall, &mut effects, |group, turn| {
                 group.on_confirmed(turn, awaited);
+            });
+        }
+        effects
+    }
+
+    /// The records of that write are in the log, but the high watermark did not pass them in time. It still may.
+    pub fn on_timed_out(
+        &mut self,
+        write: GroupWriteId,
+        why: WriteRefused,
+        now: Monotonic,
+        wall: TimestampMs,
+    ) -> Effects<T> {
+        let mut effects = Effects::default();
+        if let Some((id, awaited)) = self.writes.end(write) {
+            self.on_group(&id, now, wall, &mut effects, |group, turn| {
+                let left = group.on_timed_out(turn, awaited, why);
+                turn.writes.resume(write, id.clone(), left);
             });
         }
         effects
@@ -374,18 +412,18 @@ impl<T> Coordinator<T> {
         effects
     }
 
-    /// These topics were deleted: what was committed for them goes.
-    pub fn forget_topics(
+    /// Deletes the offsets of `groups` that were committed for a topic id that no longer exists.
+    pub fn forget_deleted_topics(
         &mut self,
         groups: &[GroupId],
-        topics: &[TopicName],
+        topic_ids: TopicIds<'_>,
         now: Monotonic,
         wall: TimestampMs,
     ) -> Effects<T> {
         let mut effects = Effects::default();
         for id in groups {
             self.on_group(id, now, wall, &mut effects, |group, turn| {
-                group.forget_topics(turn, topics);
+                group.forget_deleted_topics(turn, topic_ids);
             });
         }
         effects

@@ -17,7 +17,20 @@ struct Slot {
     stored: Option<StoredOffset>,
     /// Commits that are being written.
     writing: u32,
+    /// The topic id of the newest of these commits.
+    writing_for: Option<TopicId>,
 }
+
+impl Slot {
+    /// The topic id that the slot will have once its writes are committed.
+    fn newest_topic_id(&self) -> Option<TopicId> {
+        let writing_for = self.writing_for.filter(|_| self.writing > 0);
+        writing_for.or(self.stored.as_ref().map(|stored| stored.topic_id))
+    }
+}
+
+/// Looks up the id of the topic that has a name now.
+pub type TopicIds<'a> = &'a dyn Fn(&TopicName) -> Option<TopicId>;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredOffset {
@@ -100,16 +113,25 @@ impl GroupOffsets {
         })
     }
 
-    pub fn partitions_of(&self, topic: &TopicName) -> Vec<PartitionIndex> {
-        let partitions = self.topics.get(topic);
-        partitions
-            .map(|partitions| partitions.keys().copied().collect())
-            .unwrap_or_default()
+    /// The partitions whose offset belongs to a topic id that no longer exists. A partition with a commit in flight for the new topic of
+    /// the same name is left out: the record key has only the name, so a tombstone would erase that commit.
+    pub fn of_deleted_topics(&self, topic_ids: TopicIds<'_>) -> Vec<(TopicName, PartitionIndex)> {
+        let mut deleted = Vec::new();
+        for (topic, partitions) in &self.topics {
+            let current = topic_ids(topic);
+            let stale = partitions
+                .iter()
+                .filter(|(_, slot)| slot.newest_topic_id() != current);
+            deleted.extend(stale.map(|(partition, _)| (topic.clone(), *partition)));
+        }
+        deleted
     }
 
     /// A commit of this partition is being written.
-    pub fn begin(&mut self, topic: &TopicName, partition: PartitionIndex) {
-        self.slot_mut(topic, partition).writing += 1;
+    pub fn begin(&mut self, topic: &TopicName, topic_id: TopicId, partition: PartitionIndex) {
+        let slot = self.slot_mut(topic, partition);
+        slot.writing += 1;
+        slot.writing_for = Some(topic_id);
     }
 
     /// It is on disk.
@@ -201,11 +223,11 @@ mod tests {
     fn an_offset_is_seen_once_it_is_confirmed() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
-        offsets.begin(&topic, zero);
+        offsets.begin(&topic, TopicId::ZERO, zero);
         assert_eq!((offsets.len(), offsets.get(&topic, zero)), (1, None));
         offsets.confirm(&topic, zero, stored(5));
         assert_eq!(offsets.get(&topic, zero), Some(&stored(5)));
-        offsets.begin(&topic, zero);
+        offsets.begin(&topic, TopicId::ZERO, zero);
         offsets.refuse(&topic, zero);
         assert_eq!(offsets.get(&topic, zero), Some(&stored(5)));
         offsets.remove(&topic, zero);
@@ -217,7 +239,7 @@ mod tests {
     fn a_refused_first_commit_leaves_nothing() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
-        offsets.begin(&topic, zero);
+        offsets.begin(&topic, TopicId::ZERO, zero);
         offsets.refuse(&topic, zero);
         assert!(offsets.is_empty());
         assert_eq!(offsets.bytes(), 0);
@@ -228,7 +250,7 @@ mod tests {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
         offsets.put(&topic, zero, stored(5));
-        offsets.begin(&topic, zero);
+        offsets.begin(&topic, TopicId::ZERO, zero);
         offsets.remove(&topic, zero);
         assert_eq!((offsets.len(), offsets.get(&topic, zero)), (1, None));
         offsets.confirm(&topic, zero, stored(6));

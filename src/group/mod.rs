@@ -34,6 +34,7 @@ pub use answer::{
     JoinRefused, Joined, JoinedMember, ListedGroup, Synced,
 };
 pub use coordinator::{Coordinator, Replayed};
+pub use group_offsets::TopicIds;
 pub use id::{Generation, GroupId, InstanceId, MemberId};
 pub use record::{BadRecord, RecordPart};
 pub use request::{

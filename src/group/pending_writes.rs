@@ -13,10 +13,9 @@ use crate::model::{PartitionIndex, TopicName};
 #[derive(Debug)]
 pub enum Awaited<T> {
     Commit {
-        token: T,
-        /// Of the whole request; those below are good so far.
-        results: Vec<Result<(), GroupError>>,
         offsets: Vec<CommittingOffset>,
+        /// The client and the results of its whole request, in which `offsets` count as successful. `None` after a timeout.
+        answer: Option<(T, Vec<Result<(), GroupError>>)>,
     },
     /// The leader's assignment of a generation: then its members are told theirs.
     Assignment {
@@ -24,8 +23,8 @@ pub enum Awaited<T> {
         assignments: BTreeMap<MemberId, Bytes>,
     },
     Takeover(Takeover),
-    /// A group became empty. Nobody waits.
-    Emptied,
+    /// Group metadata that is already in memory, such as that of a group that became empty. No client waits.
+    Metadata,
     OffsetsGone {
         offsets: Vec<(TopicName, PartitionIndex)>,
         /// Nobody waits for those that have expired.
@@ -40,7 +39,7 @@ impl<T> Awaited<T> {
     /// The write has a record of the group itself, not only of offsets.
     pub fn is_of_group(&self) -> bool {
         match self {
-            Self::Assignment { .. } | Self::Takeover(_) | Self::Emptied => true,
+            Self::Assignment { .. } | Self::Takeover(_) | Self::Metadata => true,
             Self::Commit { .. } | Self::OffsetsGone { .. } | Self::GroupGone { .. } => false,
         }
     }
@@ -49,16 +48,16 @@ impl<T> Awaited<T> {
     pub fn stopped(self) -> Option<(T, GroupAnswer)> {
         let error = GroupError::NotCoordinator;
         match self {
-            Self::Commit { token, results, .. } => {
-                Some((token, GroupAnswer::Commit(vec![Err(error); results.len()])))
-            }
+            Self::Commit { answer, .. } => answer.map(|(token, results)| {
+                (token, GroupAnswer::Commit(vec![Err(error); results.len()]))
+            }),
             Self::OffsetsGone { answer, .. } => {
                 answer.map(|(token, _)| (token, GroupAnswer::DeleteOffsets(Err(error))))
             }
             Self::GroupGone { token } => {
                 token.map(|token| (token, GroupAnswer::DeleteGroup(Err(error))))
             }
-            Self::Assignment { .. } | Self::Takeover(_) | Self::Emptied => None,
+            Self::Assignment { .. } | Self::Takeover(_) | Self::Metadata => None,
         }
     }
 }
@@ -87,7 +86,7 @@ pub struct Takeover {
 }
 
 /// The writes that are on their way to the disk, each of one group. Bounded by the requests under way, each of which makes one at
-/// most, and by the groups.
+/// most, by the groups, and by the host's limit on writes that have timed out.
 #[derive(Debug)]
 pub struct PendingWrites<T> {
     next: u64,
@@ -113,6 +112,12 @@ impl<T> PendingWrites<T> {
 
     pub fn end(&mut self, id: GroupWriteId) -> Option<(GroupId, Awaited<T>)> {
         self.waiting.remove(&id)
+    }
+
+    /// Puts back a write that has timed out and may still be committed.
+    pub fn resume(&mut self, id: GroupWriteId, group: GroupId, awaited: Awaited<T>) {
+        let before = self.waiting.insert(id, (group, awaited));
+        assert!(before.is_none(), "write {id:?} is pending twice");
     }
 
     pub fn drain(&mut self) -> impl Iterator<Item = Awaited<T>> {

@@ -131,7 +131,7 @@ pub struct CommitRequest {
 #[derive(Clone, Debug)]
 pub struct OffsetToCommit {
     pub topic: TopicName,
-    /// `ZERO` where it is not known. An offset is not shown for a topic of the same name and another id.
+    /// An offset is not shown for a topic of the same name and another id.
     pub topic_id: TopicId,
     pub partition: PartitionIndex,
     pub offset: Offset,

@@ -11,7 +11,7 @@
 ///                                 └────────────────────────────────── Stable
 /// ```
 ///
-/// `Dead`: the group is not known, or its end is being written.
+/// `Dead`: the group is not known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum GroupState {
     Empty,

@@ -10,6 +10,8 @@ pub enum TimerKey {
     Session(GroupId, MemberId),
     /// Whatever the group's state waits for: members to join, or to ask for their assignments.
     Rebalance(GroupId),
+    /// The log refused the group's metadata, which is written again.
+    Rewrite(GroupId),
 }
 
 /// One deadline of somebody. It stands in `Timers` at most once.

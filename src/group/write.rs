@@ -1,6 +1,7 @@
 use bytes::Bytes;
 
 use super::answer::{GroupAnswer, GroupError};
+use crate::model::TopicId;
 
 /// Names one write of a coordinator. Later writes have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -12,6 +13,8 @@ pub struct GroupRecord {
     pub key: Bytes,
     /// `None`: a tombstone.
     pub value: Option<Bytes>,
+    /// The topic id of an offset whose value has no field for it. It is stored in a record header.
+    pub topic_id: Option<TopicId>,
 }
 
 /// Records that go into the log together, in their order.
@@ -21,7 +24,7 @@ pub struct GroupWrite {
     pub records: Vec<GroupRecord>,
 }
 
-/// Why the log did not take a write.
+/// Why the log did not take a write, or did not commit it in time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteRefused {
     /// For now: asked again it may work. Who waits is told COORDINATOR_NOT_AVAILABLE.

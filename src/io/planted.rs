@@ -76,10 +76,12 @@ pub enum Planted {
     FollowerBeyondHighWatermark,
     /// A broker that has lost power may lead like one that was killed.
     PowerLostStaysElectable,
+    /// A coordinator treats a write that timed out as if it were not in the log.
+    TimedOutGroupWriteDropped,
 }
 
 impl Planted {
-    pub const ALL: [Self; 36] = [
+    pub const ALL: [Self; 37] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -116,6 +118,7 @@ impl Planted {
         Self::LeaderCheckSkipped,
         Self::FollowerBeyondHighWatermark,
         Self::PowerLostStaysElectable,
+        Self::TimedOutGroupWriteDropped,
     ];
 
     /// Whether it is planted in the world that asks.

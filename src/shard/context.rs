@@ -149,6 +149,13 @@ impl ShardContext {
         self.newest_image.borrow().clone()
     }
 
+    /// The node's committed metadata, which says whether a topic exists. The shard's own images may be behind it, and they lack a
+    /// recreated topic until the old directories are gone. This takes a lock.
+    pub fn committed_image(&self) -> Arc<MetadataImage> {
+        let view = self.cluster.view();
+        view.map_or_else(|| self.newest_image(), |view| view.image.clone())
+    }
+
     pub(super) fn set_newest_image(&self, image: Arc<MetadataImage>) {
         *self.newest_image.borrow_mut() = image;
     }

@@ -233,6 +233,10 @@ impl Shard {
         self.parts.context.newest_image()
     }
 
+    pub fn committed_image(&self) -> Arc<MetadataImage> {
+        self.parts.context.committed_image()
+    }
+
     pub fn image(&self) -> Arc<MetadataImage> {
         self.parts.context.image()
     }

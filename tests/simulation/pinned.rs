@@ -114,6 +114,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::LoneAckWithoutLease
         | Planted::LeaderCheckSkipped
         | Planted::FollowerBeyondHighWatermark
+        | Planted::TimedOutGroupWriteDropped
         | Planted::PowerLostStaysElectable => Kind::Copies,
         _ => Kind::Single,
     }
@@ -157,6 +158,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::LoneAckWithoutLease => (0, LACK),
         Planted::LeaderCheckSkipped => (0, STALE_LEADER),
         Planted::FollowerBeyondHighWatermark => (35, LACK),
+        Planted::TimedOutGroupWriteDropped => (0, &["a settled offset has changed"]),
         Planted::PowerLostStaysElectable => (0, &["may have lost records is electable"]),
     }
 }

@@ -271,7 +271,20 @@ impl<T> Membership<T> {
         self.touch(turn, id);
     }
 
-    /// It is not: the member is again the one that it was.
+    /// The record is in the log but not committed yet. The member keeps its new id, as the log does; its client joins again.
+    pub fn on_takeover_timed_out(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        takeover: &Takeover,
+        why: WriteRefused,
+    ) {
+        if let Some(token) = self.overtaken(takeover) {
+            turn.refuse_join(token, why.error(), MemberId::new(""));
+            self.touch(turn, &takeover.member);
+        }
+    }
+
+    /// The record will never be in the log: the member gets its old id back.
     pub fn on_takeover_refused(
         &mut self,
         turn: &mut Turn<'_, T>,

@@ -17,6 +17,7 @@ use super::answer::{DescribedGroup, DescribedMember, GroupAnswer, GroupError, Jo
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::member::{Member, Protocols, millis};
 use super::members::Members;
+use super::pending_writes::Awaited;
 use super::record::{GroupValue, MemberValue, encode_group_key};
 use super::state::GroupState;
 use super::subscription::subscribed_topics;
@@ -309,6 +310,14 @@ impl<T> Membership<T> {
         Some(topics)
     }
 
+    /// Writes the group as it is, with no client waiting. During a rebalance this does nothing: the rebalance ends with a write.
+    pub fn write_metadata(&self, turn: &mut Turn<'_, T>) {
+        if matches!(self.state, GroupState::Empty | GroupState::Stable) {
+            let record = self.record(turn, None);
+            turn.write(&self.group, vec![record], Awaited::Metadata);
+        }
+    }
+
     /// The group as it is, with these assignments or else those that it has.
     fn record(
         &self,
@@ -352,6 +361,7 @@ impl<T> Membership<T> {
         GroupRecord {
             key: encode_group_key(&self.group),
             value: Some(value.encode()),
+            topic_id: None,
         }
     }
 

@@ -5,7 +5,6 @@ use std::time::Duration;
 use super::Membership;
 use crate::group::answer::{GroupAnswer, GroupError, Joined};
 use crate::group::id::{Generation, MemberId};
-use crate::group::pending_writes::Awaited;
 use crate::group::state::GroupState;
 use crate::group::turn::Turn;
 
@@ -146,8 +145,7 @@ impl<T> Membership<T> {
         self.protocol = None;
         self.enter(turn, GroupState::Empty);
         self.subscribed = self.find_subscribed();
-        let record = self.record(turn, None);
-        turn.write(&self.group, vec![record], Awaited::Emptied);
+        self.write_metadata(turn);
     }
 
     pub(super) fn joined(

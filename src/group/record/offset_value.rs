@@ -32,6 +32,11 @@ const FLEXIBLE: i16 = 4;
 const TOPIC_ID_TAG: u32 = 0;
 
 impl<'a> OffsetValue<'a> {
+    /// The topic id, if `encode` has to leave it out.
+    pub fn omitted_topic_id(&self) -> Option<TopicId> {
+        (self.expire_time != TimestampMs::NONE).then_some(self.topic_id)
+    }
+
     pub fn encode(&self) -> Bytes {
         if self.expire_time != TimestampMs::NONE {
             let mut writer = FieldWriter::new(WITH_EXPIRE_TIME, 26 + self.metadata.len());

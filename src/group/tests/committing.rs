@@ -5,8 +5,8 @@ use std::time::Duration;
 use super::stage::*;
 use crate::group::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, Generation,
-    GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, GroupState, MemberId,
-    TopicPartitions, WriteRefused,
+    GroupAnswer, GroupError, GroupRequest, GroupRules, GroupState, MemberId, TopicPartitions,
+    WriteRefused,
 };
 use crate::model::{LeaderEpoch, PartitionIndex, TopicId, TopicName};
 
@@ -247,28 +247,6 @@ fn while_a_group_is_being_deleted_everybody_is_asked_to_wait() {
         )))
     );
     assert_eq!(stage.fetch(0), Some(2));
-}
-
-#[test]
-fn the_offsets_of_a_deleted_topic_go_in_every_group() {
-    let mut stage = Stage::new();
-    assert_eq!(stage.commit(simple_commit(0, 1)), Ok(()));
-    let other = TopicName::new("u").unwrap();
-    let mut request = simple_commit(0, 5);
-    request.offsets[0].topic = other.clone();
-    request.group = GroupId::new("h");
-    assert_eq!(stage.commit(request), Ok(()));
-    let (now, wall) = (stage.now, stage.wall);
-    let groups = stage.coordinator.group_ids();
-    let effects = stage
-        .coordinator
-        .forget_topics(&groups, &[topic()], now, wall);
-    assert_eq!(effects.writes.len(), 1);
-    stage.writes.extend(effects.writes);
-    assert_eq!(stage.fetch(0), None);
-    assert_eq!(stage.coordinator.group_count(), 1);
-    stage.restart();
-    assert_eq!((stage.fetch(0), stage.coordinator.group_count()), (None, 1));
 }
 
 fn with_retention() -> Stage {

@@ -1,4 +1,4 @@
-//! Random schedules: clients that join, work, crash, come back and are slow; writes that are late or refused; restarts. After every
+//! Random schedules: clients that join, work, crash, come back and are slow; writes that time out or are refused; restarts. After every
 //! step the rules hold: a partition has one owner in a generation, no commit of an old generation counts, nobody waits longer than a
 //! rebalance may take, what was committed is there. And once everybody behaves, the group is whole.
 
@@ -9,12 +9,16 @@ use bytes::Bytes;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::stage::{Stage, group, join_request, member_commit, protocol, seconds, subscription};
+use super::stage::{
+    Stage, group, join_request, member_commit, protocol, seconds, subscription, topic,
+};
+use crate::group::record::{OffsetValue, encode_offset_key};
 use crate::group::{
     Generation, GroupAnswer, GroupError, GroupRequest, GroupRules, GroupState, HeartbeatRequest,
     InstanceId, JoinRequest, Joined, LeaveRequest, LeavingMember, MemberId, SyncRequest,
     WriteRefused,
 };
+use crate::model::PartitionIndex;
 
 const CLIENTS: usize = 6;
 const PARTITIONS: i32 = 7;
@@ -92,8 +96,11 @@ impl Schedule {
                     _ => self.act(number),
                 }
             }
-            60..85 => {
+            60..82 => {
                 self.stage.confirm_one();
+            }
+            82..85 => {
+                self.stage.time_out_one();
             }
             85..87 => {
                 self.stage.refuse_one(WriteRefused::Unavailable);
@@ -140,7 +147,8 @@ impl Schedule {
         }
         for partition in 0..PARTITIONS {
             let seen = self.stage.peek(partition);
-            assert_eq!(seen, self.committed.get(&partition).copied());
+            assert_eq!(seen, self.stage.logged_offset(partition));
+            assert!(seen >= self.committed.get(&partition).copied());
         }
     }
 
@@ -356,12 +364,12 @@ impl Schedule {
 }
 
 impl Stage {
-    /// What a fetch sees now, without writing anything first.
-    fn peek(&mut self, partition: i32) -> Option<i64> {
-        let writes = std::mem::take(&mut self.writes);
-        let seen = self.fetch(partition);
-        self.writes = writes;
-        seen
+    /// The partition's last offset below the high watermark.
+    fn logged_offset(&self, partition: i32) -> Option<i64> {
+        let key = encode_offset_key(&group(), &topic(), PartitionIndex(partition));
+        let last = self.log.iter().rfind(|record| record.key == key)?;
+        let value = OffsetValue::decode(last.value.as_ref()?);
+        Some(value.expect("what was written can be read").offset.0)
     }
 
     /// The group's generation on disk.

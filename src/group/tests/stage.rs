@@ -25,6 +25,10 @@ pub struct Stage {
     pub log: Vec<GroupRecord>,
     /// What is on its way there.
     pub writes: VecDeque<GroupWrite>,
+    /// How many of the first `writes` have timed out. They are in the log, so none of them can be refused.
+    pub timed_out_count: usize,
+    /// The id that topic `t` has now; other topics have `ZERO`.
+    pub topic_id: Option<TopicId>,
     pub answers: BTreeMap<u32, GroupAnswer>,
     answered: BTreeSet<u32>,
     pub asked: u32,
@@ -49,6 +53,8 @@ impl Stage {
             held_ms: 0,
             log: Vec::new(),
             writes: VecDeque::new(),
+            timed_out_count: 0,
+            topic_id: Some(TopicId::ZERO),
             answers: BTreeMap::new(),
             answered: BTreeSet::new(),
             asked: 0,
@@ -107,6 +113,7 @@ impl Stage {
         let Some(write) = self.writes.pop_front() else {
             return false;
         };
+        self.timed_out_count = self.timed_out_count.saturating_sub(1);
         self.log.extend(write.records);
         let effects = self.coordinator.on_confirmed(write.id, self.now, self.wall);
         self.absorb(effects);
@@ -118,7 +125,7 @@ impl Stage {
     }
 
     pub fn refuse_one(&mut self, why: WriteRefused) -> bool {
-        let Some(write) = self.writes.pop_front() else {
+        let Some(write) = self.writes.remove(self.timed_out_count) else {
             return false;
         };
         let effects = self
@@ -126,6 +133,39 @@ impl Stage {
             .on_refused(write.id, why, self.now, self.wall);
         self.absorb(effects);
         true
+    }
+
+    pub fn time_out_one(&mut self) -> bool {
+        let Some(write) = self.writes.get(self.timed_out_count) else {
+            return false;
+        };
+        self.timed_out_count += 1;
+        let why = WriteRefused::Unavailable;
+        let effects = self
+            .coordinator
+            .on_timed_out(write.id, why, self.now, self.wall);
+        self.absorb(effects);
+        true
+    }
+
+    fn topic_ids(&self) -> impl Fn(&TopicName) -> Option<TopicId> + use<> {
+        let id = self.topic_id;
+        move |name| {
+            if *name == topic() {
+                id
+            } else {
+                Some(TopicId::ZERO)
+            }
+        }
+    }
+
+    /// Tells the coordinator that some topic was deleted; writes wait.
+    pub fn forget_deleted_topics(&mut self) {
+        let (groups, topic_ids) = (self.coordinator.group_ids(), self.topic_ids());
+        let effects = self
+            .coordinator
+            .forget_deleted_topics(&groups, &topic_ids, self.now, self.wall);
+        self.absorb(effects);
     }
 
     /// Time passes, and at each deadline the coordinator does what is due; writes wait.
@@ -141,7 +181,9 @@ impl Stage {
 
     fn tick(&mut self) -> Effects<u32> {
         let judging = TimestampMs(self.wall.0 - self.held_ms);
-        self.coordinator.tick(self.now, self.wall, judging)
+        let topic_ids = self.topic_ids();
+        self.coordinator
+            .tick(self.now, self.wall, judging, &topic_ids)
     }
 
     fn move_to(&mut self, now: Monotonic) {
@@ -152,12 +194,13 @@ impl Stage {
     /// The process is killed: what is not on disk is lost, and so is everybody who waits.
     pub fn restart(&mut self) {
         self.writes.clear();
+        self.timed_out_count = 0;
         self.answered.extend(0..self.asked);
         self.coordinator = Coordinator::new(self.rules.clone());
         for record in &self.log {
             let replayed = self
                 .coordinator
-                .replay(&record.key, record.value.as_deref());
+                .replay(&record.key, record.value.as_deref(), |_| record.topic_id);
             replayed.expect("what was written can be read");
         }
         self.begin();
@@ -263,6 +306,14 @@ impl Stage {
             }
             other => panic!("{other:?}"),
         }
+    }
+
+    /// What a fetch sees now, without writing anything first.
+    pub fn peek(&mut self, partition: i32) -> Option<i64> {
+        let writes = std::mem::take(&mut self.writes);
+        let seen = self.fetch(partition);
+        self.writes = writes;
+        seen
     }
 
     /// The answers of a commit of one offset.

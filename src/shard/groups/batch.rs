@@ -3,14 +3,26 @@
 use bytes::Bytes;
 
 use crate::group::{GroupWrite, GroupWriteId};
-use crate::model::TimestampMs;
+use crate::model::{TimestampMs, TopicId};
 use crate::record::encode::BatchBuilder;
+use crate::record::records::RecordHeaders;
 
 /// Commits and group metadata of one turn go into one batch up to this size; what is more begins another.
 const GROUP_BATCH_BYTES: usize = 256 * 1024;
 
-/// What a record takes beside its key and value at most: lengths, deltas, attributes, and no headers.
-const RECORD_OVERHEAD_BYTES_MAX: usize = 32;
+/// What a record takes beside its key and value at most: lengths, deltas, attributes, and the header with a topic id.
+const RECORD_OVERHEAD_BYTES_MAX: usize = 64;
+
+/// An offset with its own expiry time has a value of version 1, which has no topic id. The id's 16 bytes go into this record header, which
+/// Kafka's tools and older nodes ignore.
+const TOPIC_ID_HEADER: &str = "topic.id";
+
+pub fn topic_id_in(headers: RecordHeaders<'_>) -> Option<TopicId> {
+    let (_, value) = headers
+        .iter()
+        .find(|(name, _)| *name == TOPIC_ID_HEADER.as_bytes())?;
+    uuid::Uuid::from_slice(value?).ok().map(TopicId)
+}
 
 /// What one append takes.
 pub struct GroupBatch {
@@ -43,9 +55,10 @@ impl GroupBatch {
             room_bytes -= write_bytes;
             let batch = batches.last_mut().expect("a batch was begun");
             for record in &write.records {
-                batch
-                    .builder
-                    .push(now, Some(&record.key), record.value.as_deref(), &[]);
+                let topic_id = record.topic_id.as_ref();
+                let header = topic_id.map(|id| (TOPIC_ID_HEADER, Some(&id.0.as_bytes()[..])));
+                let (key, value) = (Some(&record.key[..]), record.value.as_deref());
+                batch.builder.push(now, key, value, header.as_slice());
             }
             batch.writes.push(write.id);
         }

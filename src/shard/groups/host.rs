@@ -65,8 +65,9 @@ impl GroupHost {
             .insert(partition.partition, groups.clone());
         assert!(before.is_none(), "the coordinator before has resigned");
         if groups.is_loading() {
-            let host = self.clone();
-            executor::spawn_background(async move { groups.load(&host.loads).await }).detach();
+            let (host, image) = (self.clone(), self.context.committed_image());
+            executor::spawn_background(async move { groups.load(&host.loads, &image).await })
+                .detach();
         }
     }
 
@@ -106,14 +107,16 @@ impl GroupHost {
 
     /// New settings hold, and the offsets that were committed for deleted topics go.
     pub async fn follow(&self, delta: &MetadataDelta) {
-        let deleted: Vec<_> = delta.deleted_topics().map(|it| it.name.clone()).collect();
+        let has_deletions = delta.deleted_topics().next().is_some();
         for groups in self.all() {
             if delta.broker_settings_changed {
                 groups
                     .coordinator()
                     .set_rules(rules_of(&self.context.config().groups));
             }
-            groups.forget_topics(&deleted).await;
+            if has_deletions {
+                groups.on_topics_deleted().await;
+            }
         }
     }
 
@@ -169,223 +172,4 @@ fn rules_of(config: &GroupConfig) -> GroupRules {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::group::{
-        CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupId,
-        GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
-    };
-    use crate::io::fs::File;
-    use crate::io::random;
-    use crate::metadata::Partition;
-    use crate::metrics::Counter;
-    use crate::model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicName};
-    use crate::shard::test_shard::TestShard;
-    use bytes::Bytes;
-
-    fn ask(
-        shard: &TestShard,
-        offsets: &HostedPartition,
-        request: GroupRequest,
-    ) -> impl Future<Output = GroupReply> + use<> {
-        let (reply, replies) = ReplyTo::outside();
-        shard.parts.groups.ask(
-            vec![GroupItem {
-                partition: offsets.partition,
-                request,
-            }],
-            reply,
-        );
-        async { replies.await.unwrap().remove(0) }
-    }
-
-    fn commit(offset: i64) -> GroupRequest {
-        let offset = OffsetToCommit {
-            topic: TopicName::new("t").unwrap(),
-            topic_id: TopicId::ZERO,
-            partition: PartitionIndex(0),
-            offset: Offset(offset),
-            leader_epoch: LeaderEpoch::UNKNOWN,
-            metadata: String::new(),
-        };
-        GroupRequest::Commit(CommitRequest {
-            group: GroupId::new("g"),
-            generation: Generation::NONE,
-            member: MemberId::new(""),
-            instance: None,
-            retention_ms: None,
-            offsets: vec![offset],
-        })
-    }
-
-    fn join() -> GroupRequest {
-        GroupRequest::Join(JoinRequest {
-            group: GroupId::new("members"),
-            member: MemberId::new(""),
-            instance: None,
-            client_id: "c".into(),
-            client_host: "/h".into(),
-            session_timeout_ms: 30_000,
-            rebalance_timeout_ms: 30_000,
-            protocol_type: "test".into(),
-            protocols: vec![JoinProtocol {
-                name: "range".into(),
-                metadata: Bytes::new(),
-            }],
-            member_id_required: false,
-            can_skip_assignment: false,
-            fresh: random::uuid(),
-        })
-    }
-
-    /// What the group has committed, after a second for the load.
-    async fn committed(
-        shard: &TestShard,
-        offsets: &HostedPartition,
-    ) -> Result<Option<i64>, GroupError> {
-        shard.pass(1).await;
-        let request = FetchOffsetsRequest {
-            group: GroupId::new("g"),
-            partitions: FetchPartitions::All,
-        };
-        let GroupAnswer::FetchOffsets(fetched) =
-            ask(shard, offsets, GroupRequest::FetchOffsets(request)).await?
-        else {
-            panic!("another answer")
-        };
-        Ok(fetched?
-            .pop()
-            .and_then(|it| it.committed)
-            .map(|it| it.offset.0))
-    }
-
-    #[test]
-    fn a_coordinator_resigns_with_its_leader_and_the_next_one_loads_its_groups() {
-        TestShard::run(async |shard| {
-            let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
-            ask(&shard, &offsets, commit(7)).await.unwrap();
-            let joining = ask(&shard, &offsets, join());
-            let first = Rc::downgrade(&shard.parts.groups.all()[0]);
-            shard.elect(&offsets, None).await;
-            assert!(
-                matches!(joining.await, Ok(GroupAnswer::Join(Err(it))) if it.error == GroupError::NotCoordinator)
-            );
-            assert_eq!(
-                committed(&shard, &offsets).await,
-                Err(GroupError::NotCoordinator)
-            );
-            assert!(first.upgrade().is_none(), "its tasks have ended");
-            shard.elect(&offsets, Some(TestShard::NODE)).await;
-            assert_eq!(committed(&shard, &offsets).await, Ok(Some(7)));
-            assert!(matches!(
-                ask(&shard, &offsets, join()).await,
-                Ok(GroupAnswer::Join(Ok(_)))
-            ));
-        });
-    }
-
-    #[test]
-    fn a_new_coordinator_waits_until_what_the_old_one_appended_is_confirmed() {
-        TestShard::run(async |shard| {
-            let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
-            shard.add_silent_follower(&offsets).await;
-            let committing = ask(&shard, &offsets, commit(7));
-            shard.pass(1).await;
-            shard.elect(&offsets, Some(TestShard::NODE)).await;
-            assert_eq!(
-                committing.await,
-                Ok(commit(7).refused(GroupError::NotCoordinator))
-            );
-            assert_eq!(
-                committed(&shard, &offsets).await,
-                Err(GroupError::CoordinatorLoading)
-            );
-            shard
-                .change_partition(&offsets, |it| it.isr.truncate(1))
-                .await;
-            assert_eq!(committed(&shard, &offsets).await, Ok(Some(7)));
-        });
-    }
-
-    #[test]
-    fn a_topic_that_is_deleted_during_a_load_loses_its_offsets() {
-        TestShard::run(async |shard| {
-            let (offsets, topic) = (
-                shard.create(OFFSETS_TOPIC, &[]).await,
-                shard.create("t", &[]).await,
-            );
-            ask(&shard, &offsets, commit(7)).await.unwrap();
-            let another_load = shard.parts.groups.loads.take().await;
-            shard.elect(&offsets, Some(TestShard::NODE)).await;
-            shard.delete(&topic).await;
-            drop(another_load);
-            assert_eq!(committed(&shard, &offsets).await, Ok(None));
-        });
-    }
-
-    #[test]
-    fn a_load_skips_and_counts_a_record_that_does_not_read() {
-        TestShard::run(async |shard| {
-            let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
-            shard.produce(&offsets, 10).await.unwrap();
-            ask(&shard, &offsets, commit(7)).await.unwrap();
-            shard.elect(&offsets, Some(TestShard::NODE)).await;
-            assert_eq!(committed(&shard, &offsets).await, Ok(Some(7)));
-            assert_eq!(shard.figures.counter(Counter::GroupRecordsSkipped), 1);
-        });
-    }
-
-    #[test]
-    fn a_stop_confirms_the_commits_that_were_taken() {
-        TestShard::run(async |shard| {
-            let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
-            let committing = ask(&shard, &offsets, commit(7));
-            shard.parts.stop().await.unwrap();
-            assert_eq!(committing.await, Ok(GroupAnswer::Commit(vec![Ok(())])));
-        });
-    }
-
-    #[test]
-    fn a_stop_gives_up_a_commit_that_is_never_confirmed() {
-        TestShard::run(async |shard| {
-            let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
-            shard.add_silent_follower(&offsets).await;
-            let committing = ask(&shard, &offsets, commit(7));
-            shard.parts.stop().await.unwrap();
-            assert_eq!(
-                committing.await,
-                Ok(commit(7).refused(GroupError::NotCoordinator))
-            );
-        });
-    }
-
-    #[test]
-    fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting() {
-        for keeps_length in [true, false] {
-            TestShard::run(async move |shard| {
-                let offsets = shard.create(OFFSETS_TOPIC, &[]).await;
-                ask(&shard, &offsets, commit(7)).await.unwrap();
-                shard.produce(&offsets, 10_000).await.unwrap();
-                shard
-                    .change_partition(&offsets, |it| {
-                        *it = Partition::new(vec![TestShard::NODE, NodeId(2)]);
-                        it.set_leader(None);
-                    })
-                    .await;
-                let shard = shard.restart().await;
-                let offsets = shard.parts.table.get(offsets.partition).unwrap();
-                let file = File::create(offsets.replica.borrow().log().segment_path(Offset::ZERO));
-                file.unwrap()
-                    .set_len(u64::from(keeps_length) << 20)
-                    .unwrap();
-                shard.elect(&offsets, Some(TestShard::NODE)).await;
-                assert_eq!(
-                    committed(&shard, &offsets).await,
-                    Err(GroupError::CoordinatorLoading)
-                );
-                assert!(offsets.health.damage().is_some());
-                drop(shard.parts.groups.loads.take().await);
-            });
-        }
-    }
-}
+mod tests;

@@ -1,5 +1,8 @@
 //! The coordinator of one partition of the offsets topic, for one epoch of its leader. What comes of each call to the coordinator is passed on
 //! from here: answers to those who wait, records to the log, deadlines to the timer.
+//!
+//! A batch that was appended is applied when the high watermark passes it, whatever its clients were told. The next coordinator loads
+//! the same batches, so a failover changes nothing that clients have read.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::VecDeque;
@@ -7,23 +10,26 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::group::{
-    Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, GroupWrite,
-    GroupWriteId, WriteRefused,
+    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest,
+    GroupRules, GroupWrite, GroupWriteId, WriteRefused,
 };
 use crate::io::clock::Monotonic;
 use crate::io::event::{Event, Signal};
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::io::turns::Turns;
+use crate::metadata::MetadataImage;
 use crate::metrics::{Counter, Latency};
-use crate::model::{TimestampMs, TopicName};
+use crate::model::{TimestampMs, TopicId, TopicName};
 use crate::record::InvalidBatch;
 use crate::shard::call::Call;
 use crate::shard::command::{AppendReply, GroupReply, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::groups::batch::GroupBatch;
+use crate::shard::groups::late_appends::{LateAppend, LateAppends};
 use crate::shard::groups::loader::Loader;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::token::AppendReceipt;
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::write::intake::Intake;
 
@@ -49,6 +55,8 @@ enum Phase {
 /// A batch of the coordinator on its way to the disk.
 struct OwnAppend {
     writes: Vec<GroupWriteId>,
+    size_bytes: usize,
+    receipt: AppendReceipt,
     done: Call<Vec<AppendReply>>,
 }
 
@@ -58,14 +66,17 @@ pub struct HostedGroups {
     partition: Rc<HostedPartition>,
     coordinator: RefCell<HostedCoordinator>,
     phase: Cell<Phase>,
-    /// Topics that were deleted while it was loading.
-    forgotten: RefCell<Vec<TopicName>>,
+    /// The groups may hold offsets of deleted topics.
+    has_deletions: Cell<bool>,
     /// To be appended at the end of this turn.
     writes: RefCell<Vec<GroupWrite>>,
     has_writes: Signal,
     /// Appended and not yet confirmed, in the log's order.
     appends: RefCell<VecDeque<OwnAppend>>,
     is_confirming: Cell<bool>,
+    /// In the log before all of `appends`.
+    late: RefCell<LateAppends>,
+    is_awaiting_late: Cell<bool>,
     /// Changes of all groups that are under way, some groups at a time.
     sliced_count: Cell<usize>,
     /// The last append was confirmed, a change of all groups has ended, or it has resigned.
@@ -90,11 +101,13 @@ impl HostedGroups {
             partition: partition.clone(),
             coordinator: RefCell::new(Coordinator::new(rules)),
             phase: Cell::new(Phase::Loading),
-            forgotten: RefCell::default(),
+            has_deletions: Cell::new(false),
             writes: RefCell::default(),
             has_writes: Signal::new(),
             appends: RefCell::default(),
             is_confirming: Cell::new(false),
+            late: RefCell::default(),
+            is_awaiting_late: Cell::new(false),
             sliced_count: Cell::new(0),
             settled: Event::new(),
             timer: Cell::new(None),
@@ -120,8 +133,8 @@ impl HostedGroups {
         self.coordinator.borrow_mut()
     }
 
-    /// Completes when it serves, or never will. It reads in its turn of `loads`.
-    pub async fn load(&self, loads: &Turns) {
+    /// Completes when it serves, or never will. It reads in its turn of `loads`. `image` is the metadata at the election.
+    pub async fn load(&self, loads: &Turns, image: &MetadataImage) {
         // The coordinator before may have appended what is not confirmed yet, and will be.
         let end = self.partition.replica.borrow().log().end().offset;
         let is_confirmed = |it: &HostedPartition| it.replica.borrow().high_watermark() >= end;
@@ -136,13 +149,21 @@ impl HostedGroups {
         let clock = self.context.clock();
         let started = clock.monotonic();
         let is_wanted = || self.is_loading() && !self.context.is_stopping();
-        let _turn = Loader::new(&self.context, &self.partition, &self.coordinator)
-            .replay_log(loads, turn, is_wanted)
-            .await;
+        let topic_ids = topic_ids_of(image);
+        let _turn = Loader::new(
+            &self.context,
+            &self.partition,
+            &self.coordinator,
+            &topic_ids,
+        )
+        .replay_log(loads, turn, is_wanted)
+        .await;
         if !is_wanted() {
             return;
         }
         self.coordinator().loaded(clock.monotonic());
+        // The last coordinator may have stopped before it wrote the tombstones for a deleted topic.
+        self.has_deletions.set(true);
         self.forget_what_was_deleted().await;
         // Late, since no heartbeat is taken before the end.
         self.run_in_slices(Coordinator::begin_sessions).await;
@@ -167,7 +188,15 @@ impl HostedGroups {
                 .context
                 .router()
                 .fill(slot, Err(GroupError::NotCoordinator)),
-            Phase::Serving => self.run(|it, now, wall| it.execute(request, slot, now, wall)),
+            Phase::Serving => {
+                if let GroupRequest::Commit(commit) = &request
+                    && let Err(error) = self.check_topic_ids(commit)
+                {
+                    return self.context.router().fill(slot, Err(error));
+                }
+                self.apply_late_appends();
+                self.run(|it, now, wall| it.execute(request, slot, now, wall));
+            }
             Phase::Loading => self
                 .context
                 .router()
@@ -179,9 +208,25 @@ impl HostedGroups {
         }
     }
 
-    /// The offsets that were committed for these topics go: now, or at the end of the load.
-    pub async fn forget_topics(&self, deleted: &[TopicName]) {
-        self.forgotten.borrow_mut().extend_from_slice(deleted);
+    /// A commit is accepted only if one image has both its topics and this leader epoch. Every later coordinator has a later image, so a
+    /// topic id that is missing there was deleted, and is not just unknown yet.
+    fn check_topic_ids(&self, commit: &CommitRequest) -> Result<(), GroupError> {
+        let image = self.context.committed_image();
+        let state = image.partition(self.partition.partition);
+        if state.map(|state| state.leader_epoch) != self.partition.leader_epoch().ok() {
+            return Err(GroupError::NotCoordinator);
+        }
+        let mut topic_ids = commit.offsets.iter().map(|offset| offset.topic_id);
+        if topic_ids.any(|id| image.topic_by_id(id).is_none()) {
+            // A topic was deleted after the request arrived. The client's retry looks the name up again.
+            return Err(GroupError::CoordinatorLoading);
+        }
+        Ok(())
+    }
+
+    /// Deletes the offsets of deleted topics: now, or at the end of the load.
+    pub async fn on_topics_deleted(&self) {
+        self.has_deletions.set(true);
         if !self.is_loading() {
             self.forget_what_was_deleted().await;
         }
@@ -208,14 +253,18 @@ impl HostedGroups {
         self.has_writes.raise();
         self.earlier.raise();
         self.settled.notify();
+        self.partition.changes.notify();
     }
 
     /// Nothing is left to forget when it completes.
     async fn forget_what_was_deleted(&self) {
-        while !self.forgotten.borrow().is_empty() {
-            let topics = self.forgotten.take();
-            self.run_in_slices(|it, ids, now, wall| it.forget_topics(ids, &topics, now, wall))
-                .await;
+        while self.has_deletions.take() {
+            self.run_in_slices(|coordinator, ids, now, wall| {
+                // Between two slices a topic may be created and get commits, so each slice needs the current image.
+                let image = self.context.committed_image();
+                coordinator.forget_deleted_topics(ids, &topic_ids_of(&image), now, wall)
+            })
+            .await;
         }
     }
 
@@ -291,7 +340,8 @@ impl HostedGroups {
             }
             if self.deadline().is_some_and(|it| it <= clock.monotonic()) {
                 let judging = self.context.judging_time();
-                self.run(|it, now, wall| it.tick(now, wall, judging));
+                let image = self.context.committed_image();
+                self.run(|it, now, wall| it.tick(now, wall, judging, &topic_ids_of(&image)));
             }
         }
     }
@@ -302,10 +352,20 @@ impl HostedGroups {
             self.has_writes.wait().await;
             for batch in GroupBatch::all_of(self.writes.take(), self.context.clock().now()) {
                 let (records, writes) = batch.build();
-                let done = self.intake.append_own(&self.partition, records);
-                self.appends
-                    .borrow_mut()
-                    .push_back(OwnAppend { writes, done });
+                if self.late.borrow().is_full() {
+                    self.refuse(writes, WriteRefused::Unavailable);
+                    continue;
+                }
+                let (size_bytes, receipt) = (records.len(), AppendReceipt::default());
+                let done = self
+                    .intake
+                    .append_own(&self.partition, records, receipt.clone());
+                self.appends.borrow_mut().push_back(OwnAppend {
+                    writes,
+                    size_bytes,
+                    receipt,
+                    done,
+                });
             }
             if !self.is_confirming.replace(true) {
                 executor::spawn_local(self.clone().confirm_writes()).detach();
@@ -316,28 +376,94 @@ impl HostedGroups {
     /// Tells the coordinator of its writes, one batch after the other, until none is left.
     async fn confirm_writes(self: Rc<Self>) {
         let next = || self.appends.borrow_mut().pop_front();
-        while let Some(OwnAppend { writes, done }) = next() {
+        while let Some(append) = next() {
             let failure = if Planted::CommitBeforeWrite.is_here() {
                 None
             } else {
-                done.await.remove(0).err()
+                append.done.await.remove(0).err()
             };
-            if let Some(error) = &failure
-                && self.phase.get() != Phase::Resigned
-            {
-                let (topic, index) = (&self.partition.topic, self.partition.partition.partition);
-                tracing::warn!(%topic, partition = %index, %error, "records of groups were not written");
+            if self.phase.get() == Phase::Resigned {
+                continue;
             }
-            for write in writes {
-                self.run(|it, now, wall| match &failure {
-                    None => it.on_confirmed(write, now, wall),
-                    Some(error) => it.on_refused(write, refusal(error), now, wall),
-                });
+            let Some(error) = failure else {
+                self.apply_late_appends();
+                self.confirm(append.writes);
+                continue;
+            };
+            let (topic, index) = (&self.partition.topic, self.partition.partition.partition);
+            match append.receipt.get() {
+                Some(base_offset) if !Planted::TimedOutGroupWriteDropped.is_here() => {
+                    tracing::warn!(%topic, partition = %index, %error, "group records were not committed in time; they take effect if the high watermark passes them");
+                    let late = LateAppend {
+                        base_offset,
+                        size_bytes: append.size_bytes,
+                        writes: append.writes,
+                    };
+                    self.time_out(late, refusal(&error));
+                }
+                _ => {
+                    tracing::warn!(%topic, partition = %index, %error, "records of groups were not written");
+                    self.refuse(append.writes, refusal(&error));
+                }
             }
         }
         self.is_confirming.set(false);
         self.settled.notify();
     }
+
+    fn confirm(&self, writes: Vec<GroupWriteId>) {
+        for write in writes {
+            self.run(|coordinator, now, wall| coordinator.on_confirmed(write, now, wall));
+        }
+    }
+
+    fn refuse(&self, writes: Vec<GroupWriteId>, why: WriteRefused) {
+        for write in writes {
+            self.run(|coordinator, now, wall| coordinator.on_refused(write, why, now, wall));
+        }
+    }
+
+    /// Fails the clients of a batch that is in the log, and keeps its writes until the high watermark passes it.
+    fn time_out(self: &Rc<Self>, append: LateAppend, why: WriteRefused) {
+        for &write in &append.writes {
+            self.run(|coordinator, now, wall| coordinator.on_timed_out(write, why, now, wall));
+        }
+        self.late.borrow_mut().push(append);
+        if !self.is_awaiting_late.replace(true) {
+            executor::spawn_local(self.clone().await_late_appends()).detach();
+        }
+    }
+
+    async fn await_late_appends(self: Rc<Self>) {
+        let first_offset = || self.late.borrow().first_offset();
+        let has_resigned = || self.phase.get() == Phase::Resigned;
+        while let Some(offset) = first_offset() {
+            let waited = self
+                .partition
+                .until(|partition| {
+                    partition.replica.borrow().high_watermark() > offset || has_resigned()
+                })
+                .await;
+            if waited.is_err() || has_resigned() {
+                break;
+            }
+            self.apply_late_appends();
+        }
+        self.is_awaiting_late.set(false);
+    }
+
+    /// Applies the timed-out batches that the high watermark has passed.
+    fn apply_late_appends(&self) {
+        let high_watermark = self.partition.replica.borrow().high_watermark();
+        let next = || self.late.borrow_mut().pop_below(high_watermark);
+        while let Some(append) = next() {
+            self.confirm(append.writes);
+        }
+    }
+}
+
+fn topic_ids_of(image: &MetadataImage) -> impl Fn(&TopicName) -> Option<TopicId> {
+    |name| image.topic(name.as_str()).map(|topic| topic.id)
 }
 
 fn refusal(error: &PartitionError) -> WriteRefused {

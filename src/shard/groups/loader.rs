@@ -3,16 +3,17 @@
 use std::cell::RefCell;
 use std::time::Duration;
 
-use crate::group::{Coordinator, Replayed};
+use crate::group::{Coordinator, Replayed, TopicIds};
 use crate::io::executor;
 use crate::io::turns::{Turn, Turns};
 use crate::metrics::Counter;
 use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{FilePosition, Offset};
+use crate::model::{FilePosition, Offset, TopicName};
 use crate::record::InflateBounds;
 use crate::record::header::RecordBatchHeader;
 use crate::record::records::RecordReader;
 use crate::shard::context::ShardContext;
+use crate::shard::groups::batch::topic_id_in;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::storage::log::ReadPlan;
 use crate::storage::reading::batch_selection::Wanted;
@@ -27,6 +28,8 @@ pub struct Loader<'a, T> {
     context: &'a ShardContext,
     partition: &'a HostedPartition,
     coordinator: &'a RefCell<Coordinator<T>>,
+    /// For offsets that an older release stored without a topic id.
+    topic_ids: TopicIds<'a>,
 }
 
 impl<'a, T> Loader<'a, T> {
@@ -34,11 +37,13 @@ impl<'a, T> Loader<'a, T> {
         context: &'a ShardContext,
         partition: &'a HostedPartition,
         coordinator: &'a RefCell<Coordinator<T>>,
+        topic_ids: TopicIds<'a>,
     ) -> Self {
         Self {
             context,
             partition,
             coordinator,
+            topic_ids,
         }
     }
 
@@ -127,7 +132,14 @@ impl<'a, T> Loader<'a, T> {
                         self.skip(record.offset, &"it has no key");
                         continue;
                     };
-                    match self.coordinator.borrow_mut().replay(key, record.value) {
+                    let topic_id = |name: &TopicName| {
+                        topic_id_in(record.headers).or_else(|| (self.topic_ids)(name))
+                    };
+                    match self
+                        .coordinator
+                        .borrow_mut()
+                        .replay(key, record.value, topic_id)
+                    {
                         Ok(Replayed::Applied | Replayed::OtherKind(_)) => {}
                         Err(error) => self.skip(record.offset, &error),
                     }

@@ -6,5 +6,6 @@
 mod batch;
 pub(super) mod host;
 mod hosted_groups;
+mod late_appends;
 mod leader_checks;
 mod loader;

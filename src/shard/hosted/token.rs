@@ -1,5 +1,8 @@
 //! What stands for a batch's producer while the batch waits.
 
+use std::cell::Cell;
+use std::rc::Rc;
+
 use crate::io::clock::Monotonic;
 use crate::metrics::{Gauge, Stage};
 use crate::model::Offset;
@@ -9,6 +12,9 @@ use crate::shard::command::{AppendReply, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::growth_budget::Growth;
 use crate::shard::reply_group::ReplySlot;
+
+/// Holds a batch's base offset from the moment it is appended. An error alone does not say whether the batch is in the log.
+pub type AppendReceipt = Rc<Cell<Option<Offset>>>;
 
 /// One batch's place in its command, and what it will be answered.
 pub struct AppendToken {
@@ -23,6 +29,7 @@ pub struct AppendToken {
     deadline: Monotonic,
     /// The memory that recompression has added to its batch, until the batch is appended.
     growth: Option<Growth>,
+    receipt: Option<AppendReceipt>,
 }
 
 impl AppendToken {
@@ -40,6 +47,7 @@ impl AppendToken {
             acks,
             confirm_at: Offset::ZERO,
             deadline,
+            receipt: None,
             growth: None,
         }
     }
@@ -50,6 +58,11 @@ impl AppendToken {
 
     pub fn take_growth(&mut self) -> Option<Growth> {
         self.growth.take()
+    }
+
+    pub fn with_receipt(mut self, receipt: AppendReceipt) -> Self {
+        self.receipt = Some(receipt);
+        self
     }
 
     pub fn acks(&self) -> Acks {
@@ -74,6 +87,9 @@ impl AppendToken {
 
     /// The log has seen the batch; `answer` is given when that is confirmed.
     pub fn appended(self, answer: AppendReply, confirm_at: Offset, at: Monotonic) -> Self {
+        if let (Some(receipt), Ok(done)) = (&self.receipt, &answer) {
+            receipt.set(Some(done.base_offset));
+        }
         Self {
             confirm_at,
             answer: Some(answer),

@@ -24,7 +24,7 @@ use crate::shard::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
-use crate::shard::hosted::token::AppendToken;
+use crate::shard::hosted::token::{AppendReceipt, AppendToken};
 use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
 use crate::shard::write::checker::Checker;
 use crate::shard::write::flusher::Flusher;
@@ -114,6 +114,7 @@ impl Intake {
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         records: Bytes,
+        receipt: AppendReceipt,
     ) -> Call<Vec<AppendReply>> {
         let (reply, call) = self.context.router().open_call();
 
@@ -122,7 +123,8 @@ impl Intake {
             Acks::All,
             self.context.clock().monotonic() + OWN_BATCH_TIMEOUT,
             &self.context,
-        );
+        )
+        .with_receipt(receipt);
         let source = BatchSource::Broker;
         match self
             .checker

@@ -1,0 +1,162 @@
+//! What a group does when one of its writes is committed, times out or is refused.
+//!
+//! Offsets and deletions reach memory only when they are committed. Membership changes in memory first, and the log follows.
+
+use std::time::Duration;
+
+use super::ClassicGroup;
+use crate::group::answer::GroupAnswer;
+use crate::group::pending_writes::Awaited;
+use crate::group::timers::TimerKey;
+use crate::group::turn::Turn;
+use crate::group::write::WriteRefused;
+
+/// How long after the log refused a group's metadata it is written again.
+const REWRITE_BACKOFF: Duration = Duration::from_secs(1);
+
+impl<T> ClassicGroup<T> {
+    pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>, awaited: Awaited<T>) {
+        self.writing -= 1;
+        match awaited {
+            Awaited::Commit { offsets, answer } => {
+                for offset in offsets {
+                    self.offsets
+                        .confirm(&offset.topic, offset.partition, offset.stored);
+                }
+                if let Some((token, results)) = answer {
+                    turn.answer(token, GroupAnswer::Commit(results));
+                }
+            }
+            Awaited::Assignment {
+                generation,
+                assignments,
+            } => self
+                .membership
+                .on_assignment_confirmed(turn, generation, assignments),
+            Awaited::Takeover(takeover) => {
+                self.membership.on_takeover_confirmed(turn, takeover);
+            }
+            Awaited::Metadata => {}
+            Awaited::OffsetsGone { offsets, answer } => {
+                for (topic, partition) in offsets {
+                    self.offsets.remove(&topic, partition);
+                }
+                if let Some((token, results)) = answer {
+                    turn.answer(token, GroupAnswer::DeleteOffsets(Ok(results)));
+                }
+            }
+            Awaited::GroupGone { token } => {
+                self.is_logged = false;
+                self.is_ending = false;
+                self.offsets.remove_all();
+                self.membership.take_back_ids(turn);
+                let key = self.rewrite_key();
+                turn.timers.cancel(&mut self.rewrite, || key);
+                if let Some(token) = token {
+                    turn.answer(token, GroupAnswer::DeleteGroup(Ok(())));
+                }
+            }
+        }
+    }
+
+    /// Fails the clients that wait. Returns what is left to do when the write is committed after all.
+    pub fn on_timed_out(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        mut awaited: Awaited<T>,
+        why: WriteRefused,
+    ) -> Awaited<T> {
+        fail_client(turn, &mut awaited, why);
+        match awaited {
+            Awaited::Assignment { generation, .. } => {
+                self.membership.on_assignment_refused(turn, generation, why);
+                Awaited::Metadata
+            }
+            Awaited::Takeover(takeover) => {
+                self.membership.on_takeover_timed_out(turn, &takeover, why);
+                Awaited::Metadata
+            }
+            Awaited::Commit { .. }
+            | Awaited::Metadata
+            | Awaited::OffsetsGone { .. }
+            | Awaited::GroupGone { .. } => awaited,
+        }
+    }
+
+    pub fn on_refused(
+        &mut self,
+        turn: &mut Turn<'_, T>,
+        mut awaited: Awaited<T>,
+        why: WriteRefused,
+    ) {
+        self.writing -= 1;
+        fail_client(turn, &mut awaited, why);
+        // Otherwise the next coordinator would load members that have left, or ids that were taken back.
+        if awaited.is_of_group() && why == WriteRefused::Unavailable {
+            self.rewrite_later(turn);
+        }
+        match awaited {
+            Awaited::Commit { offsets, .. } => {
+                for offset in offsets {
+                    self.offsets.refuse(&offset.topic, offset.partition);
+                }
+            }
+            Awaited::Assignment { generation, .. } => {
+                self.membership.on_assignment_refused(turn, generation, why);
+            }
+            Awaited::Takeover(takeover) => {
+                self.membership.on_takeover_refused(turn, takeover, why);
+            }
+            Awaited::Metadata | Awaited::OffsetsGone { .. } => {}
+            Awaited::GroupGone { .. } => self.is_ending = false,
+        }
+    }
+
+    pub fn on_rewrite_alarm(&mut self, turn: &mut Turn<'_, T>) {
+        let key = self.rewrite_key();
+        if !turn.timers.came(&mut self.rewrite, turn.now, key) {
+            return;
+        }
+        if self.is_ending {
+            // A record after the tombstone would revive the group, but the tombstone may yet be refused.
+            self.rewrite_later(turn);
+        } else {
+            self.membership.write_metadata(turn);
+        }
+    }
+
+    fn rewrite_later(&mut self, turn: &mut Turn<'_, T>) {
+        let key = self.rewrite_key();
+        turn.timers
+            .set(&mut self.rewrite, turn.now + REWRITE_BACKOFF, || key);
+    }
+
+    fn rewrite_key(&self) -> TimerKey {
+        TimerKey::Rewrite(self.id().clone())
+    }
+}
+
+/// Answers the client that waits in `awaited` with an error. Members wait in the membership instead.
+fn fail_client<T>(turn: &mut Turn<'_, T>, awaited: &mut Awaited<T>, why: WriteRefused) {
+    match awaited {
+        Awaited::Commit { offsets, answer } => {
+            if let Some((token, mut results)) = answer.take() {
+                for offset in offsets {
+                    results[offset.index] = Err(why.commit_error());
+                }
+                turn.answer(token, GroupAnswer::Commit(results));
+            }
+        }
+        Awaited::OffsetsGone { answer, .. } => {
+            if let Some((token, _)) = answer.take() {
+                turn.answer(token, GroupAnswer::DeleteOffsets(Err(why.commit_error())));
+            }
+        }
+        Awaited::GroupGone { token } => {
+            if let Some(token) = token.take() {
+                turn.answer(token, GroupAnswer::DeleteGroup(Err(why.error())));
+            }
+        }
+        Awaited::Assignment { .. } | Awaited::Takeover(_) | Awaited::Metadata => {}
+    }
+}

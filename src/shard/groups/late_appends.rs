@@ -1,0 +1,49 @@
+//! A coordinator's batches that are in the log although their clients got an error. The high watermark may still pass them.
+
+use std::collections::VecDeque;
+
+use crate::group::GroupWriteId;
+use crate::model::Offset;
+
+/// Bytes of such batches in one partition. At the limit new writes are not appended, and their clients get COORDINATOR_NOT_AVAILABLE.
+const LATE_APPENDS_BYTES_MAX: usize = 1024 * 1024;
+
+pub struct LateAppend {
+    pub base_offset: Offset,
+    pub size_bytes: usize,
+    pub writes: Vec<GroupWriteId>,
+}
+
+/// In the order of the log.
+#[derive(Default)]
+pub struct LateAppends {
+    queue: VecDeque<LateAppend>,
+    size_bytes: usize,
+}
+
+impl LateAppends {
+    pub fn push(&mut self, append: LateAppend) {
+        let last = self.queue.back().map(|last| last.base_offset);
+        assert!(last < Some(append.base_offset), "batches come in log order");
+        self.size_bytes += append.size_bytes;
+        self.queue.push_back(append);
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.size_bytes >= LATE_APPENDS_BYTES_MAX
+    }
+
+    pub fn first_offset(&self) -> Option<Offset> {
+        self.queue.front().map(|first| first.base_offset)
+    }
+
+    /// Takes the first batch if it is committed. The high watermark never lies inside a batch.
+    pub fn pop_below(&mut self, high_watermark: Offset) -> Option<LateAppend> {
+        if self.first_offset()? >= high_watermark {
+            return None;
+        }
+        let first = self.queue.pop_front()?;
+        self.size_bytes -= first.size_bytes;
+        Some(first)
+    }
+}

@@ -378,7 +378,7 @@ impl crate::ledger::Ledger {
         self.names.insert(name.to_owned(), present);
     }
 
-    /// The topic's offsets go with it. A crash may keep one of them from going, as Kafka's does: offsets are stored by the topic's name.
+    /// The topic's offsets go with it. They may still be read if the deletion fails, but never under a new topic of that name.
     pub fn forget_commits(&mut self, name: &str) {
         let keys: Vec<_> = self.commits.keys().cloned().collect();
         for key in keys.into_iter().filter(|(_, topic, _)| topic == name) {

@@ -14,7 +14,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::admin::topic_name;
-use crate::committed::{Commits, SYNCED_AFTER};
+use crate::committed::{Commits, SYNCED_AFTER, SentCommit, offsets_for};
 use crate::ledger::{Ending, Name, Place};
 use crate::load::Load;
 use crate::wire::{Client, Lost};
@@ -76,10 +76,14 @@ async fn commit(
         .with_generation_id_or_member_epoch(-1)
         .with_topics(vec![topics]);
     let key = (group.to_owned(), topic.to_owned(), partition);
+    let sent = SentCommit {
+        offset,
+        topic: None,
+    };
     load.with(|it| {
         let commits = it.commits.entry(key.clone()).or_default();
         commits.possible.push(Some(offset));
-        commits.asked.push(offset);
+        commits.asked.push(sent);
     });
     match client.ask(8, &request).await {
         Ok(response) => {
@@ -91,10 +95,13 @@ async fn commit(
                     Some(Name::Present { id, .. }) if *id == place.topic
                 );
                 if !is_its_topics {
-                    it.earlier_commits.entry(key).or_default().push(offset);
+                    it.earlier_commits.entry(key).or_default().push(sent);
                     return true;
                 }
                 let commits = it.commits.entry(key).or_default();
+                if let Some(sent) = commits.asked.iter_mut().rfind(|sent| sent.offset == offset) {
+                    sent.topic = Some(place.topic);
+                }
                 if code == 0 {
                     it.commit_count += 1;
                     commits.settled.push((offset, now));
@@ -134,17 +141,11 @@ pub async fn try_offsets(load: &Load, client: &mut Client) -> bool {
 pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -> Result<(), Lost> {
     let all: Vec<_> = load.with(|it| it.commits.keys().cloned().collect());
     for (group, topic, partition) in all {
-        let is_there = load.with(|it| {
-            matches!(
-                it.names.get(&topic),
-                Some(crate::ledger::Name::Present { .. })
-            )
-        });
-        if !is_there {
+        let Some(Name::Present { id, .. }) = load.with(|it| it.names.get(&topic).cloned()) else {
             // A deleted topic takes its offsets with it, in its time.
             load.with(|it| it.forget_commits(&topic));
             continue;
-        }
+        };
         let found = fetch(load, client, &group, &topic, partition).await?;
         let now = load.now();
         let key = (group.clone(), topic.clone(), partition);
@@ -156,7 +157,7 @@ pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -
                 None => {
                     allowed.push(commits.before.and_then(|(offset, _)| offset));
                     let earlier = it.earlier_commits.get(&key).into_iter().flatten();
-                    allowed.extend(earlier.map(|it| Some(*it)));
+                    allowed.extend(offsets_for(id, earlier).map(Some));
                 }
             }
             let since = commits.confirmed.map(|(_, since)| since);
@@ -164,8 +165,8 @@ pub async fn inspect(load: &Load, client: &mut Client, ending: Option<Ending>) -
             let is_right = match (ending, since) {
                 (Some(Ending::PowerLost { at }), Some(since)) if since + SYNCED_AFTER > at => {
                     let earlier = it.earlier_commits.get(&key).into_iter().flatten();
-                    let mut asked = commits.asked.iter().chain(earlier);
-                    let is_asked = found.is_none_or(|found| asked.any(|it| *it == found));
+                    let mut asked = offsets_for(id, commits.asked.iter().chain(earlier));
+                    let is_asked = found.is_none_or(|found| asked.any(|offset| offset == found));
                     is_asked && found >= commits.surely_kept(at)
                 }
                 _ => false,

@@ -9,7 +9,7 @@ use std::time::Duration;
 use corelog::model::{ProducerId, Sequence};
 use uuid::Uuid;
 
-use crate::committed::{Commits, SYNCED_AFTER};
+use crate::committed::{Commits, SYNCED_AFTER, SentCommit};
 
 pub type ValueId = u64;
 
@@ -130,8 +130,8 @@ pub struct Ledger {
     pub names: BTreeMap<String, Name>,
     pub values: BTreeMap<ValueId, Value>,
     pub commits: BTreeMap<(String, String, i32), Commits>,
-    /// All that were ever asked for, of topics whose name a deleted one had before.
-    pub earlier_commits: BTreeMap<(String, String, i32), Vec<i64>>,
+    /// Those sent before or during an attempt to delete a topic of that name.
+    pub earlier_commits: BTreeMap<(String, String, i32), Vec<SentCommit>>,
     /// The id of `__consumer_offsets`, from the first start that finds it.
     pub offsets_topic: Option<Uuid>,
     next_value: ValueId,

@@ -1,6 +1,6 @@
 //! Replicated partitions on three or five whole nodes, under load.
 //!
-//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `admin`), what they were told (`history`), and
+//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`), what they were told (`history`), and
 //! what the disks must hold by that (`disks`, `disk_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
 //! thread for each seed. After a crash: the seed is all it takes.
 
@@ -11,6 +11,7 @@ mod disks;
 mod group;
 mod history;
 mod load;
+mod offsets;
 mod producer;
 mod scenario;
 

@@ -21,6 +21,7 @@ use super::disk_rules;
 use super::disks::{self, Disks, WHOLE_TOPICS};
 use super::group::Member;
 use super::load::{Load, Topic};
+use super::offsets;
 use super::producer::Producer;
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::committed::SYNCED_AFTER;
@@ -110,6 +111,8 @@ impl Scenario {
         let mut clients = vec![
             self.spawn(admin::run),
             self.spawn(|it| Member::new(it).run()),
+            self.spawn(offsets::change_and_reread),
+            self.spawn(offsets::commit_for_recreated_topic),
         ];
         for topic in Topic::ALL {
             clients.push(self.spawn(move |it| Producer::new(it, topic).run_idempotent()));

@@ -3,11 +3,18 @@ use std::sync::Arc;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::metadata::MetadataImage;
+use crate::model::NodeId;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
 /// against a controller without shards.
 pub trait AdminContext {
+    /// The newest image that the shard has received. Its new partitions answer NOT_LEADER_OR_FOLLOWER until they are open.
     fn image(&self) -> Arc<MetadataImage>;
+
+    /// The brokers that are unfenced in the image and have probably just died.
+    fn suspected_brokers(&self) -> Vec<NodeId> {
+        Vec::new()
+    }
 
     fn config(&self) -> Arc<BrokerConfig>;
 

@@ -24,13 +24,17 @@ impl<'a> Brokers<'a> {
         }
     }
 
-    /// The one that answers is always among them: a client that is told of none has nobody to ask again.
+    /// The one that answers is always listed: a client that is told of none has nobody to ask again.
+    pub fn is_listed(&self, broker: &Registration) -> bool {
+        !broker.is_fenced || broker.node == self.me
+    }
+
     pub fn all(&self, with_fenced: bool) -> impl Iterator<Item = (&Registration, &HostPort)> {
         let listed = self
             .image
             .nodes()
             .brokers()
-            .filter(move |it| with_fenced || !it.is_fenced || it.node == self.me);
+            .filter(move |it| with_fenced || self.is_listed(it));
         listed.filter_map(|it| Some((it, it.listener(self.listener)?)))
     }
 

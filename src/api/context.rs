@@ -7,7 +7,7 @@ use std::sync::Arc;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
-use crate::model::TopicId;
+use crate::model::{NodeId, TopicId};
 use crate::shard::runtime::Shard;
 
 use super::admin_context::AdminContext;
@@ -37,7 +37,14 @@ impl ApiContext {
 
 impl AdminContext for ApiContext {
     fn image(&self) -> Arc<MetadataImage> {
-        self.shard.image()
+        self.shard.newest_image()
+    }
+
+    fn suspected_brokers(&self) -> Vec<NodeId> {
+        let now = self.shard.clock().monotonic();
+        self.cluster
+            .disconnects()
+            .suspects(self.image().nodes(), now)
     }
 
     fn config(&self) -> Arc<BrokerConfig> {

@@ -1,6 +1,7 @@
 //! Metadata (key 3), versions 0 to 13. KIP-516 (topic ids; to ask by id, from version 12 on), KIP-430 (authorized operations).
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::metadata_request::{MetadataRequest, MetadataRequestTopic};
@@ -17,8 +18,11 @@ use crate::api::offsets_topic;
 use crate::api::text::{name_of, text};
 use crate::config::BrokerConfig;
 use crate::controller::{
-    ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout, NotFollowed, NotStored,
+    ControllerCommand, CreateTopicError, ELECTION_EXPECTED_WITHIN, NewTopic, NewTopicLayout,
+    NotFollowed, NotStored,
 };
+use crate::io::executor;
+use crate::io::planted::Planted;
 use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
 use crate::model::internal_topic::{OFFSETS_TOPIC, is_internal};
 use crate::model::{NodeId, TopicId, TopicName};
@@ -44,6 +48,9 @@ const TOPIC_OPERATIONS_FROM: i16 = 8;
 /// From this version on clients know LISTENER_NOT_FOUND.
 const LISTENER_ERROR_FROM: i16 = 6;
 
+/// How often a held answer checks whether the election has happened.
+const ELECTION_POLL: Duration = Duration::from_millis(5);
+
 pub async fn handle(
     context: impl AdminContext,
     request: MetadataRequest,
@@ -62,6 +69,7 @@ pub async fn handle(
         }
         _ => BTreeMap::new(),
     };
+    let replaced = await_elections(&context, asked).await;
     // Taken after the creation: the controller answers when every shard has followed it.
     let image = context.image();
     let answer = TopicAnswer {
@@ -78,7 +86,12 @@ pub async fn handle(
             .collect(),
     };
     let brokers = Brokers::of(&context);
-    let listed = brokers.all(false).map(|(broker, address)| {
+    // If the answer that moves a partition omits the old leader, librdkafka forgets the new one until its once-a-second scan. Only a held
+    // answer lists it: the next answer omits it, which makes librdkafka drop its reconnect backoff for that broker.
+    let listed = brokers
+        .all(true)
+        .filter(|(broker, _)| replaced.contains(&broker.node) || brokers.is_listed(broker));
+    let listed = listed.map(|(broker, address)| {
         MetadataResponseBroker::default()
             .with_node_id(BrokerId(broker.node.0))
             .with_host(text(&address.host))
@@ -96,6 +109,46 @@ pub async fn handle(
             .with_cluster_authorized_operations(authorized_operations::on_the_cluster(is_asked));
     }
     response
+}
+
+/// Holds the answer while it would name a leader that has probably just died and that another replica can replace. Returns those leaders.
+///
+/// A client asks as soon as its own connection to the leader closes, which is before the election. If the answer names the dead leader,
+/// librdkafka asks again only at its next once-a-second scan.
+async fn await_elections(
+    context: &impl AdminContext,
+    asked: Option<&[MetadataRequestTopic]>,
+) -> Vec<NodeId> {
+    let mut awaited = context.suspected_brokers();
+    if awaited.is_empty() || Planted::MetadataBeforeElection.is_here() {
+        return Vec::new();
+    }
+    let image = context.image();
+    let find = |asked: &MetadataRequestTopic| {
+        let by_id = image.topic_by_id(TopicId(asked.topic_id));
+        by_id.or_else(|| image.topic(asked.name.as_ref()?))
+    };
+    let topics: Vec<_> = match asked {
+        None => image.topics().collect(),
+        Some(asked) => asked.iter().filter_map(find).collect(),
+    };
+    awaited.retain(|&broker| {
+        let mut partitions = topics.iter().flat_map(|topic| &topic.partitions);
+        partitions.any(|partition| {
+            partition.leader == Some(broker) && partition.can_do_without(broker, image.nodes())
+        })
+    });
+    let is_pending = || {
+        let suspected = context.suspected_brokers();
+        suspected.iter().any(|broker| awaited.contains(broker))
+    };
+    let elected = async {
+        while is_pending() {
+            executor::sleep(ELECTION_POLL).await;
+        }
+    };
+    let _late = executor::timeout(ELECTION_EXPECTED_WITHIN, elected).await;
+    awaited
 }
 
 /// Creates the topics that are asked for by name and do not exist, with the broker's defaults. What could not be created is

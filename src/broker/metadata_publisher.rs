@@ -61,7 +61,7 @@ impl MetadataPublisher {
 
     pub fn send_next(self: &Rc<Self>) {
         let Some(update) = self.feed.borrow_mut().next_update(self.clock.monotonic()) else {
-            return;
+            return self.send_preview();
         };
         // Every lane has this update before a report can lead to the next one.
         let mut reports = Vec::with_capacity(self.shards.count());
@@ -78,6 +78,30 @@ impl MetadataPublisher {
         for (shard, report) in (0..).map(ShardId).zip(reports) {
             executor::spawn_local(self.clone().take_report(shard, report)).detach();
         }
+    }
+
+    fn send_preview(self: &Rc<Self>) {
+        let Some(image) = self.feed.borrow_mut().next_preview() else {
+            return;
+        };
+        let mut acks = Vec::with_capacity(self.shards.count());
+        for lane in self.shards.iter() {
+            let (reply, ack) = ReplyTo::outside();
+            let command = Command::PreviewMetadata(image.clone(), reply);
+            let sent = lane.try_send(Message::Command(command));
+            let is_full = matches!(sent, Err(ForeignSendError::Full(_)));
+            assert!(!is_full, "a lane has room for one preview");
+            acks.push(ack);
+        }
+        let this = self.clone();
+        executor::spawn_local(async move {
+            for ack in acks {
+                let _ended = ack.await;
+                this.feed.borrow_mut().on_previewed();
+            }
+            this.send_next();
+        })
+        .detach();
     }
 
     async fn take_report(self: Rc<Self>, shard: ShardId, report: Answer<MetadataApplied>) {

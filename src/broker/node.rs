@@ -24,6 +24,7 @@ use crate::model::{BrokerEpoch, ShardId};
 use crate::server::per_ip::ConnectionsPerIp;
 use crate::shard::cache_budget::CacheBudget;
 
+use crate::shard::lifecycle::created_replicas::CreatedReplicas;
 use crate::shard::lifecycle::opening;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
@@ -38,8 +39,8 @@ use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
 use super::{StartError, StopError, leftovers};
 
-/// Messages from outside the mesh that wait for a shard: the updates of the metadata, and one each to start, hand over, stop and end.
-const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 4;
+/// Messages from outside the mesh that wait for a shard: the updates of the metadata, one preview, and one each to start, hand over, stop and end.
+const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
 
 /// Commands that wait for the controller. At the limit whoever has another one waits with it.
 const CONTROLLER_COMMANDS_MAX: usize = 1024;
@@ -292,11 +293,14 @@ impl Node {
         tell_of_strays(&strays.found);
 
         let readiness = &parts.readiness;
-        let mut recovered =
-            recovery::recover_all(&data, &config, &image, threads, readiness, progress)?;
+        let created = CreatedReplicas::read(&data)?;
+        let mut recovered = recovery::recover_all(
+            &data, &config, &image, &created, threads, readiness, progress,
+        )?;
         tell_of_strays(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
+        CreatedReplicas::write_at_start(&config, &image, shard_count)?;
         let log_dir = LogDir::new(data);
         log_dir.high_watermarks().load(log_dir.path())?;
         for partition in &mut recovered.partitions {

@@ -37,6 +37,9 @@ const RELEASE_AWAITED: Duration = Duration::from_millis(500);
 /// lists it as eligible would commit nothing more.
 const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 
+/// How long a broker that was just unfenced keeps clients waiting for directories of new topics. It already leads other partitions.
+const NEW_TOPICS_AWAITED: Duration = Duration::from_millis(200);
+
 pub struct NodeLife {
     pub config: BrokerConfig,
     /// `None`: it is no broker.
@@ -167,14 +170,8 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
         shards.lanes.clone(),
         shards.metrics.clone(),
     );
-    if shards
-        .doubtful
-        .iter()
-        .any(|(_, loss)| *loss == Loss::Everything)
-    {
-        // Those logs are recovered now, while no client and no election waits for this broker.
-        publish(&publisher, &withdrawn).await;
-    }
+    // Lost logs, and topics created during the recovery, get their directories while no client and no election waits for this broker.
+    publish(&publisher, &withdrawn).await;
     controller.tell(|it, now| it.offer_to_serve(now));
     let unfenced = controller
         .find(|it, now| {
@@ -183,7 +180,7 @@ async fn serve(controller: &ControllerExecutor, shards: &StartedShards, boot_id:
         })
         .await;
     controller.attach_shards(publisher.clone(), shards.streams.clone());
-    publish(&publisher, &unfenced.image).await;
+    let _late = executor::timeout(NEW_TOPICS_AWAITED, publish(&publisher, &unfenced.image)).await;
     if unfenced.image.nodes().members().count() > 1 {
         // With a block at hand it takes new producers also while there is no controller.
         let (sender, allocated) = answer();

@@ -10,6 +10,7 @@ use crate::io::parallel;
 use crate::metadata::{Loss, MetadataImage};
 use crate::model::TopicPartition;
 use crate::shard::command::UnopenedPartition;
+use crate::shard::lifecycle::created_replicas::CreatedReplicas;
 use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
 use crate::storage::recovery::recover::Recovered;
 
@@ -70,6 +71,7 @@ pub fn recover_all(
     log_dir: &Path,
     config: &BrokerConfig,
     image: &MetadataImage,
+    created: &CreatedReplicas,
     thread_count: usize,
     readiness: &Readiness,
     progress: &dyn Progress,
@@ -80,7 +82,9 @@ pub fn recover_all(
             topic
                 .partitions_from(0)
                 .filter(|(_, it)| it.replicas.contains(&config.node_id))
-                .map(|(partition, _)| PartitionToOpen::at_start(topic, partition, config.node_id))
+                .map(|(partition, _)| {
+                    PartitionToOpen::at_start(topic, partition, config.node_id, created)
+                })
         })
         .collect();
     let all_count = to_open.len();

@@ -3,6 +3,7 @@
 //! Rules:
 //! - every shard is sent the same updates, in the order of their versions;
 //! - changes that cannot be sent yet gather into one update, so a shard that is stuck costs no more memory as time passes;
+//! - meanwhile the shards get previews, one at a time, so that no leadership change waits for directories;
 //! - a topic is not made while a shard may still have a deleted topic of that name: their directories have the same paths;
 //! - a reply is given when every shard has applied an image that holds its change, or after `FOLLOW_METADATA_MS`.
 
@@ -31,6 +32,10 @@ pub struct MetadataFeed {
     /// The image of `version`, the last update.
     sent: Arc<MetadataImage>,
     version: MetadataVersion,
+    /// The source of the last preview.
+    previewed: Arc<MetadataImage>,
+    /// Shards that have not acknowledged the last preview.
+    preview_missing_count: u16,
     /// Updates that some shard has not applied, oldest first.
     in_flight: VecDeque<InFlight>,
     /// Oldest first.
@@ -62,6 +67,8 @@ impl MetadataFeed {
         Self {
             shard_count,
             newest: image.clone(),
+            previewed: image.clone(),
+            preview_missing_count: 0,
             sent: image,
             version: MetadataVersion::default(),
             in_flight: VecDeque::new(),
@@ -111,13 +118,11 @@ impl MetadataFeed {
             .collect();
         if !held.is_empty() {
             // Everything else goes ahead, in an image without these topics.
-            let without = |id: &TopicId| MetadataRecord::TopicDeleted {
-                topic_id: id.0.as_u128(),
-            };
-            let records: Vec<_> = held.iter().map(without).collect();
-            image = Arc::new(image.apply(&records).expect("they are in the image"));
+            image = without_topics(&image, held.iter().copied());
             delta = image.delta_since(&self.sent);
-            if delta.topics.is_empty() && !delta.broker_settings_changed {
+            // A shard's lease depends on the version alone.
+            let is_same_version = image.version() == self.sent.version();
+            if is_same_version && delta.topics.is_empty() && !delta.broker_settings_changed {
                 self.note_sent_but(&held);
                 return None;
             }
@@ -137,6 +142,26 @@ impl MetadataFeed {
             image,
             delta: Arc::new(delta),
         })
+    }
+
+    /// While no more updates may be sent: the newest image without the topics that the shards do not know yet. Every shard takes its roles
+    /// from it and acknowledges it.
+    pub fn next_preview(&mut self) -> Option<Arc<MetadataImage>> {
+        let is_blocked =
+            self.in_flight.len() == METADATA_UPDATES_IN_FLIGHT_MAX && !self.is_all_sent();
+        let is_new = !Arc::ptr_eq(&self.previewed, &self.newest);
+        if !is_blocked || !is_new || self.preview_missing_count > 0 {
+            return None;
+        }
+        (self.previewed, self.preview_missing_count) = (self.newest.clone(), self.shard_count);
+        let ids = self.newest.topics().map(|topic| topic.id);
+        let unsent = ids.filter(|id| self.sent.topic_by_id(*id).is_none());
+        Some(without_topics(&self.newest, unsent))
+    }
+
+    /// One shard has acknowledged the last preview.
+    pub fn on_previewed(&mut self) {
+        self.preview_missing_count -= 1;
     }
 
     /// A shard reports that it has applied `version`, with the topic and the reason of each new partition that it could not open.
@@ -217,12 +242,23 @@ impl MetadataFeed {
     }
 }
 
+fn without_topics(
+    image: &MetadataImage,
+    topics: impl Iterator<Item = TopicId>,
+) -> Arc<MetadataImage> {
+    let deletion = |id: TopicId| MetadataRecord::TopicDeleted {
+        topic_id: id.0.as_u128(),
+    };
+    let records: Vec<_> = topics.map(deletion).collect();
+    Arc::new(image.apply(&records).expect("they are in the image"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::controller::NotFollowed;
     use crate::io::answer::{Answer, answer};
-    use crate::metadata::{ClusterId, Partition};
+    use crate::metadata::{ClusterId, ImageVersion, Partition};
     use crate::model::NodeId;
 
     const NOW: Monotonic = Monotonic::ZERO;
@@ -291,6 +327,51 @@ mod tests {
         apply_everywhere(&mut feed, MetadataVersion(1));
         let rest = feed.next_update(NOW).unwrap();
         assert_eq!(rest.delta.created_topics().count(), 200 - sent_count);
+    }
+
+    #[test]
+    fn leadership_changes_reach_a_stuck_shard_as_previews_one_at_a_time() {
+        let mut feed = feed();
+        for number in 1..=METADATA_UPDATES_IN_FLIGHT_MAX as u128 {
+            drop(create(&mut feed, number, &format!("t{number}")));
+            assert!(feed.next_update(NOW).is_some() && feed.next_preview().is_none());
+        }
+        let elect = |feed: &mut MetadataFeed, leader| {
+            let record = MetadataRecord::PartitionChanged {
+                topic_id: 1,
+                index: 0,
+                partition: Box::new((&Partition::new(vec![NodeId(leader)])).into()),
+            };
+            drop(change(feed, record));
+        };
+        let leader_in = |image: &MetadataImage| image.topic("t1").unwrap().partitions[0].leader;
+        drop(create(&mut feed, 100, "unsent"));
+        elect(&mut feed, 2);
+        assert!(feed.next_update(NOW).is_none());
+        let preview = feed.next_preview().unwrap();
+        assert_eq!(leader_in(&preview), Some(NodeId(2)));
+        assert!(preview.topic("unsent").is_none());
+        elect(&mut feed, 3);
+        feed.on_previewed();
+        assert!(feed.next_preview().is_none());
+        feed.on_previewed();
+        assert_eq!(leader_in(&feed.next_preview().unwrap()), Some(NodeId(3)));
+    }
+
+    #[test]
+    fn a_topic_that_waits_for_its_name_does_not_hold_back_the_version_that_leases_need() {
+        let mut feed = feed();
+        drop(create(&mut feed, 1, "a"));
+        feed.next_update(NOW).unwrap();
+        let deletion = MetadataRecord::TopicDeleted { topic_id: 1 };
+        drop(change(&mut feed, deletion));
+        feed.next_update(NOW).unwrap();
+        drop(create(&mut feed, 2, "a"));
+        let version = ImageVersion(3);
+        feed.offer(&Arc::new(feed.newest.as_ref().clone().at_version(version)));
+        let image = feed.next_update(NOW).unwrap().image;
+        assert!(image.version() == version && image.topic("a").is_none());
+        assert!(feed.next_update(NOW).is_none());
     }
 
     #[test]

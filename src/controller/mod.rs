@@ -10,6 +10,7 @@ mod admission;
 mod client;
 mod command;
 mod contacts;
+mod disconnects;
 mod error;
 mod feed;
 mod followed;
@@ -32,6 +33,7 @@ pub use command::{
     ConfigChange, ConfigResource, ControllerCommand, Election, Execution, MemberChange,
     NewPartitions, NewTopic, NewTopicLayout, Reply, SettingsChange, TopicSelector,
 };
+pub use disconnects::{Disconnects, ELECTION_EXPECTED_WITHIN};
 pub use error::{
     AlterConfigError, ControllerError, CreatePartitionsError, CreateTopicError, DeleteTopicError,
     ElectionError, LayoutError, MemberError, NotStored, ProducerIdError,

@@ -200,10 +200,21 @@ impl Controller {
                     }
                 }
             }
+            PeerEvent::Disconnected(address) => {
+                if let Some(broker) = self.broker_at(address).filter(|broker| !broker.is_fenced) {
+                    let disconnects = self.watch.disconnects();
+                    disconnects.on_disconnected(broker.node, broker.epoch, now);
+                }
+            }
             PeerEvent::Gone(address) => self.on_listener(address, None),
             PeerEvent::Reached(address, incarnation) => {
                 self.admission
                     .on_reached(address, incarnation, &self.me, now);
+                let broker = self.broker_at(address);
+                if let Some(broker) = broker.filter(|broker| broker.incarnation == incarnation) {
+                    let disconnects = self.watch.disconnects();
+                    disconnects.on_connected(broker.node, broker.epoch);
+                }
                 self.on_listener(address, Some(incarnation))
             }
         }
@@ -367,6 +378,12 @@ impl Controller {
             && self
                 .quorum()
                 .is_some_and(|it| it.is_only_voter() && heartbeat.version.0 > it.last_index())
+    }
+
+    fn broker_at(&self, address: &HostPort) -> Option<&Registration> {
+        let nodes = self.membership()?.nodes();
+        let member = nodes.members().find(|member| member.address == *address)?;
+        nodes.broker(member.node)
     }
 
     fn on_listener(&mut self, address: &HostPort, incarnation: Option<u128>) {

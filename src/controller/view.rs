@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use super::disconnects::Disconnects;
 use super::lease::Grant;
 use crate::metadata::{DirectoryId, MetadataImage};
 use crate::model::NodeId;
@@ -39,6 +40,7 @@ impl ClusterView {
 pub struct ClusterWatch {
     view: Arc<Mutex<Option<Arc<ClusterView>>>>,
     refusals: RefusalCounts,
+    disconnects: Disconnects,
 }
 
 impl ClusterWatch {
@@ -52,6 +54,10 @@ impl ClusterWatch {
 
     pub fn show(&self, view: ClusterView) {
         *self.view.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(view));
+    }
+
+    pub fn disconnects(&self) -> &Disconnects {
+        &self.disconnects
     }
 
     pub fn refusals(&self) -> &RefusalCounts {

@@ -40,6 +40,12 @@ pub enum Planted {
     TruncationKeepsProducers,
     /// One shard makes a topic while another still has the deleted topic of that name.
     NameReusedEarly,
+    /// A directory that was never created counts as a lost one.
+    UncreatedReplicaCountsAsLost,
+    /// Clients see a new leader only when the directories of earlier changes are created.
+    MetadataAfterDirectories,
+    /// Metadata names a leader whose connections have just closed.
+    MetadataBeforeElection,
     /// A voter that starts does not remember whom it voted for.
     VoteForgotten,
     /// The controller takes an entry for committed that only it has.
@@ -81,7 +87,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 37] = [
+    pub const ALL: [Self; 40] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -100,6 +106,9 @@ impl Planted {
         Self::CommitBeforeWrite,
         Self::TruncationKeepsProducers,
         Self::NameReusedEarly,
+        Self::UncreatedReplicaCountsAsLost,
+        Self::MetadataAfterDirectories,
+        Self::MetadataBeforeElection,
         Self::VoteForgotten,
         Self::CommitWithoutMajority,
         Self::SnapshotSkipsEntry,

@@ -91,6 +91,7 @@ impl Link {
                         let Err(end) =
                             future::or(self.send_all(writer), take_receipts(reader)).await;
                         tracing::debug!(peer = %self.address, %end, "a connection to a peer has ended");
+                        self.local.tell(PeerEvent::Disconnected(&self.address));
                         (was_there, looks_left, failure_count) = (true, 3, 0);
                     }
                     Err(StreamEnd::Refused(why)) => {

@@ -18,6 +18,8 @@ pub struct Sender {
 #[derive(Debug)]
 pub enum PeerEvent<'a> {
     Message(&'a Sender, PeerMessage),
+    /// A connection to it has just closed. `Gone` or `Reached` usually follows.
+    Disconnected(&'a HostPort),
     /// A connection to it has closed, and nobody listens there any more.
     Gone(&'a HostPort),
     /// The process of this incarnation listens there.

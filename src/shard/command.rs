@@ -10,7 +10,7 @@ use crate::group::{GroupAnswer, GroupError, GroupRequest};
 use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
-use crate::metadata::{LogEnd, MetadataUpdate, MetadataVersion};
+use crate::metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use crate::partition::leader::Acks;
 use crate::partition::replica::{NotLeader, ProducerRefusal};
@@ -48,6 +48,8 @@ pub enum Command {
     Producers(Vec<TopicPartition>, ReplyTo<Vec<ProducersReply>>),
     Groups(Vec<GroupItem>, ReplyTo<Vec<GroupReply>>),
     ApplyMetadata(MetadataUpdate, ReplyTo<MetadataApplied>),
+    /// Newer roles than those of the last update. Answered at once.
+    PreviewMetadata(Arc<MetadataImage>, ReplyTo<()>),
     /// The broker is about to stop. Answered when other brokers lead what they can, or after a while.
     HandOver(ReplyTo<()>),
     /// Flush and checkpoint everything; nothing is appended afterwards.

@@ -144,7 +144,7 @@ impl ShardContext {
         *self.image.borrow_mut() = image;
     }
 
-    /// What roles go by. It is ahead of `image` while directories are made or removed, for which no failover waits.
+    /// What roles and clients go by. It is ahead of `image` while directories are made or removed, for which no failover waits.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
         self.newest_image.borrow().clone()
     }

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::config::BrokerConfig;
 use crate::io::clock::Clock;
+use crate::io::planted::Planted;
 use crate::io::{executor, exercise};
 use crate::metadata::MetadataImage;
 use crate::metrics::ShardMetrics;
@@ -131,6 +132,10 @@ impl Shard {
             Command::AwaitData(items, poll) => parts.polls.await_data(items, poll),
             Command::Groups(items, reply) => parts.groups.ask(items, reply),
             Command::ApplyMetadata(update, report) => parts.applier.push(update, report),
+            Command::PreviewMetadata(image, reply) => {
+                parts.applier.preview(&image);
+                parts.context.router().answer(reply, ());
+            }
             Command::ListOffsets(items, reply) => {
                 self.answer_each(items, reply, async |parts, item| {
                     parts.lookups.list_offset(item).await
@@ -230,14 +235,13 @@ impl Shard {
 
     /// For who leads what; its topics may not be open yet.
     pub fn newest_image(&self) -> Arc<MetadataImage> {
+        if Planted::MetadataAfterDirectories.is_here() {
+            return self.parts.context.image();
+        }
         self.parts.context.newest_image()
     }
 
     pub fn committed_image(&self) -> Arc<MetadataImage> {
         self.parts.context.committed_image()
-    }
-
-    pub fn image(&self) -> Arc<MetadataImage> {
-        self.parts.context.image()
     }
 }

@@ -98,6 +98,9 @@ const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
 pub fn kind_of(planted: Planted) -> Kind {
     match planted {
         Planted::VoteForgotten
+        | Planted::UncreatedReplicaCountsAsLost
+        | Planted::MetadataAfterDirectories
+        | Planted::MetadataBeforeElection
         | Planted::CommitWithoutMajority
         | Planted::SnapshotSkipsEntry
         | Planted::DeltaAppliedTwice
@@ -141,6 +144,9 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::CommitBeforeWrite => (2, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (0, WRONG_PRODUCER),
         Planted::NameReusedEarly => (21, &["lost: value", "stop was not clean", "takes no value"]),
+        Planted::UncreatedReplicaCountsAsLost => (0, &["an interrupted creation gets leaders"]),
+        Planted::MetadataAfterDirectories => (0, &["names a replaced leader"]),
+        Planted::MetadataBeforeElection => (0, &["without awaiting the election"]),
         Planted::VoteForgotten => (0, &["a vote is taken back"]),
         Planted::CommitWithoutMajority => (3, DISAGREEMENT),
         Planted::SnapshotSkipsEntry => (1, DISAGREEMENT),

@@ -125,12 +125,26 @@ impl Source {
                     pause = RECONNECT_PAUSE_MIN;
                     self.owed_receipt_count.set(0);
                     self.pulse();
-                    flow.run(
-                        |it| self.clone().receive(it),
-                        |it| self.clone().send(it),
-                        || self.pulse(),
-                    )
-                    .await
+                    let LeadingShard { node, life, .. } = self.leader;
+                    let disconnects = self.context.cluster().disconnects();
+                    disconnects.on_connected(node, life);
+                    let end = flow
+                        .run(
+                            |it| self.clone().receive(it),
+                            |it| self.clone().send(it),
+                            || self.pulse(),
+                        )
+                        .await;
+                    // The follower itself closes a connection that carries no partition.
+                    if self
+                        .members
+                        .borrow()
+                        .keys()
+                        .any(|id| self.member(*id).is_some())
+                    {
+                        disconnects.on_disconnected(node, life, self.context.clock().monotonic());
+                    }
+                    end
                 }
                 Err(end) => end,
             };

@@ -23,6 +23,8 @@ pub struct PartitionTable {
 pub enum Occasion {
     Creation,
     Start,
+    /// A start, of a replica that this broker has not finished creating before.
+    UnfinishedCreation,
     Truncation {
         /// The log begins no later, unless it has lost segments.
         start: Offset,

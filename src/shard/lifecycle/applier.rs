@@ -2,6 +2,8 @@
 //!
 //! A change is stored before a shard hears of it, so a shard never refuses one: its image always becomes the new one, and a partition
 //! that cannot be opened is pending. After a crash a start brings directories and image together again.
+//!
+//! Roles, and the image that clients see, change when an update arrives. Only the work on directories and configs is queued.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -37,6 +39,8 @@ pub struct MetadataApplier {
     deleter: Rc<TopicDeleter>,
     queue: MetadataQueue<(MetadataUpdate, ReplyTo<MetadataApplied>)>,
     applied: Cell<MetadataVersion>,
+    /// The newest image is a preview, so the next update's delta does not start from it.
+    has_preview: Cell<bool>,
 }
 
 impl MetadataApplier {
@@ -57,14 +61,30 @@ impl MetadataApplier {
             deleter: deleter.clone(),
             queue: MetadataQueue::default(),
             applied: Cell::default(),
+            has_preview: Cell::new(false),
         })
     }
 
     /// Roles change at once. `report` is answered when the update is applied, after all that came before it.
     pub fn push(&self, update: MetadataUpdate, report: ReplyTo<MetadataApplied>) {
-        self.context.set_newest_image(update.image.clone());
-        for change in update
-            .delta
+        if self.has_preview.replace(false) {
+            let delta = update.image.delta_since(&self.context.newest_image());
+            self.change_roles(&update.image, &delta);
+        } else {
+            self.change_roles(&update.image, &update.delta);
+        }
+        self.queue.push((update, report));
+    }
+
+    /// Takes the roles of an image whose update has to wait because the queue is full.
+    pub fn preview(&self, image: &Arc<MetadataImage>) {
+        self.has_preview.set(true);
+        self.change_roles(image, &image.delta_since(&self.context.newest_image()));
+    }
+
+    fn change_roles(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
+        self.context.set_newest_image(image.clone());
+        for change in delta
             .topics
             .iter()
             .flat_map(TopicChange::changed_partitions)
@@ -74,7 +94,6 @@ impl MetadataApplier {
                 self.count_isr_changes(change);
             }
         }
-        self.queue.push((update, report));
     }
 
     fn count_isr_changes(&self, PartitionChange { before, after, .. }: PartitionChange<'_>) {
@@ -101,7 +120,6 @@ impl MetadataApplier {
         loop {
             let next =
                 executor::timeout(retry_at.since(clock.monotonic()), self.queue.next()).await;
-            let _turn = self.hosting.turn().await;
             if let Ok((update, report)) = next {
                 let applied = self.apply(update).await;
                 self.context.router().answer(report, applied);
@@ -126,9 +144,7 @@ impl MetadataApplier {
             "updates of the metadata are applied in order"
         );
         self.deleter.delete_topics(&delta).await;
-        if delta.broker_settings_changed {
-            self.take_broker_settings(&image);
-        }
+        self.take_configs(&image, &delta).await;
         let unopened = self.hosting.open(self.created_by(&delta)).await;
         if let Some(first) = unopened.first() {
             tracing::error!(
@@ -137,9 +153,22 @@ impl MetadataApplier {
                 "new partitions could not be opened: they answer KAFKA_STORAGE_ERROR and are tried again"
             );
         }
-        self.context.set_image(image.clone());
         self.groups.follow(&delta).await;
         self.hosting.open_forfeited().await;
+        self.applied.set(version);
+        self.context
+            .metrics()
+            .set_gauge(Gauge::MetadataVersion, version.0);
+        MetadataApplied { version, unopened }
+    }
+
+    async fn take_configs(&self, image: &Arc<MetadataImage>, delta: &MetadataDelta) {
+        // A truncation in flight would reopen its partition with the config from before.
+        let _no_truncation = self.hosting.turn().await;
+        if delta.broker_settings_changed {
+            self.take_broker_settings(image);
+        }
+        self.context.set_image(image.clone());
         let reconfigured: Vec<_> = if delta.broker_settings_changed {
             image.topics().collect()
         } else {
@@ -152,11 +181,6 @@ impl MetadataApplier {
         for topic in reconfigured {
             self.reconfigure(topic).await;
         }
-        self.applied.set(version);
-        self.context
-            .metrics()
-            .set_gauge(Gauge::MetadataVersion, version.0);
-        MetadataApplied { version, unopened }
     }
 
     fn take_broker_settings(&self, image: &MetadataImage) {
@@ -224,6 +248,26 @@ mod tests {
             drop(turn);
             assert_eq!((deleted.await.version.0, created.await.version.0), (2, 3));
             assert!(shard.parts.context.image().topic("u").is_some());
+        });
+    }
+
+    #[test]
+    fn a_preview_changes_roles_and_the_update_after_it_changes_them_again() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let (id, image) = (partition.partition, shard.parts.context.newest_image());
+            let leaderless = image
+                .partition(id)
+                .unwrap()
+                .changed(|it| it.set_leader(None));
+            let records: Vec<_> = MetadataRecord::setting(id, &leaderless).collect();
+            let preview = Arc::new(image.apply(&records).unwrap());
+            shard.parts.applier.preview(&preview);
+            assert!(partition.leader_epoch().is_err());
+            shard
+                .change_partition(&partition, |it| it.leader_epoch.0 = 2)
+                .await;
+            assert_eq!(partition.leader_epoch().unwrap().0, 2);
         });
     }
 

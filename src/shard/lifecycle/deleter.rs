@@ -50,7 +50,8 @@ impl TopicDeleter {
     /// Lets go of the partitions of deleted topics. Completes when their names are free; their files go in the background.
     pub async fn delete_topics(&self, delta: &MetadataDelta) {
         let mut directories = Vec::new();
-        let mut turns = Vec::new();
+        let mut closed = Vec::new();
+        let no_truncation = self.hosting.turn().await;
         for topic in delta.deleted_topics() {
             for (id, _) in topic.partitions_from(0) {
                 let open = self.table.get(id);
@@ -63,14 +64,17 @@ impl TopicDeleter {
                 }
                 if let Some(partition) = open {
                     self.count_deleted(partition.replica.borrow().log());
-                    turns.push(
-                        self.hosting
-                            .let_go(&partition, &PartitionError::Unknown(id))
-                            .await,
-                    );
+                    self.hosting.close(&partition, &PartitionError::Unknown(id));
+                    closed.push(partition);
                     executor::yield_if_needed().await;
                 }
             }
+        }
+        drop(no_truncation);
+        let mut turns = Vec::with_capacity(closed.len());
+        for partition in closed {
+            turns.push(self.hosting.release(&partition).await);
+            executor::yield_if_needed().await;
         }
         if directories.is_empty() {
             return;

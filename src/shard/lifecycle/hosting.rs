@@ -12,6 +12,7 @@ use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::{Occasion, PartitionTable};
+use crate::shard::lifecycle::created_replicas::TopicList;
 use crate::shard::lifecycle::opening::{
     OpenError, Opened, PartitionToOpen, RecoveredPartition, open_all, tell_of_losses,
 };
@@ -31,7 +32,6 @@ pub struct Hosting {
     roles: Rc<Roles>,
     strays: Rc<Strays>,
     next_log_id: Cell<u64>,
-    /// Changes of the metadata and truncations wait for each other.
     turns: Turns,
 }
 
@@ -58,7 +58,8 @@ impl Hosting {
         })
     }
 
-    /// While it is held nobody else opens a partition, lets go of one or changes a role.
+    /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
+    /// holders must not wait for the disk: a failover may need the next truncation.
     pub async fn turn(&self) -> Turn {
         self.turns
             .take()
@@ -98,7 +99,14 @@ impl Hosting {
         let wanted: Vec<_> = wanted.collect();
         let log_dir = self.context.log_dir().clone();
         let now_ns = self.context.clock().monotonic().as_ns();
-        let opened = blocking::run(move || open_all(wanted, &log_dir, now_ns)).await;
+        let router = self.context.router();
+        let created = wanted
+            .iter()
+            .any(|(wanted, _)| matches!(wanted.occasion, Occasion::Creation))
+            .then(|| TopicList::of(&config, &self.context.image(), router.shard_count()))
+            .flatten()
+            .map(|list| (router.me(), list));
+        let opened = blocking::run(move || open_all(wanted, created, &log_dir, now_ns)).await;
         let Opened {
             hosted,
             lost,
@@ -148,6 +156,11 @@ impl Hosting {
     }
 
     async fn open_pending_if(&self, is_wanted: impl Fn(&PartitionToOpen) -> bool) {
+        if self.table.pending_count() == 0 {
+            return;
+        }
+        // A partition is also pending while it is truncated. Only open ones are truncated, so the lock is not needed after the choice.
+        let turn = self.turn().await;
         if self.context.log_dir().failure().is_some() || self.context.is_stopping() {
             return;
         }
@@ -162,9 +175,10 @@ impl Hosting {
             })
         });
         let wanted: Vec<_> = wanted.filter(is_wanted).collect();
-        let count_before = self.table.pending_count();
+        drop(turn);
+        let ids: Vec<_> = wanted.iter().map(|wanted| wanted.partition).collect();
         self.open(wanted).await;
-        let opened_count = count_before - self.table.pending_count();
+        let opened_count = ids.iter().filter_map(|id| self.table.get(*id)).count();
         if opened_count > 0 {
             tracing::info!(
                 partitions = opened_count,
@@ -174,12 +188,15 @@ impl Hosting {
         }
     }
 
-    /// Of a partition that has left the table: whoever waits for it is told `why`, and its memory and files are given back. Completes with
-    /// the last turn at its directory.
-    pub async fn let_go(&self, partition: &HostedPartition, why: &PartitionError) -> DirectoryTurn {
+    /// Ends the service of a partition that has left the table: waiting requests are answered with `why`. [`Self::release`] must follow.
+    pub fn close(&self, partition: &HostedPartition, why: &PartitionError) {
         partition.set_gone(why.clone());
-        let last_turn = partition.directory.close();
         self.roles.resign(partition, why);
+    }
+
+    /// Gives back the memory and files of a closed partition. Completes with the last turn at its directory.
+    pub async fn release(&self, partition: &HostedPartition) -> DirectoryTurn {
+        let last_turn = partition.directory.close();
         self.activity.set_inactive(partition);
         self.syncer.unschedule(partition);
         self.cache.forget(partition);

@@ -12,14 +12,16 @@ use crate::io::planted::Planted;
 use crate::io::{dir, fs};
 use crate::metadata::{Loss, Partition, Topic};
 use crate::model::limits::PAGE_BYTES;
-use crate::model::{LogMark, NodeId, Offset, TopicName, TopicPartition};
+use crate::model::{LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition};
 use crate::partition::replica::Replica;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::Checkpointed;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::Occasion;
+use crate::shard::lifecycle::created_replicas::{CreatedReplicas, TopicList};
 use crate::shard::log_dir::LogDir;
 use crate::storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
+use crate::storage::directory::partition_metadata::PartitionMetadata;
 use crate::storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
 use crate::storage::log::{Log, LogId, LogSettings};
 use crate::storage::recovery::recover::{
@@ -32,6 +34,9 @@ use crate::storage::segment::segment_times::SegmentTimes;
 /// Recovered partitions that are synced each by itself. For more the file system is synced as a whole, which also waits for what other
 /// programs have written to it.
 const SYNCED_ONE_BY_ONE_MAX: usize = 256;
+
+/// The same limit for new directories, for which a client waits. The default `__consumer_offsets` stays below it.
+const NEW_SYNCED_ONE_BY_ONE_MAX: usize = 64;
 
 /// A partition of the image that is not hosted yet.
 #[derive(Clone, Debug)]
@@ -55,6 +60,8 @@ pub struct RecoveredPartition {
     high_watermark: LogMark,
     active_times: SegmentTimes,
     tail_page: Box<[u8]>,
+    /// The directory may be unsynced: this process has just made it, or an earlier process was killed after making it.
+    may_be_new: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -110,12 +117,23 @@ impl OpenError {
 }
 
 impl PartitionToOpen {
-    pub fn at_start(topic: &Arc<Topic>, partition: TopicPartition, node: NodeId) -> Self {
+    pub fn at_start(
+        topic: &Arc<Topic>,
+        partition: TopicPartition,
+        node: NodeId,
+        created: &CreatedReplicas,
+    ) -> Self {
+        let occasion =
+            if created.may_include(partition) || Planted::UncreatedReplicaCountsAsLost.is_here() {
+                Occasion::Start
+            } else {
+                Occasion::UnfinishedCreation
+            };
         Self {
             topic: topic.clone(),
             partition,
             node,
-            occasion: Occasion::Start,
+            occasion,
         }
     }
 
@@ -134,7 +152,7 @@ impl PartitionToOpen {
         let state = self.state();
         let start = match self.occasion {
             Occasion::Truncation { start, .. } => start.max(state.log_start),
-            Occasion::Creation | Occasion::Start => state.log_start,
+            Occasion::Creation | Occasion::Start | Occasion::UnfinishedCreation => state.log_start,
         };
         (state.is_replicated() && start < recovered.log_start_offset).then_some(start)
     }
@@ -155,6 +173,7 @@ impl PartitionToOpen {
         let directory = PartitionDirectory::new(log_dir, &topic.name, *partition);
         let expected = match self.occasion {
             Occasion::Creation => Expected::Nothing,
+            Occasion::UnfinishedCreation => Expected::Anything,
             _ if self.is_counted_on() => Expected::Directory,
             _ => Expected::Anything,
         };
@@ -181,6 +200,7 @@ impl PartitionToOpen {
             partition: *partition,
             topic: topic.name.clone(),
             damaged_from: missing_from.or(recovered.damaged_from()),
+            may_be_new: expected != Expected::Directory && recovered.log_end_offset == Offset::ZERO,
             config,
             directory,
             high_watermark: recovered.high_watermark,
@@ -197,8 +217,15 @@ pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), 
     let unsynced = opened
         .iter()
         .filter(|it| it.recovered.is_unsynced && !Planted::RecoveryWithoutSync.is_here());
-    if unsynced.clone().count() > SYNCED_ONE_BY_ONE_MAX {
+    let new = opened.iter().filter(|partition| partition.may_be_new);
+    if unsynced.clone().count() > SYNCED_ONE_BY_ONE_MAX
+        || new.clone().count() > NEW_SYNCED_ONE_BY_ONE_MAX
+    {
         return dir::sync_file_system(log_dir);
+    }
+    for partition in new {
+        PartitionMetadata::sync(&partition.directory)?;
+        dir::sync_dir(&partition.directory)?;
     }
     for partition in unsynced {
         partition.recovered.sync(&partition.directory)?;
@@ -322,9 +349,10 @@ pub(super) struct Opened {
     pub displaced: Vec<PathBuf>,
 }
 
-/// Blocks. A shortage that one partition has met is not looked for again by the others.
+/// Blocks. `created` is written when the directories are synced. A shortage that one partition has met is not looked for again by the others.
 pub(super) fn open_all(
     wanted: Vec<(PartitionToOpen, Result<TopicConfig, OpenError>)>,
+    created: Option<(ShardId, TopicList)>,
     log_dir: &LogDir,
     now_ns: u64,
 ) -> Opened {
@@ -366,9 +394,15 @@ pub(super) fn open_all(
         }
     }
     let has_changed = !(hosted.is_empty() && opened.displaced.is_empty());
+    let make_durable = || {
+        sync_opened(log_dir.path(), &hosted)?;
+        created.map_or(Ok(()), |(shard, list)| {
+            list.write_for_shard(log_dir.path(), shard)
+        })
+    };
     if has_changed
         && log_dir.failure().is_none()
-        && let Err(error) = sync_opened(log_dir.path(), &hosted)
+        && let Err(error) = make_durable()
     {
         // In a shortage nothing was asked of the disk: they are tried again.
         if error.shortage().is_none() {

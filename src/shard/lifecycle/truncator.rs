@@ -142,10 +142,8 @@ impl Truncator {
         let occasion = |damage| Occasion::Truncation { start, damage };
         self.table
             .set_pending(id, occasion(damage), PartitionError::NotLeader);
-        let turn = self
-            .hosting
-            .let_go(partition, &PartitionError::NotLeader)
-            .await;
+        self.hosting.close(partition, &PartitionError::NotLeader);
+        let turn = self.hosting.release(partition).await;
         let cut = turn.change(cut_files).await;
         let (topic, index) = (&partition.topic, id.partition);
         match &cut {
@@ -166,8 +164,11 @@ impl Truncator {
             self.table
                 .set_pending(id, occasion, PartitionError::LogDirOffline(why));
         } else {
-            let topic = self.context.image().topic_by_id(id.topic).cloned();
-            let topic = topic.expect("no topic is deleted during this turn");
+            // The applied image may be far behind; the newest one may lack a topic whose deletion is queued.
+            let topic = [self.context.newest_image(), self.context.image()]
+                .iter()
+                .find_map(|image| image.topic_by_id(id.topic).cloned())
+                .expect("no topic is deleted during this turn");
             self.hosting
                 .open(vec![PartitionToOpen {
                     topic,
@@ -186,8 +187,11 @@ mod tests {
     use super::*;
     use crate::io::executor;
     use crate::io::simulation::DiskFaults;
+    use crate::metadata::MetadataRecord;
     use crate::shard::command::DeleteBefore;
     use crate::shard::test_shard::{TestShard, builder, file_count, sequenced, stored_checkpoint};
+    use futures_lite::future;
+    use std::pin::pin;
     use std::time::Duration;
 
     async fn truncate(
@@ -282,6 +286,32 @@ mod tests {
                 Err(NotTruncated::Failed(TruncationError::BelowStart { .. }))
             ));
             assert_eq!(shard.produce(&partition, 10).await.unwrap(), Offset(2));
+        });
+    }
+
+    #[test]
+    fn a_truncation_waits_neither_for_a_creation_nor_for_a_deletion() {
+        TestShard::run(async |shard| {
+            let (partition, other) = (shard.create("t", &[]).await, shard.create("u", &[]).await);
+            let deletion = MetadataRecord::TopicDeleted {
+                topic_id: other.partition.topic.0.as_u128(),
+            };
+            for record in [TestShard::creation("new", &[]), deletion] {
+                let partition = shard.parts.table.get(partition.partition).unwrap();
+                shard.produce(&partition, 10).await.unwrap();
+                shard.pass(1).await;
+                shard.disk.set_faults(DiskFaults {
+                    stalls: 1.0,
+                    stall: Duration::from_secs(2),
+                    ..DiskFaults::default()
+                });
+                let mut applied = pin!(shard.apply(record));
+                shard.pass(1).await;
+                shard.disk.set_faults(DiskFaults::default());
+                assert_eq!(truncate(&shard, &partition, 0).await.unwrap(), Offset(0));
+                assert!(future::poll_once(&mut applied).await.is_none());
+                applied.await;
+            }
         });
     }
 

@@ -1,7 +1,7 @@
 //! A partition's directory: made, and told from what else may lie under its name.
 //!
 //! ```text
-//! nothing --mkdir--> empty --partition.metadata--> with its id --fsync of the log directory--> hosted
+//! nothing --mkdir--> empty --partition.metadata--> with its id --sync of all three--> hosted
 //! ```
 //!
 //! A crash leaves one of these, and each is told from the others by what lies in the directory. So a directory of a deleted topic is
@@ -133,7 +133,7 @@ impl PartitionDirectory {
     }
 
     /// Makes the directory the partition's: makes it, or finds that it is. Another topic's is renamed to a stray one, whose path is
-    /// put into `displaced`. Blocks. It survives a power cut once the log directory is synced, which is the caller's duty.
+    /// put into `displaced`. Blocks. A new directory survives a power cut once the caller has synced its id, itself and the log directory.
     pub fn claim(
         &self,
         expected: Expected,
@@ -157,13 +157,13 @@ impl PartitionDirectory {
             }
             Identity::Absent => {
                 self.create()?;
-                self.write_id()?;
+                self.create_id()?;
             }
-            Identity::Empty => self.write_id()?,
+            Identity::Empty => self.create_id()?,
             Identity::Topic(_) | Identity::WithoutId(_) | Identity::Contradictory => {
                 displaced.push(self.displace()?);
                 self.create()?;
-                self.write_id()?;
+                self.create_id()?;
             }
         }
         Ok(())
@@ -196,6 +196,11 @@ impl PartitionDirectory {
     fn create(&self) -> Result<(), FileError> {
         fault_point::growth(|| fs::create_dir(&self.path))
             .map_err(FileError::of("create", &self.path))
+    }
+
+    fn create_id(&self) -> Result<(), FileError> {
+        let topic_id = self.partition.topic;
+        PartitionMetadata { topic_id }.create(&self.path)
     }
 
     fn write_id(&self) -> Result<(), FileError> {

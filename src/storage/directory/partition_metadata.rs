@@ -1,3 +1,4 @@
+use std::io;
 use std::path::Path;
 
 use base64::Engine;
@@ -5,8 +6,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::model::TopicId;
 
-use crate::io::atomic_file;
-use crate::io::file_error::FileError;
+use crate::io::file_error::{FileError, SYNC_LOG};
+use crate::io::fs::File;
+use crate::io::{atomic_file, fault_point};
 
 /// The file's name in the partition's directory.
 pub const PARTITION_METADATA_FILE: &str = "partition.metadata";
@@ -68,6 +70,29 @@ impl PartitionMetadata {
     /// Replaces the file; it survives a power cut when this returns, if the directory does.
     pub fn write(&self, dir: &Path) -> Result<(), FileError> {
         atomic_file::replace(&dir.join(PARTITION_METADATA_FILE), self.encode().as_bytes())
+    }
+
+    /// Writes the file into a directory that holds nothing yet, without a sync: see [`Self::sync`]. A crash may leave it incomplete.
+    pub fn create(&self, dir: &Path) -> Result<(), FileError> {
+        let path = dir.join(PARTITION_METADATA_FILE);
+        let written = fault_point::growth(|| File::create(&path))
+            .and_then(|file| fault_point::write_all_at(&file, self.encode().as_bytes(), 0))
+            .map_err(FileError::of("write", &path));
+        if written.is_err() {
+            // The next attempt would take the directory for an older topic's, and rename it.
+            let _stays = atomic_file::remove(&path);
+        }
+        written
+    }
+
+    /// Makes the file's content survive a power cut, if there is a file. Its name needs a sync of the directory.
+    pub fn sync(dir: &Path) -> Result<(), FileError> {
+        let path = dir.join(PARTITION_METADATA_FILE);
+        let file = match File::open(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
+            opened => opened.map_err(FileError::of("open", &path))?,
+        };
+        fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, &path))
     }
 
     pub fn read(dir: &Path) -> Result<Result<Self, PartitionMetadataDamage>, FileError> {

@@ -4,6 +4,7 @@
 //! Must never know: more of a node than its clients and its status page do. Runs on: one thread for each seed. After a crash: the seed is all it takes.
 
 mod client;
+mod creation;
 pub mod machine;
 mod scenario;
 pub mod stage;

@@ -12,6 +12,7 @@ use rand::RngExt;
 use rand::seq::SliceRandom;
 
 use super::client::ClusterClients;
+use super::creation;
 use super::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::scenario::Report;
 
@@ -85,7 +86,7 @@ impl Scenario {
         let any = self.stage.rng.random_range(0..self.stage.machines.len());
         let at = leader.map_or(any, |it| it.0 as usize);
         let host = self.stage.machines[at].host;
-        match self.stage.rng.random_range(0..24) {
+        match self.stage.rng.random_range(0..27) {
             0..2 => self.stage.kill(at),
             2 => {
                 self.stage.kill(at);
@@ -141,9 +142,23 @@ impl Scenario {
             }
             22 => self.expect_progress_on_slow_disks(at)?,
             21 => self.restore_older_copy(at)?,
+            24 => self.with_three_brokers(creation::interrupt)?,
+            25 => self.with_three_brokers(creation::fail_over_meanwhile)?,
+            26 => self.with_three_brokers(creation::ask_before_election)?,
             _ => self.expect_fencing(at)?,
         }
         Some(())
+    }
+
+    /// Runs `step` with three random brokers of a whole cluster, if the cluster has so many and can lose one voter.
+    fn with_three_brokers(&mut self, step: fn(&mut Stage, [usize; 3]) -> Option<()>) -> Option<()> {
+        let voter_count = self.settle()?.image.nodes().voters().count();
+        let mut brokers: Vec<_> = (self.stage.first_broker..self.stage.machines.len()).collect();
+        brokers.shuffle(&mut self.stage.rng);
+        match brokers.first_chunk() {
+            Some(&three) if voter_count >= 3 => step(&mut self.stage, three),
+            _ => Some(()),
+        }
     }
 
     fn disturb_disk(&mut self, at: usize) {

@@ -508,9 +508,12 @@ mod tests {
 
             parts.context.log_dir().set_room(Room::Full);
             shard.pass(60).await;
-            shard
-                .change_partition(&partition, |state| state.log_start = Offset(50))
-                .await;
+            let image = parts.context.newest_image();
+            let mut state = image.partition(partition.partition).unwrap().clone();
+            state.log_start = Offset(50);
+            for record in crate::metadata::MetadataRecord::setting(partition.partition, &state) {
+                shard.apply(record).await;
+            }
             assert!(subscribes());
         });
     }

@@ -23,10 +23,15 @@ fn kept_results() -> Vec<String> {
 }
 
 fn documents() -> Vec<PathBuf> {
-    let mut documents: Vec<PathBuf> = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md"]
-        .iter()
-        .map(|name| root().join(name))
-        .collect();
+    let mut documents: Vec<PathBuf> = [
+        "README.md",
+        "ARCHITECTURE.md",
+        "CHANGELOG.md",
+        "CONTRIBUTING.md",
+    ]
+    .iter()
+    .map(|name| root().join(name))
+    .collect();
     documents.push(root().join("results/README.md"));
     for folder in ["docs", "perf"] {
         let entries = fs::read_dir(root().join(folder)).expect("the folder is there");

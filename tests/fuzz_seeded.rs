@@ -1,6 +1,6 @@
-//! Good input, broken at random: what `fuzz/` asserts by coverage, on stable Rust and in bounded time.
+//! Good input, broken at random: what `fuzz/` asserts by coverage, on stable Rust.
 //!
-//! `CORELOG_SEED` repeats a run, `CORELOG_FUZZ_SECONDS` sets how long each parser is tried.
+//! `CORELOG_SEED` chooses the inputs. Each parser gets a fixed number of them, or as many as fit into `CORELOG_FUZZ_SECONDS`.
 
 #[path = "support/fuzzed.rs"]
 mod fuzzed;
@@ -30,7 +30,7 @@ use corelog::storage::producers::producer_state::{ProducerBatch, ProducerState};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-const SECONDS_DEFAULT: f64 = 3.0;
+const INPUT_COUNT_DEFAULT: u64 = 10_000;
 
 /// What a good input may grow to by insertions.
 const INPUT_BYTES_MAX: usize = 64 * 1024;
@@ -208,19 +208,20 @@ fn state_files() {
     fuzz("state files", |_| corpus.clone(), fuzzed::state_file);
 }
 
-/// Breaks inputs of the corpus until the time is over. A failure shows the input.
+/// Breaks inputs of the corpus at random. A failure shows the input.
 fn fuzz(name: &str, corpus: impl FnOnce(&mut StdRng) -> Vec<Vec<u8>>, target: fn(&[u8])) {
-    let seed = variable("CORELOG_SEED").unwrap_or_else(rand::random::<u32>);
-    let seconds = variable("CORELOG_FUZZ_SECONDS").unwrap_or(SECONDS_DEFAULT);
-    println!("{name}: CORELOG_SEED={seed}");
-    let mut rng = StdRng::seed_from_u64(seed.into());
+    let seed = corelog::io::random::test_seed();
+    let mut rng = StdRng::seed_from_u64(seed);
     let corpus = corpus(&mut rng);
     corpus
         .iter()
         .for_each(|input| attempt(name, seed, input, target));
-    let deadline = Instant::now() + Duration::from_secs_f64(seconds);
+    let deadline = variable("CORELOG_FUZZ_SECONDS")
+        .map(|seconds| Instant::now() + Duration::from_secs_f64(seconds));
     let mut tried_count = 0u64;
-    while Instant::now() < deadline {
+    while deadline.map_or(tried_count < INPUT_COUNT_DEFAULT, |end| {
+        Instant::now() < end
+    }) {
         let mut input = corpus[rng.random_range(0..corpus.len())].clone();
         for _ in 0..rng.random_range(1..6) {
             mutate(&mut input, &corpus, &mut rng);
@@ -231,7 +232,7 @@ fn fuzz(name: &str, corpus: impl FnOnce(&mut StdRng) -> Vec<Vec<u8>>, target: fn
     println!("{name}: {tried_count} inputs");
 }
 
-fn attempt(name: &str, seed: u32, input: &[u8], target: fn(&[u8])) {
+fn attempt(name: &str, seed: u64, input: &[u8], target: fn(&[u8])) {
     if let Err(panic) = catch_unwind(AssertUnwindSafe(|| target(input))) {
         println!(
             "{name}: CORELOG_SEED={seed} fails on the {} bytes {input:02x?}",

@@ -274,12 +274,7 @@ fn virtual_peak_kib() -> u64 {
         .expect("VmPeak is a number of KiB")
 }
 
-/// From `CORELOG_SEED`, else random; printed, and shown when a test fails.
 fn seeded() -> (StdRng, u64) {
-    let seed = std::env::var("CORELOG_SEED")
-        .ok()
-        .and_then(|seed| seed.parse().ok())
-        .unwrap_or_else(rand::random);
-    println!("CORELOG_SEED={seed}");
+    let seed = corelog::io::random::test_seed();
     (StdRng::seed_from_u64(seed), seed)
 }

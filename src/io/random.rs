@@ -25,6 +25,15 @@ pub fn up_to(most: u64) -> u64 {
     uuid().as_u64_pair().1 % (most + 1)
 }
 
+/// The seed of a random test: `CORELOG_SEED`, or a fixed one. It is printed, so a failed test shows it.
+#[cfg(feature = "simulation")]
+pub fn test_seed() -> u64 {
+    let chosen = std::env::var("CORELOG_SEED");
+    let seed = chosen.map_or(1, |seed| seed.parse().expect("CORELOG_SEED is a number"));
+    println!("CORELOG_SEED={seed}");
+    seed
+}
+
 /// A map for keys that clients choose: which of them collide depends on a key that is drawn for each map.
 pub type KeyedMap<K, V> = HashMap<K, V, KeyedHash>;
 

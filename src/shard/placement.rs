@@ -17,7 +17,7 @@ mod tests {
 
     #[test]
     fn the_partitions_of_a_topic_spread_evenly() {
-        let topic = TopicId(uuid::Uuid::new_v4());
+        let topic = TopicId(uuid::Uuid::from_u64_pair(1, crate::io::random::test_seed()));
         let mut counts = [0; 3];
         for partition in 0..99 {
             let partition = TopicPartition {

@@ -511,9 +511,7 @@ mod tests {
     #[test]
     fn the_disk_holds_exactly_what_was_appended_whatever_the_order_of_completions() {
         use rand::{RngExt, SeedableRng};
-        let seed = rand::random::<u64>();
-        println!("seed {seed}");
-        let mut rng = rand::rngs::StdRng::seed_from_u64(seed);
+        let mut rng = rand::rngs::StdRng::seed_from_u64(crate::io::random::test_seed());
         for _ in 0..50 {
             let (mut appender, mut disk, mut sent) = (appender(), Disk(Vec::new()), Vec::new());
             let mut running: Vec<TailWrite> = Vec::new();

@@ -186,9 +186,7 @@ fn a_long_poll_that_ends_by_its_time_gives_what_there_is() {
 
 #[test]
 fn only_the_first_partition_that_has_something_exceeds_the_bounds_of_a_fetch() {
-    let seed = rand::rng().random();
-    println!("seed {seed}");
-    let mut rng = StdRng::seed_from_u64(seed);
+    let mut rng = StdRng::seed_from_u64(corelog::io::random::test_seed());
     let data = new_directory();
     let partition_count = 6;
     let mut broker = Broker::start(data.path(), &[]);

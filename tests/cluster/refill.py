@@ -2,6 +2,7 @@
 
 import base64
 import concurrent.futures
+import os
 import random
 import subprocess
 
@@ -12,7 +13,7 @@ from tables import with_abc
 def a_backlog_that_comes_in_parts_between_live_batches_is_the_leaders_log_byte_for_byte(cluster, _relay):
     live, behind = with_abc(cluster, "live"), [Replicated(cluster, f"behind-{it}") for it in range(4)]
     cluster.script("stop", 3)
-    print("seed", seed := random.randrange(2**32))
+    print("seed", seed := int(os.environ.get("CORELOG_SEED", 1)))
     chance = random.Random(seed)
     for p0 in behind:
         lines = b"\n".join(base64.b64encode(chance.randbytes(chance.randrange(1, 700_000))) for _ in range(20))

@@ -52,6 +52,8 @@ pub struct Options {
     #[arg(hide = true)]
     pub filter: Vec<String>,
     #[arg(long, hide = true)]
+    pub skip: Vec<String>,
+    #[arg(long, hide = true)]
     pub nocapture: bool,
     #[arg(long, short, hide = true)]
     pub quiet: bool,
@@ -84,6 +86,12 @@ impl Kind {
 }
 
 impl Options {
+    /// Whether the filters of `cargo test` exclude this program's one test, which is named `simulation`.
+    pub fn is_filtered_out(&self) -> bool {
+        let matches = |filter: &String| "simulation".contains(filter.as_str());
+        !self.filter.iter().all(matches) || self.skip.iter().any(matches)
+    }
+
     pub fn kind(&self) -> Kind {
         match (self.cluster, self.copies) {
             (true, _) => Kind::Cluster,

@@ -1,5 +1,5 @@
-//! Seeds that are run each time. A change of the broker or of the scenario gives every seed another course: `scripts/simulate
-//! --all-planted` then prints the seeds for this file.
+//! Seeds that are run each time. A change to the broker or the scenario changes what every seed does. If a pinned seed no longer finds its
+//! planted fault, the test searches from seed 0, which is slower; `scripts/simulate --all-planted` prints new seeds for this file.
 
 use corelog::io::planted::Planted;
 

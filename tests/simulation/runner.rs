@@ -2,8 +2,8 @@
 
 use std::fmt::{self, Write as _};
 use std::io::{Write, stdout};
+use std::iter;
 use std::num::NonZero;
-use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -45,7 +45,7 @@ pub fn run(options: &Options) -> ExitCode {
     } else if options.list {
         println!("simulation: test");
         true
-    } else if options.filter.iter().any(|it| !"simulation".contains(it)) {
+    } else if options.is_filtered_out() {
         println!("simulation: filtered out; a seed is given with --seed");
         true
     } else {
@@ -220,9 +220,9 @@ fn kind_of(failure: &str) -> &str {
 }
 
 /// Whether one of the seeds ends in the violation that is expected of the planted fault.
-fn find(planted: Planted, seeds: Range<u64>) -> bool {
+fn find(planted: Planted, seeds: impl Iterator<Item = u64>) -> bool {
     let (name, (_, expected)) = (PlantedFault(planted).name(), pinned::find_of(planted));
-    for seed in seeds.clone() {
+    for seed in seeds {
         let failure = play(
             pinned::kind_of(planted),
             seed,
@@ -238,7 +238,7 @@ fn find(planted: Planted, seeds: Range<u64>) -> bool {
             return true;
         }
     }
-    println!("{name}: NOT FOUND by seeds {seeds:?}; see tests/simulation/pinned.rs");
+    println!("{name}: NOT FOUND within {PLANTED_WITHIN} seeds");
     false
 }
 
@@ -280,8 +280,8 @@ fn run_pinned(options: &Options) -> bool {
         & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
         & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies));
     let planted = for_all(&Planted::ALL, |planted| {
-        let (seed, _) = pinned::find_of(planted);
-        find(planted, seed..seed + 1)
+        let (pinned_seed, _) = pinned::find_of(planted);
+        find(planted, iter::once(pinned_seed).chain(0..PLANTED_WITHIN))
     });
     let digest = || Kind::ALL.map(|kind| play(kind, 7, false, None, Clients::ALL).digest);
     let (digests, again) = (on_all_cores(digest), digest());

@@ -402,11 +402,6 @@ fn run(seed: u64) {
 
 #[test]
 fn whatever_happens_the_groups_rules_hold() {
-    let one = std::env::var("CORELOG_SEED").ok();
-    if let Some(seed) = one.and_then(|seed| seed.parse().ok()) {
-        return run(seed);
-    }
-    for _ in 0..20 {
-        run(rand::random());
-    }
+    let first = crate::io::random::test_seed();
+    (first..first + 20).for_each(run);
 }

@@ -36,9 +36,7 @@ fn freed_small_blocks_become_large_ones_again() {
 
 #[test]
 fn blocks_handed_out_at_one_time_do_not_overlap() {
-    let seed = rand::random::<u64>();
-    println!("seed {seed}");
-    let mut random = rand::rngs::StdRng::seed_from_u64(seed);
+    let mut random = rand::rngs::StdRng::seed_from_u64(crate::io::random::test_seed());
     let mut regions = Regions::EMPTY;
     let mut held: Vec<(usize, usize)> = Vec::new();
     for _ in 0..20_000 {

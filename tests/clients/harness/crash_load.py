@@ -7,7 +7,6 @@ A record is 20 bytes of identity and a filler, all under a CRC:
       big-endian; the CRC covers everything behind it
 """
 
-import os
 import random
 import struct
 import threading
@@ -25,7 +24,7 @@ IN_FLIGHT_MAX = 1_500
 FLUSH_TIMEOUT_S = 60
 READ_TIMEOUT_S = 60
 
-FILLER = os.urandom(1 << 20)
+FILLER = random.Random(1).randbytes(1 << 20)
 
 
 class Load:

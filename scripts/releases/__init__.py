@@ -1,0 +1,29 @@
+"""The released commits, and their binaries."""
+
+import pathlib
+import shutil
+import subprocess
+import tempfile
+
+CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
+
+# Oldest first.
+RELEASES = ("bd5ae46", "e9d3564")
+
+
+def build(commit: str) -> pathlib.Path:
+    """Returns the `corelog` binary of a commit. The first call compiles it (a debug build) into .cache/releases/."""
+    folder = CHECKOUT / ".cache/releases"
+    binary = folder / f"corelog-{commit}"
+    if binary.exists():
+        return binary
+    print(f"building {commit}", flush=True)
+    folder.mkdir(parents=True, exist_ok=True)
+    archive = subprocess.run(["git", "archive", commit], cwd=CHECKOUT, stdout=subprocess.PIPE, check=True).stdout
+    # Outside the checkout, so that cargo sees neither today's workspace nor its config.
+    with tempfile.TemporaryDirectory() as source:
+        subprocess.run(["tar", "--extract", "--touch"], input=archive, cwd=source, check=True)
+        command = ["cargo", "build", "--quiet", "--locked", "--bin", "corelog", "--target-dir", str(folder / "target")]
+        subprocess.run(command, cwd=source, check=True)
+    shutil.move(folder / "target/debug/corelog", binary)
+    return binary

@@ -160,7 +160,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::ElectedOutsideIsr => (2, &["from outside ISR and ELR"]),
         Planted::HighWatermarkUnderMinIsr => (2, LACK),
         Planted::AckKeptOverEpoch => (57, LACK),
-        Planted::LeaseFromAnswer => (25, STALE_LEADER),
+        Planted::LeaseFromAnswer => (25, &["although it is fenced"]),
         Planted::LoneAckWithoutLease => (0, LACK),
         Planted::LeaderCheckSkipped => (0, STALE_LEADER),
         Planted::FollowerBeyondHighWatermark => (35, LACK),

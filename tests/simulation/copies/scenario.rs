@@ -6,8 +6,10 @@
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use corelog::controller::ClusterView;
 use corelog::io::planted::Planted;
 use corelog::io::simulation::{DiskFaults, NetworkFaults, Running};
 use corelog::model::{NodeId, TimestampMs};
@@ -316,13 +318,21 @@ impl Scenario {
             (false, true, 250),
             (false, false, 1_300),
             (true, false, 120),
-            (false, false, 1_000),
+            (false, false, 700),
         ] {
             self.stage
                 .set_links(|from, to| (hears || to != host) && (is_heard || from != host));
             self.stage.run_for(time_ms)?;
         }
-        Some(())
+        // By now more than a session timeout has passed since the last heartbeat that could be answered was sent.
+        let now = self.stage.world.clock(host).monotonic();
+        let node = NodeId(at as i32);
+        let holds_lease = |view: Arc<ClusterView>| view.node == node && now < view.lease.until;
+        if self.stage.views().any(holds_lease) && !self.load.image().nodes().serves(node) {
+            let violation = format!("broker {node} holds a lease although it is fenced");
+            self.stage.world.fail(violation);
+        }
+        self.stage.run_for(300)
     }
 
     fn restart_in_turn(&mut self) -> Option<()> {

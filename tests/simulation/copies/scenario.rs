@@ -125,6 +125,9 @@ impl Scenario {
             WHOLE_TOPICS.map(|topic| self.spawn(move |it| Producer::new(it, topic).run_plain())),
         );
         self.stage.run_for(300)?;
+        if self.stage.rng.random_bool(0.3) {
+            self.outlast_group_writes()?;
+        }
         for _ in 0..self.stage.rng.random_range(3..10) {
             if self.stage.rng.random_bool(0.06) {
                 self.lose_cleaner_checkpoints()?;
@@ -285,6 +288,19 @@ impl Scenario {
             machine.excuses = DISK_ERRORS;
         }
         disk_rules::full_disks_do_not_lead(&mut self.stage, &self.load)
+    }
+
+    /// No node reaches another for longer than a group write waits. No controller can replace the coordinator meanwhile, so the writes
+    /// that timed out are replicated afterwards in the same leader epoch.
+    fn outlast_group_writes(&mut self) -> Option<()> {
+        self.stage.run_for(1_000)?;
+        self.stage.counts.link_cuts += 1;
+        self.stage.set_links(|from, to| from == to);
+        self.stage.run_for(6_500)?;
+        self.heal()?;
+        self.stage.run_for(2_500)?;
+        self.move_leaders();
+        self.stage.run_for(2_500)
     }
 
     fn use_up_descriptors(&mut self, at: usize) {

@@ -12,12 +12,13 @@ use crate::small_disk::SmallDisk;
 use crate::wire::Client;
 
 const DISK_BYTES: u64 = 64 * 1024 * 1024;
-/// Larger than what the disk guard keeps free, so that the next segment may find no room although batches are taken.
 const SEGMENT_SETTING: &str = "log.segment.bytes=16777216";
 const LARGE_BYTES: usize = 200_000;
 const SMALL_BYTES: usize = 500;
-/// What is left to the active segment and to nothing as large as a segment.
-const LEFT_BYTES: u64 = 15 * 1024 * 1024;
+/// A batch that does not fit into the active segment, so it needs a roll.
+const ROLLING_BYTES: usize = 10_000_000;
+/// More than the disk guard keeps free, and less than `ROLLING_BYTES`.
+const LEFT_BYTES: u64 = 7 * 1024 * 1024;
 
 /// The nth record's value: told apart from every other's.
 fn value(number: i64, size_bytes: usize) -> Vec<u8> {
@@ -76,19 +77,14 @@ impl FailedRoll {
         let (data, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
         let broker = Broker::start(&data, &[SEGMENT_SETTING]);
         let mut client = broker.client();
-        create_topic(&mut client, "t", 1, &[]);
+        create_topic(&mut client, "t", 1, &[("max.message.bytes", "16000000")]);
         let mut next = 0;
         for _ in 0..35 {
             confirm(&mut client, &mut next, LARGE_BYTES).unwrap();
         }
         leave_free(&disk, &ballast, LEFT_BYTES);
-        let refusal = loop {
-            if let Err(code) = confirm(&mut client, &mut next, LARGE_BYTES) {
-                break code;
-            }
-            assert!(next < 200, "no roll was due");
-        };
-        assert_eq!(refusal, KafkaStorageError.code());
+        let refusal = confirm(&mut client, &mut next, ROLLING_BYTES);
+        assert_eq!(refusal, Err(KafkaStorageError.code()));
         let names = std::fs::read_dir(data.join("t-0")).unwrap();
         let names = names.map(|entry| entry.unwrap().file_name().into_string().unwrap());
         let segments: Vec<_> = names.filter(|name| name.ends_with(".log")).collect();
@@ -148,8 +144,8 @@ fn a_roll_that_follows_one_that_failed_leaves_every_offset_readable() {
     std::fs::remove_file(&ballast).unwrap();
     let mut client = broker.client();
     let mut next = confirmed;
-    for _ in 0..3 {
-        confirm(&mut client, &mut next, LARGE_BYTES).unwrap();
+    for size_bytes in [ROLLING_BYTES, LARGE_BYTES, LARGE_BYTES] {
+        confirm(&mut client, &mut next, size_bytes).unwrap();
     }
     expect_records(&mut client, next);
     broker.stop();

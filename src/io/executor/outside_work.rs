@@ -9,6 +9,8 @@ use super::time;
 
 thread_local! {
     static UNDER_WAY_COUNT: Cell<usize> = const { Cell::new(0) };
+    /// The executor is about to exit. Detached tasks still run in its last iterations, and nothing would wait for their calls.
+    static IS_CLOSED: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Counts as under way until dropped.
@@ -28,10 +30,14 @@ impl Drop for UnderWay {
 }
 
 /// Awaits `work`, a call on a blocking thread. Dropping the future leaves the call under way, and the executor waits for it at its
-/// end.
+/// end. `work` must not start before it is polled: after `close` it is never polled, and this never completes.
 pub(in crate::io) async fn on_blocking_thread<T: 'static>(
     work: impl Future<Output = T> + 'static,
 ) -> T {
+    // A timer holds the waker. Without one glommio would drop the caller's task, and release what it holds between two of its steps.
+    while IS_CLOSED.get() {
+        time::sleep(Duration::from_secs(60)).await;
+    }
     let under_way = UnderWay::begin();
     let task = glommio::spawn_local(async move {
         let result = work.await;
@@ -43,11 +49,17 @@ pub(in crate::io) async fn on_blocking_thread<T: 'static>(
         .expect("a detached task is not cancelled")
 }
 
-/// Completes when nothing is under way on another thread.
-pub(super) async fn ended() {
+/// Allows calls again on a thread whose previous executor has exited.
+pub(super) fn open() {
+    IS_CLOSED.set(false);
+}
+
+/// Completes when no call is in flight on another thread. No call starts after that.
+pub(super) async fn close() {
     while UNDER_WAY_COUNT.get() > 0 {
         time::sleep(Duration::from_millis(1)).await;
     }
+    IS_CLOSED.set(true);
 }
 
 #[cfg(test)]
@@ -58,7 +70,7 @@ mod tests {
     use futures_lite::future::poll_once;
 
     use crate::io::blocking;
-    use crate::io::executor::block_on;
+    use crate::io::executor::{block_on, spawn_local, yield_now};
 
     #[test]
     fn an_executor_ends_after_the_blocking_calls_that_nobody_awaits_any_more() {
@@ -74,5 +86,30 @@ mod tests {
             }
         });
         assert!(is_done.load(Ordering::Acquire));
+    }
+
+    #[test]
+    fn a_detached_task_starts_no_blocking_call_that_outlives_the_executor() {
+        let has_exited = Arc::new(AtomicBool::new(false));
+        let (sender, outlived) = std::sync::mpsc::channel();
+        let call = {
+            let has_exited = has_exited.clone();
+            move || {
+                std::thread::sleep(std::time::Duration::from_millis(100));
+                let _late = sender.send(has_exited.load(Ordering::Acquire));
+            }
+        };
+        block_on(async {
+            spawn_local(async {
+                yield_now().await;
+                blocking::run(call).await;
+            })
+            .detach();
+        });
+        has_exited.store(true, Ordering::Release);
+        let outlived = outlived.recv_timeout(std::time::Duration::from_millis(500));
+        assert_ne!(outlived, Ok(true));
+        // The thread's next executor runs calls again.
+        assert_eq!(block_on(blocking::run(|| 1)), 1);
     }
 }

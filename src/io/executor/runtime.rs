@@ -84,11 +84,12 @@ pub(super) fn run<T>(
     tick_ms: u64,
     main: impl Future<Output = T>,
 ) -> T {
+    outside_work::open();
     executor.run(async {
         let _queues = Queues::install();
         let _tick = tick::start(name, tick_ms).await;
         let result = main.await;
-        outside_work::ended().await;
+        outside_work::close().await;
         // Tasks that were cancelled have yet to be dropped, and files that were dropped have yet to be closed: both
         // happen in the executor's next turns.
         time::sleep(Duration::from_millis(1)).await;

@@ -91,9 +91,11 @@ impl Hosting {
         if wanted.is_empty() {
             return Vec::new();
         }
-        let config = self.context.config();
+        let (config, image) = (self.context.config(), self.context.image());
         let wanted = wanted.into_iter().map(|it| {
-            let topic_config = config.topic_config(&it.topic.overrides);
+            // Later updates reconfigure by their difference from the applied image. A config that only a preview had would stay for ever.
+            let applied = image.topic_by_id(it.partition.topic).unwrap_or(&it.topic);
+            let topic_config = config.topic_config(&applied.overrides);
             (it, topic_config.map_err(OpenError::from))
         });
         let wanted: Vec<_> = wanted.collect();
@@ -103,7 +105,7 @@ impl Hosting {
         let created = wanted
             .iter()
             .any(|(wanted, _)| matches!(wanted.occasion, Occasion::Creation))
-            .then(|| TopicList::of(&config, &self.context.image(), router.shard_count()))
+            .then(|| TopicList::of(&config, &image, router.shard_count()))
             .flatten()
             .map(|list| (router.me(), list));
         let opened = blocking::run(move || open_all(wanted, created, &log_dir, now_ns)).await;

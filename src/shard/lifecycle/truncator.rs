@@ -192,6 +192,7 @@ mod tests {
     use crate::shard::test_shard::{TestShard, builder, file_count, sequenced, stored_checkpoint};
     use futures_lite::future;
     use std::pin::pin;
+    use std::sync::Arc;
     use std::time::Duration;
 
     async fn truncate(
@@ -312,6 +313,26 @@ mod tests {
                 assert!(future::poll_once(&mut applied).await.is_none());
                 applied.await;
             }
+        });
+    }
+
+    #[test]
+    fn a_truncated_log_does_not_keep_a_config_that_only_a_preview_had() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let segment_bytes = partition.config.get().segment_bytes;
+            shard.produce(&partition, 10).await.unwrap();
+            let change = MetadataRecord::TopicSettingsReplaced {
+                topic_id: partition.partition.topic.0.as_u128(),
+                settings: vec![("segment.bytes".into(), (2 * segment_bytes).to_string())],
+            };
+            let preview = shard.parts.context.image().apply(&[change]).unwrap();
+            shard.parts.applier.preview(&Arc::new(preview));
+            assert_eq!(truncate(&shard, &partition, 0).await.unwrap(), Offset(0));
+            // The change was reverted before the next update.
+            shard.create("u", &[]).await;
+            let reopened = shard.parts.table.get(partition.partition).unwrap();
+            assert_eq!(reopened.config.get().segment_bytes, segment_bytes);
         });
     }
 

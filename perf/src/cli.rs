@@ -91,7 +91,7 @@ pub struct CompareArgs {
     /// A run's directory or report.json; several runs of one side are parted by commas. The others are compared with the first
     #[arg(required = true, num_args = 2..)]
     pub reports: Vec<String>,
-    /// Exit with 1 if a metric is worse by more than this, as p99:10%; may be repeated
+    /// Exit with 3 if a metric is worse by more than this, as p99:10%; may be repeated
     #[arg(long, value_name = "METRIC:PERCENT%", value_parser = compare::parse_fail_on)]
     pub fail_on: Vec<FailOn>,
     /// Compare also what does not compare: other hardware, durability or load

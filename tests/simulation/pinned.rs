@@ -8,6 +8,7 @@ use crate::options::Kind;
 /// Each failed once, and says what it found. Since a seed's course changes, what guards a fault of the broker is that it can be planted,
 /// or a test of its own.
 pub const ONCE_FAILED: &[(u64, &str)] = &[
+    (17, "the next start trusted its sync after a failed one"),
     (46, "directory-name-unsynced"),
     (48, "recovery-without-sync"),
     (298, "recovery-without-sync, of a topic made later"),

@@ -3,7 +3,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::io::fs;
-use crate::model::{Offset, TimestampMs};
+use crate::model::{FilePosition, Offset, TimestampMs};
 
 use crate::io::atomic_file;
 use crate::io::fault_point;
@@ -12,6 +12,8 @@ use crate::storage::index::time_index::TimeIndexEntry;
 use crate::storage::segment::segment_name::{
     DELETED_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover,
 };
+
+const REWRITE_STEP_BYTES: usize = 1024 * 1024;
 
 /// The files of a partition's directory that are named after an offset. Others are not ours to judge.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -146,11 +148,32 @@ fn with_deleted_suffix(path: &Path) -> PathBuf {
     renamed.into()
 }
 
-/// Makes what a segment's file holds survive a power cut.
-pub fn sync_segment(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
+/// Makes what a segment's file holds survive a power cut. The bytes before `unsynced_from` are known to be synced.
+pub fn sync_segment(
+    dir: &Path,
+    base_offset: Offset,
+    unsynced_from: FilePosition,
+) -> Result<(), FileError> {
     let path = dir.join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string());
     let file = fs::File::open(&path).map_err(FileError::of("open", &path))?;
-    fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, &path))
+    fault_point::change(|| file.sync_all())
+        // The error of the sync is the one to report, whether or not the rewrite succeeds.
+        .inspect_err(|_| drop(rewrite(&path, unsynced_from)))
+        .map_err(FileError::of(SYNC_LOG, &path))
+}
+
+/// After a failed fsync the kernel reports the next one as a success without saving the data. Writing the same bytes again marks them
+/// as unsynced, so that the next start's fsync either saves them or fails too.
+fn rewrite(path: &Path, from: FilePosition) -> io::Result<()> {
+    let file = fs::File::options().read(true).write(true).open(path)?;
+    let size_bytes = file.metadata()?.size_bytes();
+    let mut buffer = vec![0; REWRITE_STEP_BYTES];
+    for position in (from.0..size_bytes).step_by(REWRITE_STEP_BYTES) {
+        let part = &mut buffer[..REWRITE_STEP_BYTES.min((size_bytes - position) as usize)];
+        file.read_exact_at(part, position)?;
+        file.write_all_at(part, position)?;
+    }
+    Ok(())
 }
 
 /// Removes a segment with its indexes. A reader of the directory that comes in between sees indexes without a segment.

@@ -503,7 +503,7 @@ impl Recovery<'_> {
         replay: &mut Replay,
     ) -> Result<RecoveryPoint, FileError> {
         for (&base_offset, _) in self.files.segments.range(first_read..) {
-            partition_files::sync_segment(self.dir, base_offset)?;
+            partition_files::sync_segment(self.dir, base_offset, FilePosition::ZERO)?;
         }
 
         let error = match self.write_point(&at_end, replay) {

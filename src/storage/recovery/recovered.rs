@@ -66,7 +66,12 @@ impl Recovered {
         let active = (self.active.size_bytes > 0).then_some(self.active.base_offset);
         let segments = self.sealed.iter().map(|it| it.base_offset).chain(active);
         for base_offset in segments.filter(|it| *it >= self.recovery_point.segment) {
-            partition_files::sync_segment(dir, base_offset)?;
+            let unsynced_from = if base_offset == self.recovery_point.segment {
+                self.recovery_point.position
+            } else {
+                FilePosition::ZERO
+            };
+            partition_files::sync_segment(dir, base_offset, unsynced_from)?;
         }
         dir::sync_dir(dir)
     }

@@ -1,9 +1,11 @@
 """A cluster that scripts/cluster runs."""
 
 import json
+import os
 import pathlib
 import random
 import re
+import signal
 import subprocess
 import time
 import urllib.request
@@ -55,6 +57,12 @@ class LocalCluster:
 
     def path(self, node, name):
         return self.folder / f"node-{node}" / name
+
+    def freeze(self, node):
+        """Sends SIGSTOP and waits for it: on a busy machine some threads run on for a while."""
+        os.kill(self.pids[node], signal.SIGSTOP)
+        threads = pathlib.Path(f"/proc/{self.pids[node]}/task")
+        until(f"node {node} is stopped", lambda: all("State:\tT" in it.read_text() for it in threads.glob("*/status")))
 
     def describe(self):
         return json.loads(run(self.binary, "cluster", "describe", "--json", "-b", self.bootstrap))

@@ -64,7 +64,7 @@ def timed_out_group_writes_read_the_same_before_and_after_a_failover(binary, fol
 
         with contextlib.ExitStack() as stack:
             committing, deleting, deleting_offset = (stack.enter_context(Wire(cluster.clients[coordinator])) for _ in groups)
-            os.kill(cluster.pids[others[0]], signal.SIGSTOP)
+            cluster.freeze(others[0])
             stack.callback(os.kill, cluster.pids[others[0]], signal.SIGCONT)
             group_wire.send_commit(committing, groups[0], {"t": [(0, 7, -1, "")]})
             deleting.send(DELETE_GROUPS, 1, array([string(groups[1])]))

@@ -72,7 +72,7 @@ def clients_continue_while_the_controller_is_silent_and_the_isr_is_up(binary: st
         Replicated(cluster, "stock")
         raw = Replicated(cluster, "raw", (1, 2))
         create_offsets_topic(cluster, "raw")
-        os.kill(cluster.pids[4], signal.SIGSTOP)
+        cluster.freeze(4)
         try:
             time.sleep(LEASE_END_S)
             expect_stock_clients_work(cluster, "stock", 1)

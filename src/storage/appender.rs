@@ -1,16 +1,16 @@
-//! The appender: owns the open chunk at a log's tail and says what is to be written next.
+//! The appender owns the open chunk at the tail of a log and decides what to write next.
 //!
-//! It never awaits. `append` copies a batch once, into the open chunk; `next_write` freezes what has gathered and hands it
-//! out; `on_written` moves the written mark. What each step means for a batch:
+//! The appender never awaits. `append` copies a batch once, into the open chunk. `next_write` freezes the accumulated bytes and returns
+//! them as a write. `on_written` advances the written mark. The durability of a batch after each step:
 //!
 //! ```text
 //! append returned       in memory only: lost by a kill
 //! next_write returned   an O_DIRECT write of it is running
-//! on_written passed it  every byte up to here is on the device's side of the page cache: survives a kill
+//! on_written passed it  every byte up to here has reached the device, bypassing the page cache: survives a kill
 //! ```
 //!
-//! Chunks and pages. A chunk starts on a page boundary of its segment. The last page of a write is padded with zeros unless it is
-//! full; the bytes of that partial page are carried into the next chunk, which is that page alone and writes it again:
+//! A chunk starts on a page boundary of its segment. If the last page of a write is not full, it is padded with zeros. The bytes of that
+//! partial page are carried into the next chunk, which covers only that page and rewrites it:
 //!
 //! ```text
 //! pages     |   0    |   1    |   2    |   3    |
@@ -19,11 +19,12 @@
 //! write 3                              |eeee0000|
 //! ```
 //!
-//! So write 2 waits for write 1, while write 3 goes at once, as does any that follows a chunk which ended on a page boundary. That is
-//! the whole rule of which writes may overlap in time.
+//! Write 2 must wait for write 1, because both cover page 2. Write 3 starts immediately, and so does any write whose preceding chunk ended
+//! on a page boundary. No other rule restricts which writes may run concurrently.
 //!
-//! Writes 2 and 3 are two because of ext4: page 2 was written before and page 3 was only allocated, and a write over both kinds takes
-//! the file's lock for itself, which io_uring leaves to a thread of the kernel. Writes over one kind go straight to the device.
+//! Writes 2 and 3 are separate because of ext4. Page 2 has been written before, whereas page 3 is only allocated. A write that covers both
+//! kinds of page takes the file's lock exclusively, so io_uring passes that write to a kernel thread. A write that covers only one kind
+//! goes straight to the device.
 
 use std::collections::VecDeque;
 

@@ -1,4 +1,4 @@
-//! Batches of a leader's log on their way into a follower's.
+//! Holds consecutive batches that a follower has received from the leader and is about to append to its log.
 
 use bytes::Bytes;
 

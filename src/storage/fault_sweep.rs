@@ -1,5 +1,5 @@
-//! Every step that changes more than one file of a partition's directory, with a fault at each of its changes: whatever the fault, a start
-//! finds every record that was synced, and what follows from the records.
+//! Tests every operation that changes more than one file in a partition's directory, by injecting a fault at each of its changes. After any
+//! fault, recovery must find every synced record and the state derived from the records.
 
 use std::fs;
 use std::io::ErrorKind;

@@ -1,14 +1,15 @@
-//! `high-watermarks.checkpoint` in the log directory: the high watermarks of all replicated partitions of the broker.
+//! Reads and writes `high-watermarks.checkpoint` in the log directory, which holds the high watermarks of the broker's replicated
+//! partitions.
 //!
-//! The file is a sequence of entries in the order of their partitions. Each has 64 bytes and its own checksum, so none spans two
-//! sectors and damage costs only the entries that it touches:
+//! The file is a sequence of entries, sorted by partition. Each entry is 64 bytes long and has its own checksum, so no entry spans two
+//! sectors and damage loses only the entries that it touches:
 //!
 //! ```text
 //! | checksum frame "CLHW", 16 bytes | rkyv: topic id 16 | partition i32 | leader epoch i32 | offset i64 | segment i64 | position u64 |
 //! ```
 //!
-//! The file is never synchronized with truncations. Instead, recovery checks each entry against its log. A partition without a
-//! usable entry starts from the older high watermark in its own `partition.checkpoint`.
+//! The file is never synchronized with truncations. Instead, recovery checks each entry against its log. A partition without a usable entry
+//! starts from the older high watermark in its own `partition.checkpoint`.
 
 use std::collections::BTreeMap;
 use std::path::Path;

@@ -1,11 +1,11 @@
-//! One partition's log: puts its parts together and holds the rules between them. Nothing here awaits.
+//! Combines the parts of one partition's log and enforces the invariants between them. Nothing here awaits.
 //!
-//! Rules, in one place:
-//! - offsets are assigned here and nowhere else, one batch after the other without a gap;
-//! - `log start <= synced <= written <= end`, and none of the four goes back: a truncation ends this `Log`, and another is opened;
-//! - a batch is appended only into space that is prepared, so a full disk refuses it before it has an offset;
-//! - bytes above `written` are given to followers only;
-//! - a segment is sealed once every write to it has completed.
+//! The invariants:
+//! - Only this module assigns offsets. Consecutive batches get consecutive offsets, without gaps.
+//! - `log start <= synced <= written <= end`, and none of the four ever decreases. A truncation closes this `Log` and opens a new one.
+//! - A batch is appended only into preallocated space, so on a full disk the batch is rejected before it gets an offset.
+//! - Only followers may read bytes above `written`.
+//! - A segment is sealed once every write to it has completed.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

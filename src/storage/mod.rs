@@ -1,8 +1,10 @@
-//! One partition's log on disk.
+//! Stores one partition's log on disk.
 //!
-//! Owns: segments, indexes, leader epochs, producer state, compaction, recovery. Must never know: who waits for a write, requests, replicas.
-//! Runs on: the core that owns the partition; what touches files through io::fs runs on its blocking threads.
-//! After a crash: everything up to the recovery point, and every whole batch behind it up to the first damaged one.
+//! Owns: segments, indexes, leader epochs, producer state, compaction and recovery.
+//! Must never know: requests, replicas, or which callers are waiting for a write.
+//! Runs on: the core that owns the partition. File operations that use `io::fs` run on that core's blocking threads.
+//! After a crash: the log keeps everything up to the recovery point, and every complete batch after that point up to the first damaged
+//! batch.
 
 pub mod appender;
 pub mod checkpoint;

@@ -1,12 +1,16 @@
-//! When a segment has to go. Kafka's rules: whole segments, oldest first, and the first one that may stay keeps all behind it.
+//! Decides which segments retention deletes. The rules are Kafka's: whole segments are deleted, oldest first, and deletion stops at the
+//! first segment that must be kept.
 //!
 //! ```text
-//!              below the log start    the log is large enough without it    its newest record is too old
-//!   policy     any                    delete                                delete
+//! reason to delete a segment                         applies to cleanup.policy
+//! it lies below the log start offset                 any
+//! the log has at least retention.bytes without it    delete
+//! its newest record is older than retention.ms       delete
 //! ```
 //!
-//! A segment whose newest timestamp lies in the future is not old: it stays until the clock has passed that time and `retention.ms`, and
-//! everything behind it with it, unless it is due by size. `message.timestamp.after.max.ms` bounds how far ahead that may be.
+//! A segment whose largest timestamp is in the future does not expire until the clock passes that timestamp plus `retention.ms`. Until
+//! then, that segment and all later segments are kept, unless the size limit deletes them. `message.timestamp.after.max.ms` limits how far
+//! in the future a timestamp may be.
 
 use crate::model::{FilePosition, Offset, TimestampMs};
 use crate::storage::log::Log;

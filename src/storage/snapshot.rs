@@ -1,4 +1,5 @@
-//! A checkpoint in the making: what recovery needs to start at an offset, taken in one turn, written once the log is synced up to there.
+//! Captures the state that recovery needs to start at an offset. The snapshot is taken in one event-loop iteration, and is written as a
+//! checkpoint once the log is synced up to that offset.
 
 use std::path::Path;
 

@@ -1,7 +1,8 @@
-//! The tail cache: the newest frozen chunks of one log, still in memory because they have just been written.
+//! The tail cache keeps the newest frozen chunks of one log in memory after they are written.
 //!
-//! It holds a run of bytes without a gap up to the last frozen chunk. Readers that keep up never touch the disk. What it holds is
-//! bounded per shard: `shard` drops the oldest chunks of the log that was read or written least recently.
+//! The cached bytes are contiguous and end with the last frozen chunk, so readers that keep up never read from disk. All shards share one
+//! memory budget. When the budget is exceeded, each shard that holds more than its share evicts its oldest chunks, across all its logs.
+//! Eviction is FIFO: reading a chunk does not keep it cached longer (see `shard::hosted::cache_order`).
 
 use std::collections::VecDeque;
 

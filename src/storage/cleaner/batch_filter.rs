@@ -1,4 +1,4 @@
-//! What becomes of one batch.
+//! Decides whether compaction keeps, rewrites or drops a batch.
 
 use std::io;
 

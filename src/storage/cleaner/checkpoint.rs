@@ -1,4 +1,4 @@
-//! How far a partition's log has been cleaned.
+//! Stores the offset up to which a partition's log has been cleaned.
 
 use std::path::Path;
 

@@ -1,4 +1,4 @@
-//! Writes a cleaned segment: its batches into `<base offset>.log.cleaned`, and its indexes as they follow from them.
+//! Writes a cleaned segment: writes the batches to `<base offset>.log.cleaned` and builds the indexes from those batches.
 
 use std::path::Path;
 

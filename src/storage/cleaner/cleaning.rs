@@ -1,4 +1,5 @@
-//! The two passes of a cleaning over a log's segments: the keys into a map, then each group of segments into a cleaned file.
+//! Runs the two passes of compaction over a log's segments. The first pass builds the offset map from the keys. The second pass rewrites
+//! each group of segments into a cleaned file.
 
 use std::path::{Path, PathBuf};
 use std::rc::Rc;

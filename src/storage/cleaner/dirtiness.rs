@@ -1,4 +1,4 @@
-//! How much of a log compaction has yet to look at.
+//! Measures how much of a log is dirty (not yet compacted).
 
 use std::rc::Rc;
 

@@ -1,9 +1,11 @@
-//! Log compaction: of a log's sealed segments it keeps the latest record of each key.
+//! Compacts a log: keeps the latest record of each key in the sealed segments.
 //!
-//! Owns: which segments are worth cleaning, the map from keys to offsets, what is kept of a batch, the cleaned files and how they take
-//! the place of the old ones. Must never know: who reads the log, topics, when it is their turn; the shard says how fast and whether
-//! to go on. Runs on: the core that owns the partition, in the queue for what may wait; what goes by file names runs on its blocking
-//! threads. After a crash: each group of segments is the old one or the cleaned one (`swap`), and cleaning goes on from the last
+//! Owns: choosing the segments that are worth cleaning, the map from keys to offsets, filtering batches, writing the cleaned files and
+//! swapping them in for the old files.
+//! Must never know: the log's readers, topics, or when a log is scheduled for cleaning. The shard sets the speed and decides whether
+//! cleaning continues.
+//! Runs on: the core that owns the partition, in the low-priority queue. Path-based file operations run on that core's blocking threads.
+//! After a crash: each group of segments is either the old version or the cleaned version (see `swap`). Cleaning resumes from the last
 //! `cleaner.checkpoint`.
 //!
 //! ```text
@@ -12,12 +14,14 @@
 //! | <------------- rewritten, group by group ----> |
 //! ```
 //!
-//! Rules, in one place:
-//! - a record stays if no later one of its key was seen, and a tombstone until its delete horizon has passed (KIP-534);
-//! - offsets never change: a batch keeps its base and its last offset, whatever is taken out of it;
-//! - a batch that holds the last sequence of a producer stays, without records if need be, and so does the last batch of each
-//!   segment: so a segment still ends where the next one starts, and recovery can tell a gap from a loss;
-//! - markers of transactions stay; a batch whose records do not read stays as it is.
+//! The rules:
+//! - A record is kept unless the cleaner has seen a later record with the same key. A tombstone is kept until its delete horizon has passed
+//!   (KIP-534).
+//! - Offsets never change. A batch keeps its base offset and its last offset, whichever records are removed.
+//! - The batch that holds a producer's last sequence number is kept, even if it becomes empty.
+//! - The last batch of each segment is kept in the same way. A segment therefore still ends where the next segment starts, and recovery can
+//!   distinguish a compaction gap from lost data.
+//! - Transaction markers are kept. A batch whose records cannot be parsed is kept unchanged.
 
 pub mod batch_filter;
 pub mod checkpoint;

@@ -1,4 +1,4 @@
-//! The latest offset of each key, in a memory that is bounded.
+//! Maps each key to its latest offset, using a bounded amount of memory.
 
 use std::hash::Hasher;
 

@@ -1,4 +1,4 @@
-//! How fast a cleaning may go: by `log.cleaner.io.max.bytes.per.second`, and slower than that while clients are served.
+//! Throttles the cleaner to `log.cleaner.io.max.bytes.per.second`, and to a lower rate while the shard is serving clients.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Which segments become one.
+//! Groups consecutive segments. Compaction merges each group into one segment.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! Reads a sealed segment from its start to its end, batch by batch, for the cleaner: past the readers' cache.
+//! Reads a sealed segment for the cleaner, batch by batch from start to end, bypassing the read-ahead cache.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! How a cleaned segment takes the place of those that it was made from.
+//! Replaces a group of segments with the cleaned segment that was built from them.
 //!
 //! ```text
 //! cleaned, not yet in place     going into place                    in place
@@ -8,8 +8,9 @@
 //! 0.index.cleaned               0.index.cleaned, or 0.index         0.index
 //! ```
 //!
-//! The rename to `.swap` decides: before it a start removes what was cleaned, after it a start goes on with what is left to do. What
-//! comes behind it can be done twice. So whatever moment the process dies at, the log is the old one or the cleaned one.
+//! The rename to `.swap` is the commit point. After a crash before that rename, recovery deletes the cleaned files. After a crash that
+//! follows it, recovery completes the remaining steps, which are idempotent. So whenever the process dies, the log is either the old
+//! version or the cleaned version.
 
 use std::io;
 use std::path::{Path, PathBuf};

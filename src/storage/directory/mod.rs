@@ -1,7 +1,9 @@
-//! A partition's directory: its name, whose it is, and what lies in it.
+//! Manages a partition's directory: its name, the topic that it belongs to, and the files in it.
 //!
-//! Owns: names of directories, `partition.metadata`, the list of a log's files. Must never know: what is in a segment. Runs on: blocking threads.
-//! After a crash: a directory belongs to the topic whose id it names; strays and what was half removed are told apart by their names.
+//! Owns: directory names, `partition.metadata`, and the listing of a log's files.
+//! Must never know: the contents of a segment.
+//! Runs on: blocking threads.
+//! After a crash: a directory belongs to the topic whose id it stores. Stray and partly deleted directories are recognized by their names.
 
 pub mod partition_dir;
 pub mod partition_directory;

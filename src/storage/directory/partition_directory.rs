@@ -1,11 +1,11 @@
-//! A partition's directory: made, and told from what else may lie under its name.
+//! Creates a partition's directory, and distinguishes it from anything else that exists under the same name.
 //!
 //! ```text
 //! nothing --mkdir--> empty --partition.metadata--> with its id --sync of all three--> hosted
 //! ```
 //!
-//! A crash leaves one of these, and each is told from the others by what lies in the directory. So a directory of a deleted topic is
-//! never taken for one of the topic that has its name now.
+//! A crash leaves one of these states, and the contents of the directory show which. The directory of a deleted topic is therefore never
+//! mistaken for the directory of a new topic with the same name.
 
 use std::io;
 use std::path::{Path, PathBuf};

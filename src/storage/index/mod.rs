@@ -1,8 +1,9 @@
-//! The two sparse indexes beside each segment, by offset and by time.
+//! Implements the two sparse indexes of each segment: the offset index and the time index.
 //!
-//! Owns: their entries, their files and whether those are to be believed. Must never know: the batches between two entries. Runs on: the core
-//! that owns the partition; files are read and written on its blocking threads. After a crash: what is missing, short or damaged is made anew from
-//! the segment.
+//! Owns: index entries, index files, and the checks that decide whether an index file can be trusted.
+//! Must never know: the batches between two entries.
+//! Runs on: the core that owns the partition. That core's blocking threads read and write the files.
+//! After a crash: a missing, short or damaged index is rebuilt from the segment.
 
 pub mod index_builder;
 pub mod index_check;

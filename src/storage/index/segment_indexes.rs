@@ -1,4 +1,4 @@
-//! Both indexes of a sealed segment, as a reader uses them.
+//! Holds both indexes of a sealed segment, for lookups by readers.
 
 use std::path::{Path, PathBuf};
 

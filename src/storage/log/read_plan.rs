@@ -1,4 +1,4 @@
-//! Where the bytes are that a reader asks for: in memory, or in which file and from where on. Nothing is read here.
+//! Locates the bytes that a reader asks for: either in memory, or at a position in a segment file. This module does no I/O.
 
 use std::path::PathBuf;
 use std::rc::Rc;

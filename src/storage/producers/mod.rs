@@ -1,7 +1,9 @@
-//! What a partition knows of its idempotent producers.
+//! Tracks the state of a partition's idempotent producers.
 //!
-//! Owns: sequences and epochs, the last batches of each producer, their snapshot. Must never know: who is answered. Runs on: the core that owns the
-//! partition. After a crash: the snapshot of the last checkpoint, and the batches behind it.
+//! Owns: sequence numbers, producer epochs, the last batches of each producer, and the producer snapshot.
+//! Must never know: which client receives a response.
+//! Runs on: the core that owns the partition.
+//! After a crash: the state is rebuilt from the snapshot of the last checkpoint and the batches after it.
 
 pub mod producer_snapshot;
 pub mod producer_state;

@@ -1,4 +1,5 @@
-//! Which whole batches of a run of bytes answer a fetch: Kafka's `max_bytes` rules (KIP-74), without any I/O.
+//! Selects the complete batches in a byte range that go into a fetch response, by Kafka's `max_bytes` rules (KIP-74). This module does no
+//! I/O.
 
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{FilePosition, Offset};

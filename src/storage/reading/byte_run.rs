@@ -1,4 +1,4 @@
-//! A run of a segment's bytes in memory, in one or more pieces, none of them copied.
+//! Holds a contiguous range of a segment's bytes in memory, as one or more buffers, without copying them.
 
 use bytes::Bytes;
 use smallvec::SmallVec;

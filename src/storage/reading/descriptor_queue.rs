@@ -1,4 +1,4 @@
-//! Those who wait until one more file may be open: first come, first served, each for a bounded time.
+//! A FIFO queue of the tasks that are waiting for a free file descriptor. Each wait has a timeout.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,7 +1,9 @@
-//! Records on their way back: from memory or large blocks of the disk to whole batches.
+//! Implements the read path: turns bytes from memory, or large blocks from disk, into complete batches.
 //!
-//! Owns: the open segment files of a shard, the blocks that were read, which batches answer a fetch. Must never know: who reads, and what they may
-//! see; that is said to it. Runs on: the core that owns the partition. After a crash: nothing here survives, nor has to.
+//! Owns: a shard's open segment files, the cache of blocks read from disk, and the selection of batches for a fetch.
+//! Must never know: who the reader is, or how far the reader may read. The caller passes that limit in.
+//! Runs on: the core that owns the partition.
+//! After a crash: nothing survives, and nothing needs to.
 
 pub mod batch_selection;
 pub mod byte_run;

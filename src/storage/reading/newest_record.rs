@@ -1,4 +1,4 @@
-//! The newest record of a log by its timestamp, among those that may be shown.
+//! Finds the largest record timestamp in the part of a log that is visible to the reader.
 
 use crate::io::executor;
 use crate::model::limits::READ_BLOCK_BYTES;

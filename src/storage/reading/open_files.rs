@@ -1,9 +1,9 @@
-//! The open segment files of one shard: opened on use, the least recently used one that nobody reads or writes closed at the limit.
+//! Caches the open segment files of one shard. A file is opened on demand. At the limit, the least recently used idle file is closed.
 //!
-//! What counts against the limit are descriptors: files that are open, those being opened or closed, and those that are no longer kept
-//! here but that somebody still uses. Where nothing can be closed, whoever wants a file waits in a queue, at most `OPEN_FILE_WAIT_MS`, and
-//! is then told that descriptors are short, which is no failure of the disk. The same holds where the whole process or the system
-//! has none left, whatever the limit here is.
+//! The limit counts file descriptors: open files, files being opened or closed, and files that have left this cache but are still in use.
+//! If no file can be closed, the caller waits in a queue for at most `OPEN_FILE_WAIT_MS`. The caller then gets an out-of-descriptors error,
+//! which does not count as a disk failure. The same happens when the process or the system runs out of descriptors, regardless of this
+//! limit.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

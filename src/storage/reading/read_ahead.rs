@@ -1,8 +1,8 @@
-//! Reads of what memory no longer holds: large O_DIRECT blocks, shared by readers of the same place, fetched ahead of a
-//! sequential reader. It has a budget of its own, so a cold reader never evicts a log's tail.
+//! Reads data that is no longer in the tail cache, in large O_DIRECT blocks. Readers at the same position share a block, and blocks are
+//! prefetched for sequential readers. The blocks have their own memory budget, so a reader of old data never evicts a log's tail.
 //!
-//! Where more segments are read in turn than there is room for blocks, each has a part of a block, as large as its share of the budget:
-//! whole ones would be gone before their reader comes back, and be read again for every few batches.
+//! If more segments are being read than the budget has room for blocks, each segment gets a partial block, the size of its share of the
+//! budget. Whole blocks would be evicted before their reader returned, and would be read again every few batches.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! How much a read may look at before its core serves somebody else.
+//! Limits how much work a read may do before it yields the core to other tasks.
 
 /// Batch headers and pieces of memory that one read looks at before it lets others run: some 0.2 ms. The read goes on after them.
 pub const READ_STEPS_PER_SLICE: usize = 4096;

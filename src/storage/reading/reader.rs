@@ -1,4 +1,4 @@
-//! Reads batches that are on disk: finds the batch by the sparse index, then hops from header to header.
+//! Reads batches from disk. The reader looks up a position in the sparse index, then skips from batch header to batch header.
 
 use crate::io::disk::DiskError;
 use crate::io::executor;

@@ -1,4 +1,4 @@
-//! Which segment files are not opened any more: deleted, about to be, or replaced by a cleaned one.
+//! Tracks the segment files that must not be opened again, because they are deleted, about to be deleted, or replaced by a cleaned segment.
 
 use std::collections::VecDeque;
 

@@ -1,7 +1,9 @@
-//! From a directory as a crash has left it to a log that can be appended to, and a log that is cut on purpose.
+//! Recovers a partition's directory after a crash into a log that accepts appends. Also truncates logs.
 //!
-//! Owns: which batches count, where the log ends, what is made anew and what is given up. Must never know: other partitions. Runs on: blocking
-//! threads, several partitions side by side. After a crash in here: the next start comes to the same result.
+//! Owns: deciding which batches are valid, where the log ends, what is rebuilt and what is discarded.
+//! Must never know: other partitions.
+//! Runs on: blocking threads, for several partitions in parallel.
+//! After a crash during recovery: the next start reaches the same result.
 
 pub mod recover;
 pub(super) mod recovered;

@@ -1,4 +1,4 @@
-//! Reading a sealed segment forward, whether it lies as it was appended or as compaction left it.
+//! Scans a sealed segment forward, whether or not the segment has been compacted.
 
 use std::ops::Range;
 use std::path::Path;

@@ -1,13 +1,14 @@
-//! Cutting the end of a log off, which a copy does with what its leader does not have. Nobody else uses the directory meanwhile.
+//! Truncates a log. A follower does this to remove the records that its leader does not have. Nothing else uses the directory during a
+//! truncation. The steps, and what recovery finds after a crash at each:
 //!
 //! ```text
-//! a recovery point at the new end is on disk; a start that comes now still finds the old end after it
-//!   -> the epochs and the cleaning after the new end are forgotten; a start finds the epochs again in the batches
-//!     -> the later segments are removed, the last one first; a start finds an end in between
-//!       -> the segment that holds the end is cut and synced
+//! a recovery point at the new end is stored; recovery still finds the old end after it
+//!   -> leader epochs and cleaner progress after the new end are dropped; recovery rebuilds the epochs from the batches
+//!     -> the later segments are deleted, last one first; recovery finds an end between the new end and the old end
+//!       -> the segment that contains the new end is truncated and synced
 //! ```
 //!
-//! Whatever stops it, the log is a prefix of what it was; the next truncation finishes it.
+//! An interrupted truncation always leaves a prefix of the original log. The next truncation completes the work.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,5 @@
-//! Telling a batch whose writes a kill has interrupted, which nobody has confirmed, from one that was whole once.
+//! Distinguishes a partly written batch from a damaged batch. A partly written batch was interrupted by a process kill and never
+//! acknowledged. A damaged batch was once complete.
 
 use std::path::Path;
 

@@ -1,5 +1,5 @@
-//! Segment files that hold nothing and lie within the log: a roll made them and came to nothing, and the log continued in the segment
-//! before. Older versions left such files on a full disk.
+//! Handles abandoned segments: empty segment files in the middle of a log. Such a file was created by a roll that failed, after which the
+//! log continued in the previous segment. Older versions left these files when the disk was full.
 //!
 //! ```text
 //! 30.log   30 ......... 79 | 80 ......... 95      the log continued here
@@ -7,7 +7,7 @@
 //! 96.log                                     96 ...
 //! ```
 //!
-//! Taken for a segment, an abandoned one would end the one before at 80, and what follows there would be cut.
+//! If recovery treated `80.log` as a real segment, it would end `30.log` at offset 80 and truncate the records from there on.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! The active segment: the one file of a log that grows.
+//! The active segment: the only file of a log that is appended to.
 
 use std::cell::OnceCell;
 use std::path::PathBuf;

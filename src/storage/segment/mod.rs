@@ -1,8 +1,9 @@
-//! The files that a log is made of: the one that grows, and those that are closed.
+//! Manages the segment files of a log: the active segment and the sealed segments.
 //!
-//! Owns: when a segment is full, how the next one comes to be, exact lengths, names. Must never know: who appends, what is in a record. Runs on:
-//! the core that owns the partition; what goes by file names runs on its blocking threads. After a crash: a sealed segment is whole; the active
-//! one is read from the recovery point on.
+//! Owns: deciding when a segment is full, rolling to the next segment, exact segment lengths, and file names.
+//! Must never know: who appends, or the contents of a record.
+//! Runs on: the core that owns the partition. Path-based file operations run on that core's blocking threads.
+//! After a crash: a sealed segment is complete. The active segment is scanned from the recovery point.
 
 pub(super) mod abandoned_segments;
 pub mod active_segment;

@@ -1,13 +1,14 @@
-//! The file that the next segment is made of, and how it becomes one:
+//! Turns a preallocated temporary file into the next segment of a log:
 //!
 //! ```text
-//! next-segment.tmp                       opened, its space allocated: whatever fails here leaves no segment
-//!   -> renamed to <log end offset>.log   decides
-//!     -> the log continues in it         in memory only, and cannot fail
+//! next-segment.tmp                       opened and preallocated; a failure here leaves no segment
+//!   -> renamed to <log end offset>.log   the commit point
+//!     -> the log continues in it         changes memory only, and cannot fail
 //! ```
 //!
-//! A start removes the first name. It finds the second one as an empty segment at the log's end, or, where the rename did not outlive a
-//! power cut, the log ends in the segment before, since no record of the new one was synced before its directory.
+//! Recovery deletes `next-segment.tmp`. Recovery treats the renamed file as an empty segment at the end of the log. If a power failure
+//! undid the rename, the log ends in the previous segment. That is safe, because no record of the new segment counts as synced until the
+//! directory has been synced.
 
 use std::path::{Path, PathBuf};
 

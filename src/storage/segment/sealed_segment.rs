@@ -1,4 +1,4 @@
-//! A sealed segment: exact length, never written again. Its indexes are read when somebody looks something up in it.
+//! A sealed segment has its exact length and is never written again. Its indexes are loaded on demand, when a lookup needs them.
 
 use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};

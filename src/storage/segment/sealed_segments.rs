@@ -1,4 +1,5 @@
-//! The segments of a log that are no longer appended to: sealed ones, and behind them those on the way to be.
+//! Tracks the segments of a log that are no longer appended to: the sealed segments, followed by the rolled segments that are not sealed
+//! yet.
 //!
 //! ```text
 //! | sealed: exact length, indexes on disk | being sealed | rolled: writes not yet complete |  active

@@ -1,8 +1,8 @@
-//! The space prepared ahead of a segment's end, so that no write ever extends a file.
+//! Preallocates space after the end of a segment, so that no write ever extends a file.
 //!
-//! A segment grows by `fallocate` in steps that double while it is busy, up to a limit that its shard sets. A batch is admitted only if it fits what is
-//! prepared; else it waits for the step, and a full disk is told to its producer before anything of it is in the log.
-//! An idle segment gives its unused space back.
+//! A segment grows by `fallocate`. The step size doubles while the segment is busy, up to a limit that the shard sets. A batch is admitted
+//! only if it fits in the preallocated space. Otherwise the batch waits for the next step. If the disk is full, the producer therefore gets
+//! the error before any part of the batch is in the log. An idle segment releases its unused space.
 
 use crate::model::FilePosition;
 use crate::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};

@@ -1,4 +1,4 @@
-//! The codecs of record batches.
+//! The compression codecs of record batches.
 
 use std::io::{self, Write};
 

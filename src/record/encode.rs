@@ -1,4 +1,4 @@
-//! Building record batches, for tests and for load generators.
+//! Builds record batches for the group coordinator, the command-line producer and tests.
 
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};

@@ -1,4 +1,4 @@
-//! How much a batch may inflate to, and how much memory that may take.
+//! Limits the decompressed size of a batch and the memory that decompression may use.
 
 use crate::model::limits::INFLATED_BATCH_BYTES_MAX;
 

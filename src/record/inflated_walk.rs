@@ -1,4 +1,4 @@
-//! Walking the records of a compressed batch without keeping them: keys and values are passed over as they are inflated.
+//! Iterates over the records of a compressed batch without keeping them in memory. Keys and values are skipped as they are decompressed.
 
 use crate::model::limits::INFLATE_BUFFER_BYTES;
 

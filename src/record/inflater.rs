@@ -1,4 +1,4 @@
-//! Inflating as a stream, with a cap.
+//! Decompresses a batch as a stream, with a limit on the output size.
 
 use std::io::{self, Read};
 

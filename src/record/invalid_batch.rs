@@ -1,4 +1,4 @@
-//! Why a producer's batch is refused.
+//! The reasons for which the broker rejects a producer's batch.
 
 use crate::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
 

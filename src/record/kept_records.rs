@@ -1,4 +1,4 @@
-//! A batch made anew with some of its records: what compaction keeps of it.
+//! Rebuilds a batch from the records that compaction retains.
 
 use std::io;
 

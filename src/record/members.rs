@@ -1,4 +1,4 @@
-//! Streams that stand one after the other in one compressed body: gzip's members (RFC 1952) and zstd's frames (RFC 8878).
+//! Decompresses a body that consists of several concatenated streams: gzip members (RFC 1952) or zstd frames (RFC 8878).
 
 use std::io::{self, Read};
 

@@ -1,9 +1,10 @@
-//! Kafka's record batch, version 2: its bytes, its checks, its codecs.
+//! Implements Kafka's record batch format, version 2: layout, validation and compression.
 //!
-//! Owns: the 61-byte header, CRC-32C, validation of what a producer sent, walking the records of a batch, compression, recompression,
-//! building batches, and making a batch anew with some of its records. Must never know: files, sockets, requests, versions of the protocol, error codes.
-//! Runs on: whichever core has the bytes; plain functions over slices, no state, no clock of its own.
-//! After a crash: batches survive in segment files; nothing here does.
+//! Owns: the 61-byte header, CRC-32C, validation of produced batches, iteration over the records of a batch, compression, recompression,
+//! building batches, and rebuilding a batch from a subset of its records.
+//! Must never know: files, sockets, requests, protocol versions or error codes.
+//! Runs on: whichever core holds the bytes. The code is plain functions over slices, with no state and no clock of its own.
+//! After a crash: batches survive in segment files. Nothing in this module survives.
 
 pub mod compression;
 pub mod crc;

@@ -1,4 +1,4 @@
-//! What each record of a produced batch must satisfy, whether the batch is compressed or not.
+//! The checks that each record of a produced batch must pass, whether or not the batch is compressed.
 
 use crate::model::TimestampMs;
 

@@ -1,4 +1,4 @@
-//! Walking the records inside a batch.
+//! Iterates over the records in a batch.
 
 use crate::model::limits::{INFLATE_BUFFER_BYTES, RECORD_BATCH_HEADER_BYTES};
 use crate::model::{Offset, TimestampMs};

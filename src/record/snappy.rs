@@ -1,4 +1,5 @@
-//! Snappy as Kafka's clients send it: xerial's framing (Java, and most others), or one bare block (some).
+//! Handles the two Snappy formats that Kafka clients send: xerial framing (Java and most other clients) and a single raw block (some
+//! clients).
 
 use crate::record::members::EMPTY_PARTS_MAX;
 

@@ -1,4 +1,4 @@
-//! Zigzag variable-length integers, as record fields have them.
+//! Zigzag variable-length integers, which the fields of a record use.
 
 /// The longest `i32`.
 pub const I32_BYTES_MAX: usize = 5;

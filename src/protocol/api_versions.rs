@@ -1,4 +1,4 @@
-//! What ApiVersions answers: the table of served APIs.
+//! Builds the ApiVersions response from the table of supported APIs.
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;

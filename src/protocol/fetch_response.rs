@@ -1,4 +1,4 @@
-//! The Fetch response, versions 4 to 18, written around records that are not copied.
+//! Encodes the Fetch response, versions 4 to 18, without copying the records.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::protocol::StrBytes;

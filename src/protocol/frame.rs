@@ -1,4 +1,4 @@
-//! Splitting a connection's bytes into frames.
+//! Splits a connection's byte stream into frames.
 
 /// Every request and response is behind its length, which does not count itself.
 pub const SIZE_PREFIX_BYTES: usize = 4;

@@ -1,9 +1,10 @@
-//! Kafka's wire: frames, headers, the served versions, and what the crate `kafka-protocol` must not be trusted with.
+//! Implements Kafka's wire protocol: frames, headers, supported versions, and the parts that cannot be left to the `kafka-protocol` crate.
 //!
-//! Owns: splitting frames off a connection, the table of served APIs, request and response headers, the walk of a request
-//! before the crate decodes it, and the fetch response whose records are not copied. Must never know: sockets, partitions,
-//! logs, what an API does.
-//! Runs on: the shard that has the connection; plain functions over bytes. After a crash: nothing here survives.
+//! Owns: splitting a connection's bytes into frames, the table of supported APIs, request and response headers, validating a request before
+//! the crate decodes it, and the zero-copy Fetch response.
+//! Must never know: sockets, partitions, logs, or what an API does.
+//! Runs on: the shard that owns the connection. The code is plain functions over bytes.
+//! After a crash: nothing survives.
 
 pub mod api_versions;
 pub mod fetch_response;

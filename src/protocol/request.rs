@@ -1,4 +1,4 @@
-//! The header of a request, and its place in the frame.
+//! Decodes the header of a request, then locates and validates the body in the frame.
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;

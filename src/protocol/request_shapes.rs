@@ -1,6 +1,6 @@
-//! The shapes of the served requests: which fields each version has, in the order of the wire.
+//! Lists the shape of each supported request: the fields of each version, in wire order.
 //!
-//! Names are those of Kafka's message schemas, and a test compares field by field with them. Versions that are not served are left out.
+//! The field names come from Kafka's message schemas, and a test compares every field with those schemas. Unsupported versions are omitted.
 
 use kafka_protocol::messages::ApiKey;
 

@@ -1,4 +1,4 @@
-//! Encoding a response into one buffer, length prefix and header included.
+//! Encodes a response into one buffer, including the length prefix and the header.
 
 use bytes::{BufMut, Bytes, BytesMut};
 use kafka_protocol::messages::ApiKey;

@@ -1,7 +1,8 @@
-//! The walk of a message before it is decoded.
+//! Validates the structure of a message before the `kafka-protocol` crate decodes it.
 //!
-//! The codec makes room for as many elements as an array declares, so 23 bytes could make it ask for gigabytes. The walk follows the
-//! same bytes by the table of shapes and allocates nothing: each count times the smallest element must fit into what remains.
+//! The crate allocates as many elements as an array declares, so a 23-byte request could make it allocate gigabytes. To prevent that, this
+//! module first walks the same bytes using the table of request shapes, without allocating. For each array, the declared count times the
+//! smallest element size must fit in the remaining bytes.
 
 use kafka_protocol::messages::ApiKey;
 

@@ -1,4 +1,4 @@
-//! Unsigned variable-length integers, as flexible versions have them for lengths, counts and tags.
+//! Unsigned variable-length integers, which flexible versions use for lengths, counts and tags.
 
 use bytes::BufMut;
 

@@ -1,4 +1,4 @@
-//! The table of served APIs. What is not here is not advertised and not answered.
+//! The table of supported APIs and versions. The broker advertises and handles only what this table lists.
 
 use kafka_protocol::messages::ApiKey;
 

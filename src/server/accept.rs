@@ -1,4 +1,5 @@
-//! A shard's share of the listeners: accepts connections, refuses those over the limit, closes those that take too long.
+//! Runs one shard's part of the client listeners. The shard accepts connections, rejects connections over the limit, and closes connections
+//! that time out.
 
 use std::cell::{Cell, RefCell};
 use std::net::SocketAddr;

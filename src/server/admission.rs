@@ -1,5 +1,5 @@
-//! When the next request of a connection may be dispatched. It is asked for each one: a buffer that was received holds thousands of
-//! small ones.
+//! Decides when a connection's next request may be dispatched. The check runs for every request, because one receive buffer can hold
+//! thousands of small requests.
 
 use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use crate::server::in_flight::{ConnectionQuota, Permit, Unfinished};

@@ -1,4 +1,5 @@
-//! One client connection: two tasks of one core. The one receives and dispatches, the other awaits replies in order and sends them.
+//! Serves one client connection with two tasks on the same core. One task receives and dispatches requests. The other task awaits the
+//! responses in request order and sends them.
 
 use std::io::IoSlice;
 use std::rc::Rc;

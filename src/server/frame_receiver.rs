@@ -1,8 +1,10 @@
-//! Receives whole frames into pooled buffers, with no copy of a large one.
+//! Receives complete frames into pooled buffers, avoiding copies of large frames.
 //!
-//! A large frame gets a buffer of its own and reads stop exactly at its end, so that the next one starts in a fresh buffer. Small
-//! frames share a buffer; only the few bytes of the one cut short at its end move on. The buffer of a declared frame grows with what
-//! has arrived, not with what was declared: doubling, up to the largest frame that this connection has delivered before at once.
+//! A large frame gets its own buffer. Reads stop exactly at the end of that frame, so the next frame starts in a fresh buffer. Small frames
+//! share a buffer. If the last frame in a shared buffer is incomplete, only its few bytes are copied to the next buffer.
+//!
+//! A frame's buffer grows with the bytes that have arrived, not with the length that the frame declares. Each step doubles the buffer, but
+//! the buffer may grow in one step to the size of the largest complete frame that this connection has delivered.
 
 use bytes::Bytes;
 use smallvec::SmallVec;

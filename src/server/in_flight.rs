@@ -1,5 +1,5 @@
-//! What may be in flight: the quota of request bytes and requests of a connection and of its shard. At a limit the connection is not
-//! read, or what it has sent is not dispatched; nothing grows.
+//! Limits the number and the bytes of in-flight requests, per connection and per shard. At a limit, the shard stops reading from the
+//! connection or stops dispatching the requests already received, so memory use does not grow.
 
 use std::cell::Cell;
 use std::future::Future;

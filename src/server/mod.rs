@@ -1,7 +1,9 @@
-//! Client connections: bytes to frames, frames to requests, replies back in order.
+//! Serves client connections: splits bytes into frames, turns frames into requests, and sends the responses in request order.
 //!
-//! Owns: sockets, receive buffers, the order of replies, what may be in flight. Must never know: what a request means.
-//! Runs on: the shard that accepted the connection. After a crash: nothing here survives; clients connect anew.
+//! Owns: sockets, receive buffers, the order of responses, and the limits on in-flight requests.
+//! Must never know: what a request means.
+//! Runs on: the shard that accepted the connection.
+//! After a crash: nothing survives. Clients reconnect.
 
 pub mod accept;
 pub mod admission;

@@ -1,9 +1,12 @@
-//! When a connection is worth a wake-up.
+//! Sets a socket's low-water mark, which decides how many bytes must arrive before the socket wakes the shard.
 //!
-//! A client that has many requests under way gains nothing from each of them being taken as it comes: replies leave in order,
-//! behind all that is under way already. So the socket wakes the shard only when as much has arrived as is a fair part of that.
-//! A turn then takes dozens of requests, writes and replies in place of one. A connection with little under way is woken at the
-//! first byte of a request, and then once for the rest of it: to hold it back, and to let it go again, is a system call each.
+//! Responses are sent in request order, so a new request has to wait for all requests in flight. A client with many requests in flight
+//! therefore gains nothing if the shard reads each new request immediately. Instead, the socket wakes the shard only when the new bytes
+//! reach a fraction of the bytes in flight (`1 / PART_UNDER_WAY`). One event-loop iteration then handles dozens of requests, writes and
+//! responses instead of one.
+//!
+//! A connection with few bytes in flight wakes the shard at the first byte of a request, and once more for the rest of that request. Such a
+//! connection is not delayed, because raising the mark and lowering it again cost one system call each.
 
 use crate::io::net::LowWaterMark;
 use crate::server::response_order::ResponseOrder;

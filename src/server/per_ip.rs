@@ -1,4 +1,4 @@
-//! `max.connections.per.ip`: how many client connections each address has open, over all shards and listeners.
+//! Enforces `max.connections.per.ip` by counting the open client connections of each address, across all shards and listeners.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;

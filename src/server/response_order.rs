@@ -1,4 +1,4 @@
-//! Restores the order of replies: requests are dispatched one after the other, completed in any order, answered in the first one.
+//! Puts responses back in request order. Requests are dispatched one after another, but may complete in any order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! The open connections of a shard, and what closes those that take too long.
+//! Tracks the open connections of a shard and closes the connections that time out.
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;

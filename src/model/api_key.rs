@@ -1,4 +1,4 @@
-//! The API keys under which a shard counts the stages of a request; Kafka's numbers.
+//! The Kafka API keys of the requests for which a shard records per-stage metrics.
 
 pub const PRODUCE: i16 = 0;
 pub const FETCH: i16 = 1;

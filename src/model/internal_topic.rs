@@ -1,4 +1,4 @@
-//! The topics that the broker keeps for itself. Clients read them; nobody but the broker writes or deletes them.
+//! Defines the internal topics. Clients may read an internal topic, but only the broker may write to it or delete it.
 
 /// Committed offsets and group metadata.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";

@@ -1,4 +1,5 @@
-//! The bounds that several parts share, with what happens at each. A bound of one part stands in its file.
+//! Defines the limits that several modules share, and says what happens when each is reached. A limit that only one module uses is defined
+//! in that module.
 
 /// Kafka's bound of a topic name. Longer: INVALID_TOPIC_EXCEPTION.
 pub const TOPIC_NAME_BYTES_MAX: usize = 249;

@@ -1,7 +1,9 @@
-//! The words of the product as types: ids, offsets, epochs, limits.
+//! Defines the basic domain types: ids, offsets, epochs and limits.
 //!
-//! Owns: newtypes and named constants. Must never know: how anything is stored, sent or scheduled.
-//! Runs on: any core; everything here is plain data. After a crash: nothing here survives on its own.
+//! Owns: newtypes and named constants.
+//! Must never know: how anything is stored, sent or scheduled.
+//! Runs on: any core. Everything here is plain data.
+//! After a crash: nothing survives, because this module persists nothing itself.
 
 pub mod api_key;
 mod epoch;

@@ -1,4 +1,4 @@
-//! Every figure that a shard keeps, defined once: its name on the metrics page and what it means.
+//! Defines every per-shard metric in one place, with its name on the metrics page and its description.
 
 /// Defines an enum whose variants index an array of figures, with each one's exposed name and its meaning.
 macro_rules! catalogue {

@@ -1,4 +1,4 @@
-//! Log lines that did not reach stderr. The log belongs to the process, so any thread may count here.
+//! Counts the log lines that did not reach stderr. All threads share the process's log, so any thread may update the count.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 

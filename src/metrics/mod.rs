@@ -1,9 +1,10 @@
-//! What a shard counts, and how the admin thread reads it.
+//! Stores the metrics of each shard and lets the admin thread read them.
 //!
-//! Owns: the catalogue of every counter, gauge and latency; the memory they are counted in; the registry over all shards.
-//! Must never know: what a request, a partition or a socket is; nor the text format in which figures leave (`admin` does).
-//! Runs on: recording on the shard's own thread, which is the only writer of its figures (a plain load, add and store: no
-//! locked instruction); reading on any thread. After a crash: nothing survives; every figure starts at 0.
+//! Owns: the catalogue of all counters, gauges and latency histograms; the memory that holds their values; the registry of all shards.
+//! Must never know: what a request, a partition or a socket is, or the text format in which metrics are exported (see `admin`).
+//! Runs on: the shard's own thread for recording, and any thread for reading. A shard is the only writer of its metrics, so an update is a
+//! plain load, add and store, with no locked instruction.
+//! After a crash: nothing survives. Every metric restarts at 0.
 
 mod api;
 mod catalogue;

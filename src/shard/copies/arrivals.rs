@@ -1,4 +1,6 @@
-//! A leader's messages and the batches that follow them, taken off the socket and checked.
+//! Reads a leader's messages from the follower's socket, and receives and validates the batches that follow each message.
+//!
+//! A run is a sequence of whole batches of one partition. The leader sends a run either whole or in several parts.
 
 use std::collections::VecDeque;
 
@@ -15,16 +17,18 @@ use crate::replication::run_check::{BadRun, RunCheck};
 use crate::shard::copies::arriving_run::ArrivingRun;
 use crate::storage::copied_run::CopiedRun;
 
-/// A run of batches of this size or more is received into the chunks that will be written. Smaller ones are received together, and copied.
+/// A run of at least this size is received directly into the chunks that will be written. Smaller runs are received together and then
+/// copied.
 const IN_PLACE_FROM_BYTES: usize = 64 * 1024;
 
-/// Small runs that are received with one call.
+/// The maximum total size of the small runs that are received with one call.
 const TOGETHER_BYTES_MAX: usize = 256 * 1024;
 
-/// Receive buffers that a connection keeps for reuse.
+/// The total size of the free receive buffers that a connection keeps for reuse.
 const FREE_BUFFERS_BYTES: usize = 512 * 1024;
 
-/// A run is one batch of any size, or batches of up to 1 MiB together with an empty batch for each gap between them.
+/// How much larger than the largest batch a run may be. A run is either one batch of any size, or up to 1 MiB of batches plus an empty
+/// batch for each offset gap between them.
 const RUN_OVERHEAD_BYTES: usize = 4 * 1024 * 1024;
 
 /// The default of `socket.request.max.bytes`. A follower with a lower value still replicates what leaders accept by default.
@@ -36,11 +40,11 @@ pub struct Arrivals {
     run_bytes_max: usize,
     buffers: RecvPool,
     chunks: ChunkPool,
-    /// What is still to be taken after the last message.
+    /// The items of the last message whose bytes have not been consumed yet.
     announced: VecDeque<Announced>,
-    /// The next small runs.
+    /// The bytes of the next small runs, already read from the socket.
     received: Bytes,
-    /// The one run of which some parts have come.
+    /// The run that has arrived only in part. A connection has at most one such run.
     begun: Option<(Ticket, ArrivingRun)>,
 }
 
@@ -63,7 +67,8 @@ impl Announced {
 }
 
 impl Arrivals {
-    /// `request_bytes_max` bounds a batch. A topic's `max.message.bytes` does not: it may have been lowered since the batch was written.
+    /// `request_bytes_max` limits the size of a batch. The topic's `max.message.bytes` cannot serve as the limit, because it may have been
+    /// lowered since the batch was written.
     pub fn new(inflow: Inflow, chunks: &ChunkPool, request_bytes_max: usize) -> Self {
         let batch_bytes_max = request_bytes_max.max(BATCH_BYTES_ALWAYS_ACCEPTED);
         Self {
@@ -77,7 +82,7 @@ impl Arrivals {
         }
     }
 
-    /// The next message. [`Self::batches`] is to be called for each of its items that has bytes.
+    /// Receives the next message. The caller must then call [`Self::batches`] once for each item that announces bytes.
     pub async fn delivery(&mut self) -> Result<Delivery, StreamEnd> {
         let delivery: Delivery =
             archive::decode(&self.inflow.message().await?).map_err(Refusal::body)?;
@@ -110,8 +115,8 @@ impl Arrivals {
         Ok(delivery)
     }
 
-    /// Takes the bytes of the next item; `None` until they end a run. One that begins with them is held to `check`, and laid out for a
-    /// segment that ends at `end`.
+    /// Receives the bytes of the next item. Returns `None` if the run is still incomplete. If the item starts a run, the run is validated
+    /// with `check` and laid out for a segment that ends at `end`.
     pub async fn batches(
         &mut self,
         mut check: RunCheck,
@@ -165,7 +170,7 @@ impl Arrivals {
                 together_bytes += it.size_bytes;
             }
             self.received = if together_bytes < RECV_BUF_BYTES_MIN / 4 {
-                // What waits for room in its log would hold a whole buffer.
+                // Allocate the exact size. Otherwise a tiny run that waits for room in its log would pin a whole pooled buffer.
                 let mut own = vec![0; together_bytes];
                 self.inflow.fill(&mut own).await?;
                 own.into()
@@ -194,7 +199,7 @@ mod tests {
     use crate::peer::Flow;
     use crate::shard::test_shard::TestShard;
 
-    /// Of items (partition, subscription, size, size of the run): how many are taken before one is refused.
+    /// Sends `items`, each given as (partition, subscription, size, run size). Returns how many are accepted before the first rejection.
     async fn taken_count(shard: &TestShard, items: &[(i32, u64, u32, u32)]) -> usize {
         let context = &shard.parts.context;
         let (mut outflow, inflow) = Flow::example(context.metrics()).await;

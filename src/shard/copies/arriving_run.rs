@@ -1,4 +1,4 @@
-//! A large run of batches on its way from the socket into the chunks that will be written, in one part or in many.
+//! Receives a large run of batches from the socket directly into the chunks that will be written. The run may arrive in several parts.
 
 use crate::io::chunk::{ChunkPool, OpenChunk};
 use crate::io::executor;
@@ -8,12 +8,12 @@ use crate::peer::{Inflow, StreamEnd};
 use crate::replication::run_check::{BadRun, RunCheck};
 use crate::storage::copied_run::CopiedRun;
 
-/// A chunk is one write, and a live batch may have to wait for it at the disk.
+/// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
 const MAKING_WAY_CHUNK_BYTES: usize = 256 * 1024;
 
 pub struct ArrivingRun {
     check: RunCheck,
-    /// What fills the log's last page, and how much that is.
+    /// The first bytes of the run, which fill up the log's last page. `head_bytes` is the free space in that page.
     head: Vec<u8>,
     head_bytes: usize,
     chunks: Vec<OpenChunk>,
@@ -21,7 +21,7 @@ pub struct ArrivingRun {
 }
 
 impl ArrivingRun {
-    /// For a log whose segment ends at `end`.
+    /// Starts a run for a log whose active segment ends at `end`.
     pub fn new(check: RunCheck, end: FilePosition, run_bytes: usize) -> Self {
         Self {
             check,
@@ -36,7 +36,8 @@ impl ArrivingRun {
         self.missing_bytes
     }
 
-    /// Takes so many of the missing bytes. Memory is taken as they come, and none is kept of a bad run.
+    /// Receives the next `size_bytes` of the run. Chunks are allocated as the bytes arrive. Once validation has failed, further chunks are
+    /// discarded.
     pub async fn receive(
         &mut self,
         inflow: &mut Inflow,

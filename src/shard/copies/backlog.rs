@@ -1,5 +1,5 @@
-//! Batches of a log as a copy would take them, read from wherever they are. Blocks from the disk have a budget of their own, so that this
-//! pushes no tail out of the cache.
+//! Reads batches from memory or disk, in the gapless form that a follower appends. Blocks read from disk have their own memory budget, so
+//! these reads evict nothing from the tail cache.
 
 use crate::io::blocking;
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
@@ -16,7 +16,7 @@ use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::read_batches;
 use crate::storage::recovery::sealed_scan::has_compaction_gaps;
 
-/// Where a new copy begins: with a batch, at the log's start or before it.
+/// The offset at which a new replica starts. It is a batch boundary at or before the log start offset.
 pub fn first_offset(partition: &HostedPartition) -> Offset {
     partition
         .replica
@@ -26,7 +26,8 @@ pub fn first_offset(partition: &HostedPartition) -> Offset {
         .max(partition.health.readable_from())
 }
 
-/// At least one batch from `from` on, which lies in what is written. `None`: not now; damage has been reported.
+/// Reads at least one batch, starting at `from`, which must be in the written part of the log. Returns `None` if the caller has to retry
+/// later. If the cause is damage, this function has already reported the damage.
 pub async fn read(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -51,8 +52,8 @@ pub async fn read(
     None
 }
 
-/// The same for a follower that lacks them. With `unclean.leader.election.enable` it goes without a record that the last electable copy
-/// has failed to read twice.
+/// Like `read`, for a follower that lacks the batches. With `unclean.leader.election.enable`, the follower skips a record if this replica
+/// has failed to read the record twice and no other replica is eligible.
 pub async fn read_or_give_up(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -72,7 +73,7 @@ pub async fn read_or_give_up(
     Gapless::without(from, epochs).filter(|_| is_lost)
 }
 
-/// Where the batch begins that holds `offset`; `offset` where none does, or none reads.
+/// Returns the base offset of the batch that contains `offset`. Returns `offset` itself if no batch contains it or the batch is unreadable.
 pub async fn batch_of(
     context: &ShardContext,
     partition: &HostedPartition,
@@ -94,7 +95,7 @@ pub async fn batch_of(
     )
 }
 
-/// With the end of their segment. There are none where the log is damaged.
+/// Returns the stored batches and the end offset of their segment. The run is empty if the log is damaged at `from`.
 async fn read_stored(
     context: &ShardContext,
     partition: &HostedPartition,

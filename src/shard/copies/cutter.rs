@@ -1,4 +1,5 @@
-//! Takes from followers' logs what their leaders do not have, and what is damaged. Each subscribes again when it is open anew.
+//! Truncates follower logs to remove records that the leader does not have, and records that are damaged. Each follower subscribes again
+//! after its log has been reopened.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -17,7 +18,7 @@ use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
 use crate::storage::recovery::truncation::TruncationError;
 
-/// Logs that are cut side by side: after a failover there may be many, and each waits for a dozen syncs.
+/// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
 const CUTS_AT_ONCE_MAX: usize = 64;
 
 pub struct Cutter {
@@ -25,19 +26,19 @@ pub struct Cutter {
     table: Rc<PartitionTable>,
     hosting: Rc<Hosting>,
     truncator: Rc<Truncator>,
-    /// Each partition at most once.
+    /// The queued truncations, at most one per partition.
     waiting: RefCell<VecDeque<Order>>,
     came: Signal,
 }
 
 struct Order {
     partition: Rc<HostedPartition>,
-    /// It is void under another leader.
+    /// The truncation is skipped if the leader epoch has changed.
     epoch: LeaderEpoch,
     left: Left,
 }
 
-/// What is left of the log.
+/// What remains of the log after the truncation.
 #[derive(Clone, Copy)]
 enum Left {
     Below(Offset),
@@ -78,7 +79,7 @@ impl Cutter {
         );
     }
 
-    /// What has to go for damage at `offset`: its segment, with all after it.
+    /// The offsets to delete because of damage at `offset`: the damaged segment and all later segments.
     pub fn span_of_damage(partition: &HostedPartition, offset: Offset) -> Span {
         let replica = partition.replica.borrow();
         let (log, end) = (replica.log(), replica.log().end().offset);

@@ -1,6 +1,6 @@
-//! The leader's end of a connection: what one follower shard has subscribed to, and the batches on their way there.
+//! The leader's end of a replication connection. It tracks the subscriptions of one follower shard and sends their batches.
 //!
-//! Three tasks share it: one takes reports, one sends, and one in the background reads for subscriptions that are behind.
+//! Three tasks share a `Feed`. One receives reports, one sends messages, and a background task reads the backlog of lagging subscriptions.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -32,7 +32,7 @@ use crate::shard::write::syncer::Syncer;
 use crate::storage::log::ReadPlace;
 use crate::storage::reading::byte_run::ByteRun;
 
-/// The most that one partition sends before the next has its turn; one batch may be more.
+/// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
 const RUN_BYTES_MAX: usize = 1024 * 1024;
 
 /// A follower reports at every heartbeat of the connection. After so many heartbeats without a report it counts as unreachable.
@@ -43,28 +43,28 @@ pub struct Feed {
     table: Rc<PartitionTable>,
     syncer: Rc<Syncer>,
     follower: Identity,
-    /// Asked for in an epoch, or by a life of the follower, of which this shard does not know yet.
+    /// Subscriptions whose leader epoch or broker epoch is newer than this shard's metadata.
     early: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
     subscriptions: RefCell<FxHashMap<TopicPartition, Subscription>>,
     refills: Refills,
     window: Rc<Window>,
     receipts: RefCell<Receipts>,
     probes: RefCell<Probes>,
-    /// Since the last report.
+    /// The number of heartbeats since the follower's last report.
     pulse_count: Cell<u32>,
     outbox: RefCell<Outbox>,
     live: Rc<Attention>,
     behind: Attention,
-    /// For the next pulse: a high watermark that no batch has taken along, or a read that failed.
+    /// Partitions to revisit at the next heartbeat, because no batch has carried their new high watermark or because a read failed.
     deferred: RefCell<FxHashSet<TopicPartition>>,
     owes_pulse: Cell<bool>,
-    /// The shard's, at the last pulse.
+    /// The shard's `served_count` at the last heartbeat.
     served_count: Cell<u64>,
-    /// Since the last pulse.
+    /// Whether the follower has reported client activity since the last heartbeat.
     follower_had_clients: Cell<bool>,
     is_over: Cell<bool>,
     heard_at: Cell<Option<Monotonic>>,
-    /// Of the follower's disk, as last reported.
+    /// The disk guard level that the follower last reported.
     room: Cell<Room>,
 }
 
@@ -72,15 +72,15 @@ struct Subscription {
     ticket: Ticket,
     id: SubscriptionId,
     partition: Rc<HostedPartition>,
-    /// What is sent next, and where that lies in memory.
+    /// The next offset to send. `place` is its location in memory.
     next: Offset,
     place: Option<ReadPlace>,
-    /// From `next` to the log's end, when it subscribed or was last sent batches.
+    /// The offsets from `next` to the log end, as of the subscription or the last batches sent.
     unsent: Range<Offset>,
     in_flight: InFlight,
     told_high_watermark: Offset,
     probed_round: ProbeRound,
-    /// Which task sends next.
+    /// Selects the task that sends the next batches.
     lane: Lane,
 }
 
@@ -118,7 +118,7 @@ impl Feed {
 
     /// Completes when the connection and its subscriptions have ended.
     pub async fn run(self: &Rc<Self>, flow: Flow) -> StreamEnd {
-        // It is not cancelled: others may wait for a file that it opens.
+        // This task is never cancelled, because other tasks may be waiting for a file that it is opening.
         executor::spawn_background(self.clone().catch_up()).detach();
         let end = flow
             .run(
@@ -136,7 +136,7 @@ impl Feed {
         end
     }
 
-    /// `None` unless the follower is a broker that has subscribed to something.
+    /// When the follower last reported. `None` unless the follower is a broker that has subscribed to a partition.
     pub fn last_heard(&self) -> Option<(NodeId, Monotonic)> {
         Some((self.follower.node, self.heard_at.get()?))
     }
@@ -201,7 +201,7 @@ impl Feed {
             FromFollower::AskRefill(span) => {
                 self.cancel(id);
                 self.refills.ask(ticket, span);
-                // What names no partition of this shard must not pile up while the backlog stands still.
+                // Defer requests for unknown partitions. Otherwise they would pile up in `behind` while catch-up is stalled.
                 match self.table.get(id) {
                     Some(_) => self.behind.call(id),
                     None => drop(self.deferred.borrow_mut().insert(id)),
@@ -225,7 +225,7 @@ impl Feed {
         Ok(())
     }
 
-    /// Answers the subscription that waits for this partition, if the shard leads it in that epoch.
+    /// Answers the pending subscription for this partition, if this shard leads the partition in the requested leader epoch.
     pub fn judge(&self, id: TopicPartition) {
         let Some((ticket, position)) = self.early.borrow().get(&id).copied() else {
             return;
@@ -235,7 +235,7 @@ impl Feed {
             && image
                 .partition(id)
                 .is_some_and(|it| it.replicas.contains(&node));
-        // Not by its process: one whose registration was not answered registers again.
+        // Match the broker epoch, not the incarnation: a process registers again if its first registration got no response.
         let broker = image
             .nodes()
             .broker(node)
@@ -378,7 +378,8 @@ impl Feed {
         }
     }
 
-    /// Out of the chunks that are being written, to a follower that producers wait for.
+    /// Sends batches directly from the chunks that are being written. A lagging follower is passed to the catch-up task if the high watermark
+    /// does not wait for it, or if its next batches are no longer in memory.
     fn send_live(&self, id: TopicPartition) {
         let mut subscriptions = self.subscriptions.borrow_mut();
         let Some(it) = subscriptions.get_mut(&id).filter(|it| it.stands()) else {

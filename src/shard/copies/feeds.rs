@@ -1,4 +1,4 @@
-//! The connections that follower shards have made to this one.
+//! Tracks the replication connections that follower shards have opened to this shard.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ pub struct Feeds {
     table: Rc<PartitionTable>,
     syncer: Rc<Syncer>,
     open: RefCell<Vec<Rc<Feed>>>,
-    /// Of the brokers whose connections have ended.
+    /// When each broker last reported on a connection that has since closed.
     heard_at: RefCell<BTreeMap<NodeId, Monotonic>>,
 }
 
@@ -56,12 +56,12 @@ impl Feeds {
             .await;
     }
 
-    /// A subscription may have come before the image that it is about.
+    /// Rechecks pending subscriptions for the partition. A subscription may arrive before the metadata image that it refers to.
     pub fn on_new_role(&self, id: TopicPartition) {
         self.open.borrow().iter().for_each(|it| it.judge(id));
     }
 
-    /// What that broker last reported of its disk; `None` while it has no connection to this shard.
+    /// The disk guard level that the broker last reported. `None` while the broker has no connection to this shard.
     pub fn room_of(&self, node: NodeId) -> Option<Room> {
         let open = self.open.borrow();
         let rooms = open.iter().map(|feed| feed.follower_room());
@@ -71,7 +71,7 @@ impl Feeds {
             .max()
     }
 
-    /// When each broker was last heard.
+    /// When each follower broker last sent a report.
     pub fn last_heard(&self) -> BTreeMap<NodeId, Monotonic> {
         let mut heard_at = self.heard_at.borrow().clone();
         heard_at.extend(self.open.borrow().iter().filter_map(|it| it.last_heard()));

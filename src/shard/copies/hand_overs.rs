@@ -1,12 +1,14 @@
-//! Leaders that make way: for the preferred replica, because their disk is full, or because their broker stops.
+//! Transfers leadership to the preferred leader, away from a full disk, or during a controlled shutdown.
 //!
 //! ```text
-//! new batches are held -> all others are confirmed -> the controller names the successor -> those held are told who leads
+//! hold new batches -> wait until earlier batches are replicated -> the controller elects the successor -> redirect the held requests
 //! ```
 //!
-//! So nothing is lost, not with acks=1 either. Nor is anything sent twice, unless a follower stalls: then the successor alone has it all.
+//! This order loses no records, even with `acks=1`. It also makes no producer send a batch twice, unless a follower stalls. In that case
+//! only the successor is sure to have the whole log.
 //!
-//! Followers report their disk guard level. A follower without room is made the successor only by a leader that must go and has no other.
+//! Followers report their disk guard level. A leader chooses a follower with a full disk only if it must give up leadership and has no
+//! other candidate.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -24,20 +26,20 @@ use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 
-/// How long a leader waits for all its followers to have everything. After that it is enough that its successor has.
+/// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
 const DRAIN_MAX: Duration = Duration::from_millis(50);
 
-/// How long it waits for that. Then it stays, unless its broker stops.
+/// How long a leader waits for its successor to have the whole log. It then remains leader, unless its broker is shutting down.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// How long a broker that stops waits for its successors.
+/// How long a controlled shutdown waits for its leadership transfers.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
 
 pub struct HandOvers {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     feeds: Rc<Feeds>,
-    /// Spreads the partitions of a full disk over the followers.
+    /// A round-robin counter that spreads the partitions of a full disk over the followers.
     shed_count: Cell<usize>,
     is_leaving: Cell<bool>,
     balanced_at: Cell<Monotonic>,
@@ -59,7 +61,8 @@ impl HandOvers {
         })
     }
 
-    /// Completes when others lead what they can, and the rest has confirmed what it has taken; or after `LEAVE_MAX`.
+    /// Transfers leadership for a controlled shutdown. Completes when every partition with a successor has moved and the remaining
+    /// partitions have replicated all accepted batches, or after `LEAVE_MAX`.
     pub async fn leave(self: &Rc<Self>) {
         self.is_leaving.set(true);
         let image = self.context.newest_image();
@@ -105,8 +108,9 @@ impl HandOvers {
         let _late = executor::timeout(LEAVE_MAX, all_done).await;
     }
 
-    /// What it leads in an epoch that has begun meanwhile, as by the hand-over of another broker that stops, goes to any copy in sync when
-    /// it is fenced. Completes when they all have all of that.
+    /// Waits until the whole ISR has the full log of every partition that this broker still leads. The broker may have become leader again
+    /// during its shutdown, for example through a transfer from another stopping broker. When this broker is fenced, any in-sync replica
+    /// may take over such a partition.
     async fn drain_the_rest(self: &Rc<Self>) {
         let is_done = |it: &HostedPartition| {
             it.leader_epoch().is_err() || it.check_usable().is_err() || is_drained(it)
@@ -124,7 +128,7 @@ impl HandOvers {
         }
     }
 
-    /// Hands partitions back to their first replicas, if it is time for that.
+    /// Transfers partitions back to their preferred leaders, if the rebalance interval has elapsed.
     pub fn balance(self: &Rc<Self>) {
         let (now, interval_s) = (
             self.context.clock().monotonic(),
@@ -148,7 +152,8 @@ impl HandOvers {
         }
     }
 
-    /// What a leader asks for to end its hand-over.
+    /// Starts a leadership transfer if one is needed. Returns the request that the leader sends to the controller to complete or decline
+    /// it.
     pub fn wish(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
@@ -186,7 +191,8 @@ impl HandOvers {
         Some(Wish::HandOver(successor))
     }
 
-    /// A leader hands over first, since it may be the last to learn that it has withdrawn. Where no other can, it succeeds itself.
+    /// Whether this replica may withdraw from the ISR now. A leader first transfers leadership, because it may be the last to learn that
+    /// its withdrawal took effect. If no follower can take over, the leader names itself as successor.
     pub fn may_withdraw(self: &Rc<Self>, partition: &Rc<HostedPartition>) -> bool {
         self.begin(partition, Some(self.context.me()));
         partition.leader_epoch().is_err()
@@ -194,8 +200,8 @@ impl HandOvers {
             || self.is_time(partition)
     }
 
-    /// If this broker's disk is full: an in-sync follower that has room and everything acknowledged. Without one the leader stays, and
-    /// serves reads.
+    /// If this broker's disk is full, picks an in-sync follower that has disk space and all committed records. If there is no such
+    /// follower, this broker remains leader and serves reads.
     fn successor_with_room(
         &self,
         partition: &HostedPartition,
@@ -222,7 +228,7 @@ impl HandOvers {
         Some(candidates[self.shed_count.get() % candidates.len()])
     }
 
-    /// Neither this nor `lacks_room` holds for a follower that is not connected.
+    /// Both `has_room` and `lacks_room` return false for a follower that is not connected.
     fn has_room(&self, partition: &HostedPartition, follower: NodeId) -> bool {
         let room = self.feeds.room_of(follower);
         room.is_some_and(|room| can_lead(room, partition))
@@ -233,7 +239,8 @@ impl HandOvers {
         room.is_some_and(|room| !can_lead(room, partition))
     }
 
-    /// The one who is meant, if it has the whole log. For a leader that stops or withdraws any in sync will do.
+    /// Returns the intended successor if it has the whole log. A leader that is shutting down or withdrawing accepts any in-sync follower
+    /// that has the whole log.
     fn ready_successor(&self, partition: &HostedPartition) -> Option<NodeId> {
         let replica = partition.replica.borrow();
         let leader = replica.leader().ok()?;
@@ -259,7 +266,7 @@ impl HandOvers {
         })
     }
 
-    /// Does nothing unless the copy leads, and has not begun already.
+    /// Starts a leadership transfer. Does nothing if this replica is not the leader or a transfer is already in progress.
     fn begin(self: &Rc<Self>, partition: &Rc<HostedPartition>, to: Option<NodeId>) {
         match partition.replica.borrow_mut().leader_mut() {
             Ok(leader) if leader.hand_over().is_none() => {
@@ -284,12 +291,12 @@ impl HandOvers {
     }
 }
 
-/// Whether a broker with that room accepts what clients write to the partition.
+/// Whether a broker at this disk guard level accepts client writes to the partition.
 fn can_lead(room: Room, partition: &HostedPartition) -> bool {
     room.takes(partition.topic.as_str() == OFFSETS_TOPIC)
 }
 
-/// All copies in sync have the whole log.
+/// Whether all in-sync replicas have the whole log.
 fn is_drained(partition: &HostedPartition) -> bool {
     let replica = partition.replica.borrow();
     let end = replica.log().end().offset;
@@ -308,7 +315,7 @@ mod tests {
     use crate::partition::followers::SubscriptionId;
     use crate::shard::test_shard::{TestShard, batch};
 
-    /// It leads, and of its followers 2 and 3 only `complete` has its last batch.
+    /// Creates a partition that this shard leads, with followers 2 and 3. Only follower `complete` has the last batch.
     async fn led(shard: &TestShard, name: &str, complete: i32) -> Rc<HostedPartition> {
         let partition = shard.create(name, &[]).await;
         shard

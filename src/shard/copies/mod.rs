@@ -1,25 +1,27 @@
-//! Replication, shard to shard. In the order of reading:
+//! Replicates partitions from leader shards to follower shards. The files, in reading order:
 //!
 //! ```text
-//! sources        which leading shards this one follows, and a connection to each
-//!   source         one of them: subscribes, appends what arrives, acknowledges what is durable
-//!     arrivals       batches off the socket
-//!       arriving_run   a large run of them, in place and part by part
-//!   cutter         truncates where the leader says so
-//! feeds          the connections of followers
-//!   feed           one of them: sends the chunks that are being written, and counts acknowledgements
-//!     backlog        what memory no longer holds
-//!     refills        whether a damaged follower can have back what it would drop
-//!     outbox         what waits for the socket, live batches first
-//! review         who is in sync, who waits in vain, what is to be asked of the controller
-//!   hand_overs     leaders that make way
-//!   vacancies      partitions that nobody leads
-//!   petitions      asks it
-//! scrubber       looks for damage in what a start has found
+//! sources        follower side: one connection to each leader shard that this shard follows
+//!   source         one connection: subscribes, appends received batches, acknowledges durable batches
+//!     arrivals       reads batches from the socket
+//!       arriving_run   receives a large run of batches in place, part by part
+//!   cutter         truncates a log as the leader instructs
+//! feeds          leader side: the connections from followers
+//!   feed           one connection: sends the chunks that are being written, and counts acknowledgements
+//!     backlog        reads batches that are no longer in memory
+//!     refills        checks that the leader can restore what a damaged follower would delete
+//!     outbox         queues data for the socket, live batches first
+//! review         checks the ISR, fails pending acks that cannot succeed, decides what to request from the controller
+//!   hand_overs     transfers leadership
+//!   vacancies      handles partitions without a leader
+//!   petitions      sends the requests to the controller
+//! scrubber       scans the logs found at startup for damage
 //! ```
 //!
-//! Owns: the connections between shards, and all that a copy asks of the controller. Must never know: clients. Runs on: the shard's core.
-//! After a crash: nothing; a follower subscribes with what its log holds.
+//! Owns: the connections between shards, and all requests from a replica to the controller.
+//! Must never know: clients.
+//! Runs on: the shard's core.
+//! After a crash: no state here survives. A follower subscribes again from the end of its log.
 
 mod arrivals;
 mod arriving_run;

@@ -1,7 +1,7 @@
-//! What a leader has to say to one follower shard, and how it is cut into messages.
+//! Queues what a leader sends to one follower shard, and splits the queued data into messages.
 //!
-//! What producers wait for goes first. A backlog follows in parts, so that a live batch waits for one part of it and not for a run of a
-//! megabyte. The items of one partition keep their order.
+//! Live batches, which producers are waiting for, go first. The catch-up backlog follows in parts, so that a live batch waits for one part
+//! instead of a whole 1 MiB run. The items of one partition keep their order.
 
 use std::collections::VecDeque;
 
@@ -13,11 +13,13 @@ use crate::peer::copy_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX
 use crate::replication::window::Lane;
 use crate::storage::reading::byte_run::ByteRun;
 
-/// What a message takes of a lane ends with the item that brings it to so many bytes. While so many wait in a lane, nothing is read for it.
+/// A message stops taking items from a queue once it has at least this many bytes from that queue. While a queue holds this many bytes, the
+/// leader reads no more batches for it.
 const MESSAGE_BYTES: usize = 1024 * 1024;
 
-/// A millisecond at 250 MB/s; smaller parts cost both shards more turns than they save a live batch. A part is as large as the live batches
-/// before it, if that is more: they never shut a backlog out.
+/// The size of one backlog part: about 1 ms at 250 MB/s. With smaller parts, the extra event-loop iterations on both shards cost more time
+/// than a live batch gains. If the live batches in a message are larger, the part grows to their size, so that they never starve the
+/// backlog.
 const PART_BYTES: usize = 256 * 1024;
 
 /// How much of the backlog a message takes.
@@ -43,7 +45,7 @@ struct Queue {
 enum Item {
     Batches {
         unsent: ByteRun,
-        /// With what has left in parts.
+        /// The size of the whole run, including the parts that were already sent.
         run_bytes: u32,
         high_watermark: Offset,
     },
@@ -58,7 +60,7 @@ pub struct Message {
 }
 
 impl Outbox {
-    /// A lane fills at most half of the items of a message.
+    /// Whether the queue accepts more batches. Each queue may fill at most half of a message's items.
     pub fn has_room(&self, lane: Lane) -> bool {
         let queue = match lane {
             Lane::Live => &self.live,
@@ -67,7 +69,7 @@ impl Outbox {
         queue.unsent_bytes < MESSAGE_BYTES && queue.items.len() < ITEMS_PER_MESSAGE_MAX / 2
     }
 
-    /// No follower that reads its answers gets it so far.
+    /// Whether the live queue is over its limit. A follower that reads the leader's responses never causes this.
     pub fn overflows(&self) -> bool {
         self.live.items.len() > 2 * PARTITIONS_PER_CLUSTER_MAX
     }
@@ -98,7 +100,7 @@ impl Outbox {
     pub fn take(&mut self, backlog: Pace) -> Message {
         let mut message = Message::default();
         let live_bytes = self.live.take_into(&mut message, None);
-        // Else a partition's backlog could overtake its live batches.
+        // Send backlog only when the live queue is empty. Otherwise a partition's backlog could overtake its live batches.
         if self.live.items.is_empty() {
             match backlog {
                 Pace::Full => self.backlog.take_into(&mut message, None),
@@ -111,7 +113,7 @@ impl Outbox {
         message
     }
 
-    /// The partition's backlog moves in front of it.
+    /// Queues a live item. The partition's queued backlog moves to the live queue first, which preserves the order.
     fn push_live(&mut self, ticket: Ticket, item: Item) {
         let is_earlier = |(it, _): &(Ticket, Item)| it.partition == ticket.partition;
         while let Some(at) = self.backlog.items.iter().position(is_earlier) {
@@ -129,7 +131,8 @@ impl Queue {
         self.items.push_back((ticket, item));
     }
 
-    /// Takes whole items up to a message's size, or items and parts of them that make way up to `part_bytes`. Says how many bytes it took.
+    /// Moves queued items into `message` and returns the number of bytes moved. Without `part_bytes`, it takes whole items until it reaches
+    /// `MESSAGE_BYTES`. With `part_bytes`, it takes items or parts of items until it reaches that size, and marks them with `makes_way`.
     fn take_into(&mut self, message: &mut Message, part_bytes: Option<usize>) -> usize {
         let mut taken_bytes = 0;
         while taken_bytes < part_bytes.unwrap_or(MESSAGE_BYTES)
@@ -185,7 +188,7 @@ mod tests {
     const UNIT_BYTES: usize = PART_BYTES / 8;
     const MESSAGE: usize = MESSAGE_BYTES / UNIT_BYTES;
 
-    /// Each byte of the run is the number of its partition.
+    /// Queues a run in which every byte is the partition number.
     fn push(outbox: &mut Outbox, partition: u8, lane: Lane, unit_count: usize) {
         let ticket = Ticket {
             partition: TopicPartition {
@@ -200,7 +203,7 @@ mod tests {
         outbox.push_batches(ticket, lane, Some(run), Offset::ZERO);
     }
 
-    /// Of each item its partition, its units and those of its run.
+    /// Takes one message. Returns (partition, size, run size) for each item, with the sizes in units of `UNIT_BYTES`.
     fn take(outbox: &mut Outbox) -> Vec<(u8, usize, usize)> {
         let Message { delivery, batches } = outbox.take(Pace::Part);
         let item = |(ticket, item): (Ticket, _)| match item {

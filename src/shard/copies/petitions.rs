@@ -1,4 +1,5 @@
-//! What the shard's copies ask of the controller. One command is under way at a time, and what comes up meanwhile goes with the next.
+//! Sends the partition changes that this shard's replicas request to the controller, like Kafka's AlterPartition. One command is in flight
+//! at a time. Requests that arise in the meantime go into the next command.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,7 +26,7 @@ impl Petitions {
         })
     }
 
-    /// In the place of what was wanted before. It may get lost: who still wants it says so again.
+    /// Replaces the partition's pending request. A request may get lost, so the caller must repeat it for as long as the change is needed.
     pub fn set(
         &self,
         partition: TopicPartition,

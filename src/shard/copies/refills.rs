@@ -1,5 +1,5 @@
-//! What the damaged copies of one follower shard would drop. The leader reads it in its own log first: that may be damaged too, and then
-//! the follower holds the last sound copy of some records.
+//! Checks the repair requests of one follower shard. Before a damaged follower deletes a range of offsets, the leader reads that range in
+//! its own log. The leader's log may be damaged too, and then the follower holds the last intact copy of some records.
 
 use std::cell::RefCell;
 
@@ -53,7 +53,7 @@ impl Refills {
         self.asked.borrow().contains_key(&id)
     }
 
-    /// Reads one more block. `None`: not now.
+    /// Verifies the next block of the requested range. Returns `None` if the caller has to retry later.
     pub async fn check(
         &self,
         context: &ShardContext,
@@ -73,7 +73,7 @@ impl Refills {
             self.cancel(id);
             return Some(Checked::Wholly(ticket, Cut::Refill(span.from)));
         }
-        // The logs may have parted, so that a batch of the follower's begins within one of the leader's.
+        // The logs may have diverged, so a batch of the follower may start in the middle of a batch of the leader.
         let from = if from == span.from {
             backlog::batch_of(context, partition, from).await?
         } else {

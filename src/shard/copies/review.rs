@@ -1,4 +1,5 @@
-//! A look at each replicated partition, when it calls for one and every `ROUND`: who waits in vain, and what the controller is to change.
+//! Checks each replicated partition on demand and every `ROUND`. The check fails pending acks that can no longer succeed, and decides which
+//! partition change to request from the controller.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -63,7 +64,7 @@ impl Review {
     /// Runs as long as the shard does.
     pub async fn run(self: Rc<Self>) {
         executor::spawn_local(self.petitions.clone().run()).detach();
-        // A shard without any replicated partition has nothing to wake for.
+        // Start the periodic check only on first demand, so that a shard without replicated partitions never wakes for it.
         self.context.reviews().wait().await;
         executor::spawn_local(self.clone().go_rounds()).detach();
         loop {
@@ -107,7 +108,8 @@ impl Review {
         let (wish, loss) = match self.table.get(id) {
             Some(partition) => {
                 self.retention.follow_start(&partition, state.log_start);
-                // Its own start is beyond the agreed one for as long as its first segments are missed.
+                // While the first segments are missing, the local log start offset is above the one in the metadata. Keep that damage on
+                // record.
                 let start = partition.replica.borrow().log().start();
                 if start <= state.log_start {
                     partition.health.forget_damage_below(start);
@@ -137,10 +139,10 @@ impl Review {
         self.petitions.set(id, state, nodes, withdrawal.or(wish));
     }
 
-    /// What the copy is to withdraw for, if somebody counts on it who should not.
+    /// The loss for which this replica must withdraw, if the controller or the leader still relies on the replica but should not.
     fn loss(&self, partition: &Rc<HostedPartition>, state: &Partition) -> Option<Loss> {
         if let Some(damage) = partition.health.damage() {
-            // Its refill may begin with an empty log.
+            // Report a total loss, because the repair may start by emptying the log.
             return damage
                 .is_counted_on(state, self.context.me())
                 .then_some(Loss::Everything);
@@ -178,7 +180,8 @@ impl Review {
             self.syncer.advance(partition);
         }
         self.end_vain_waits(partition);
-        // After an unclean election a sound log may begin later than was agreed; else every copy would pass for damaged at its next start.
+        // After an unclean election, an intact log may start above the log start offset in the metadata. Raise that offset, or every
+        // replica would appear damaged at its next startup.
         let own_start = partition
             .health
             .damage()

@@ -1,5 +1,7 @@
-//! Reads the replicated logs that a start has found, open or not, once and slowly. A recovery believes what lies below its recovery point, and nobody
-//! reads a follower's log: damage there would be found only when the copy is needed.
+//! Scans the replicated logs found at startup for damage, once and at a limited rate. This includes logs that are not open yet.
+//!
+//! Recovery trusts the data below the recovery point, and clients never read a follower's log. Without this scan, damage in a follower's
+//! log would be found only when the replica is needed.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -14,7 +16,7 @@ use crate::shard::copies::backlog;
 use crate::shard::hosted::table::PartitionTable;
 use crate::storage::log::LogId;
 
-/// The pause when no log can be read: each is not open, or damaged where it is to go on.
+/// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.
 const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
 
 pub struct Scrubber {
@@ -25,7 +27,8 @@ pub struct Scrubber {
 
 struct Unread {
     id: TopicPartition,
-    /// In another one, after a truncation, no batch may begin where `rest` does. `None` until it is open.
+    /// The log that `rest` refers to, or `None` until the log is open. A truncation replaces the log, and `rest` might not start at a batch
+    /// boundary of the new log.
     log: Option<LogId>,
     rest: Range<Offset>,
 }
@@ -53,7 +56,7 @@ impl Scrubber {
         }
     }
 
-    /// A block of each in turn, so that small logs do not wait for large ones.
+    /// Reads one block of each log in round-robin order, so that small logs do not wait for large logs.
     pub async fn run(mut self) {
         let bytes_per_second = self.context.config().replication.scrub_bytes_per_second as f64
             / f64::from(self.context.router().shard_count());
@@ -83,7 +86,7 @@ impl Scrubber {
         }
     }
 
-    /// Takes a block off `rest`, and says how many bytes. `None`: not now.
+    /// Reads one block, advances `rest` and returns the number of bytes read. Returns `None` if the log cannot be read now.
     async fn read(&self, Unread { id, log, rest }: &mut Unread) -> Option<usize> {
         let partition = self.table.get(*id)?;
         *rest = rest.start.max(backlog::first_offset(&partition))

@@ -1,4 +1,4 @@
-//! The follower's end of a connection: the partitions that this shard copies from one shard of a leader.
+//! The follower's end of a replication connection. It replicates the partitions that this shard follows from one leader shard.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -28,11 +28,11 @@ use crate::shard::placement;
 use crate::shard::write::intake::Intake;
 use crate::storage::copied_run::CopiedRun;
 
-/// After a connection has ended; twice as long after each attempt that fails.
+/// The pause before reconnecting. It doubles after each failed attempt.
 const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(10);
 const RECONNECT_PAUSE_MAX: Duration = Duration::from_millis(250);
 
-/// One shard in one life of a broker.
+/// Identifies one shard of a leader broker in one broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LeadingShard {
     node: NodeId,
@@ -46,10 +46,11 @@ pub struct Source {
     intake: Rc<Intake>,
     cutter: Rc<Cutter>,
     leader: LeadingShard,
-    /// Without a subscription: it is not ready for one, or there is no connection.
+    /// The partitions that follow this leader shard. The value is `None` while the partition is not ready to subscribe or there is no
+    /// connection.
     members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
     due: Rc<Attention>,
-    /// The shard's.
+    /// The subscription counter, which all sources of this shard share.
     ticket_count: Rc<Cell<u64>>,
     window_bytes: Cell<usize>,
     owes_pulse: Cell<bool>,
@@ -59,7 +60,7 @@ pub struct Source {
 struct Subscription {
     ticket: Ticket,
     partition: Rc<HostedPartition>,
-    /// The partition's, when it subscribed.
+    /// The partition's `setback_count` at the time of the subscription.
     setback_count: u64,
     damaged_at: Option<Offset>,
     received: LogEnd,
@@ -67,7 +68,7 @@ struct Subscription {
 }
 
 impl LeadingShard {
-    /// `None` unless the copy follows.
+    /// Returns `None` unless this replica is a follower.
     pub fn of(partition: &HostedPartition, context: &ShardContext) -> Option<Self> {
         let image = context.newest_image();
         let broker = image.nodes().broker(partition.follower()?.leader())?;
@@ -103,7 +104,7 @@ impl Source {
         })
     }
 
-    /// It leaves by itself when it follows this leader no more.
+    /// Adds a partition. The partition is removed automatically when it no longer follows this leader.
     pub fn add(&self, partition: &HostedPartition) {
         self.members
             .borrow_mut()
@@ -116,7 +117,7 @@ impl Source {
         self.window_bytes.set(bytes.min(WINDOW_BYTES_MAX));
     }
 
-    /// Connects again and again; completes when no partition is left.
+    /// Connects to the leader, and reconnects whenever the connection ends. Completes when no partition is left.
     pub async fn run(self: &Rc<Self>) {
         let mut pause = RECONNECT_PAUSE_MIN;
         while !self.members.borrow().is_empty() {
@@ -135,7 +136,7 @@ impl Source {
                             || self.pulse(),
                         )
                         .await;
-                    // The follower itself closes a connection that carries no partition.
+                    // Record a disconnect only if partitions remain. The follower itself closes a connection that carries no partition.
                     if self
                         .members
                         .borrow()
@@ -180,7 +181,7 @@ impl Source {
             .filter(|it| LeadingShard::of(it, &self.context) == Some(self.leader))
     }
 
-    /// Not all that ends a subscription calls for a look at it.
+    /// Some events end a subscription without waking the send task, so this rechecks the subscriptions on each heartbeat.
     fn pulse(&self) {
         self.members
             .borrow()
@@ -240,7 +241,7 @@ impl Source {
         };
         let high_watermark = partition.replica.borrow().high_watermark();
         let it = subscription.insert(self.subscribe(partition)?);
-        // The end of the role must cancel this subscription in the next report: a leader's probe relies on that.
+        // When the follower role ends, the next report must cancel this subscription. The leader check relies on that.
         it.partition.streams.add(&self.due);
         let asked = match it.damaged_at {
             None => FromFollower::Subscribe(Position {
@@ -252,7 +253,8 @@ impl Source {
         Some((it.ticket, asked))
     }
 
-    /// Only when all that it was sent before is durable: so no stalling disk is sent one window after the other.
+    /// Subscribes only when all batches received so far are durable. Otherwise a follower with a stalled disk would be sent a new window of
+    /// batches with each subscription.
     fn subscribe(&self, partition: Rc<HostedPartition>) -> Option<Subscription> {
         let replica = partition.replica.borrow();
         let (role, end, health) = (replica.follower()?, replica.log_end(), &partition.health);
@@ -330,7 +332,7 @@ impl Source {
             if wants_receipt(&delivery) {
                 self.owed_receipt_count.update(|it| it.saturating_add(1));
                 self.due.wake();
-                // The next part is likely to be there already, and live batches are to be written first.
+                // Yield so that live batches are written first. The next backlog part has probably arrived already.
                 executor::yield_now().await;
             }
             executor::yield_if_needed().await;
@@ -349,12 +351,12 @@ impl Source {
             let check = RunCheck::new(it.received.offset, it.received.epoch..=ticket.leader_epoch);
             (check, it.partition.replica.borrow().log().end().position)
         });
-        // Of a subscription that is over no batch passes, and so none is kept.
+        // If the subscription has ended, use a check that rejects every batch, so that the batches are discarded.
         let no_epoch = LeaderEpoch::UNKNOWN..=LeaderEpoch::UNKNOWN;
         let (check, end) =
             expected.unwrap_or_else(|| (RunCheck::new(Offset::ZERO, no_epoch), FilePosition::ZERO));
         if let Some(run) = arrivals.batches(check, end).await? {
-            // The role may have ended while the bytes came.
+            // The follower role may have ended while the bytes were arriving.
             self.with(ticket, |it| self.append(it, run));
         }
         Ok(())
@@ -380,7 +382,7 @@ impl Source {
         }
     }
 
-    /// Does nothing for a subscription that is over.
+    /// Calls `work` on the ticket's subscription. Does nothing if that subscription has ended.
     fn with<T>(&self, ticket: Ticket, work: impl FnOnce(&mut Subscription) -> T) -> Option<T> {
         self.members
             .borrow_mut()
@@ -495,7 +497,7 @@ mod tests {
             parts.context.log_dir().set_room(Room::Reserve);
             assert!(subscribes());
 
-            // A disk that refuses although the guard does not is tried less and less often.
+            // If writes fail although the disk guard reports free space, the follower retries with increasing backoff.
             let mut attempt_count = 0;
             for _ in 0..60 {
                 if subscribes() {

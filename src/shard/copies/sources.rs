@@ -1,4 +1,4 @@
-//! The leading shards that this shard follows: one connection to each, for as long as they share a partition.
+//! Keeps one connection to each leader shard, for as long as this shard follows at least one of its partitions.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -42,7 +42,7 @@ impl Sources {
         })
     }
 
-    /// Runs as long as the shard does: brings each partition with a new role to the connections that carry it.
+    /// Passes each partition whose role has changed to the connections that replicate it. Runs as long as the shard does.
     pub async fn run(self: Rc<Self>) {
         loop {
             let id = self.context.new_roles().next().await;

@@ -1,4 +1,5 @@
-//! Partitions that nobody leads: their copies tell the controller how far they reach, and the operator what is waited for.
+//! Handles partitions without a leader. Each replica reports its log end to the controller, and logs which replicas the election is waiting
+//! for.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -10,12 +11,13 @@ use crate::metadata::{MetadataImage, Nodes, Partition, Wish};
 use crate::model::{NodeId, TopicPartition};
 use crate::shard::hosted::partition::HostedPartition;
 
-/// How long an unclean election waits for copies that tell nothing, as on a disk that has failed. Then the operator is told, too.
+/// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
+/// same time, the broker logs a warning for the operator.
 const OTHERS_AWAITED: Duration = Duration::from_secs(2);
 
 pub struct Vacancies {
     me: NodeId,
-    /// `None` once that time is over.
+    /// When each partition was first seen without a leader. The value becomes `None` after `OTHERS_AWAITED`.
     since: RefCell<FxHashMap<TopicPartition, Option<Monotonic>>>,
 }
 
@@ -36,11 +38,11 @@ impl Vacancies {
     ) -> Option<Wish> {
         let has_waited = self.has_waited(partition, state, now);
         let (replica, damage) = (partition.replica.borrow(), partition.health.damage());
-        // Writes may be under way; on a disk that has failed they never end, and what it holds is known after a restart.
+        // Writes may still be in flight. On a failed disk they never complete, and the log end is known only after a restart.
         if partition.check_usable().is_err() || replica.durable_end() < replica.log().end().offset {
             return None;
         }
-        // Also of a damaged log: were a shorter one to lead, what lies after the damage would be cut off.
+        // A damaged log reports its full length too. If a shorter log became leader, the records after the damage would be truncated.
         let end = replica.log_end();
         if state.told_end(self.me) != Some(end) {
             return Some(Wish::Stand(end));

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 const FOLLOWER: NodeId = NodeId(2);
 
-/// The follower has registered in epoch 1.
+/// Creates a replicated partition whose follower has registered with broker epoch 1.
 async fn replicated(shard: &TestShard) -> Rc<HostedPartition> {
     let partition = shard.create("t", &[]).await;
     register(shard, BrokerEpoch(1)).await;
@@ -34,7 +34,7 @@ async fn register(shard: &TestShard, epoch: BrokerEpoch) {
         .await;
 }
 
-/// On a connection of its own, with a log that is confirmed up to its `end`.
+/// Subscribes on a new connection, as a follower whose log end and high watermark are both `end`.
 fn subscribe(
     shard: &TestShard,
     partition: &HostedPartition,
@@ -102,7 +102,7 @@ fn a_log_that_the_follower_has_cut_since_does_not_pass_for_what_its_leader_has_l
     });
 }
 
-/// A test shard has no controller, and so no lease. Its follower has subscribed with an empty log.
+/// Creates a partition whose follower has subscribed with an empty log. A test shard has no controller, and therefore no lease.
 async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<Feed>) {
     let partition = replicated(shard).await;
     let id = SubscriptionId {
@@ -113,7 +113,7 @@ async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<Feed>) {
     (partition, feed)
 }
 
-/// The follower reports on its only subscription.
+/// Delivers a report from the follower for its only subscription.
 fn report(feed: &Feed, receipt_count: u32, item: Option<FromFollower>) {
     let ticket = feed.subscriptions.borrow().values().next().unwrap().ticket;
     let report = Report {

@@ -1,7 +1,10 @@
-//! The process around a node: what it may use of the machine, its lock, its HTTP door, its start and its end.
+//! Runs a node as a process: determines its resource limits, locks the data directory, starts the admin HTTP listener, and starts and stops
+//! the node.
 //!
-//! Owns: the order in which things start and stop. Must never know: what any of them does inside. Runs on: the thread that starts it.
-//! After a crash: the next start finds the data directory as `storage` and `controller` left it.
+//! Owns: the order in which components start and stop.
+//! Must never know: the internals of any component.
+//! Runs on: the thread that starts the broker.
+//! After a crash: the next startup finds the data directory as `storage` and `controller` left it.
 
 mod controller_executor;
 pub mod core_plan;

@@ -1,7 +1,7 @@
-//! Corelog: a message broker that speaks the Kafka protocol, one shard per CPU core.
+//! Corelog: a message broker that speaks the Kafka protocol, with one shard per CPU core.
 //!
-//! The folders are layers; each imports only layers below it (`tests/architecture.rs` holds the table).
-//! `ARCHITECTURE.md` is the map.
+//! The folders are layers, and each layer imports only the layers below it. `tests/architecture.rs` lists the allowed imports.
+//! `ARCHITECTURE.md` gives an overview of the code.
 
 pub mod admin;
 pub mod api;

@@ -1,5 +1,5 @@
-//! The controller's executor: it carries out what the controller wants, and tells it of peers, saves, commands and time. It never waits for a
-//! shard; only replies do.
+//! Runs the controller on its executor. The executor performs the actions that the controller requests, and feeds it peer events, completed
+//! saves, commands and the time. The controller never waits for a shard. Only its replies do.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::{Rc, Weak};

@@ -1,4 +1,4 @@
-//! Which cores run the shards and the controller.
+//! Assigns CPU cores to the shards and the controller.
 
 use super::StartError;
 use crate::config::{BrokerConfig, Cores};

@@ -1,12 +1,12 @@
-//! Who may have how many of the process's file descriptors. They are one budget, divided here and nowhere else:
+//! Divides the process's file descriptors among their users. All descriptors form one budget, and only this file divides it:
 //!
 //! ```text
-//! limit in force (RLIMIT_NOFILE, the soft one raised to the hard one)
-//! | open at the start | reserve: metadata, rings, listeners, indexes, recovery | admin | connections | segment files, for each shard |
+//! effective limit (RLIMIT_NOFILE, with the soft limit raised to the hard limit)
+//! | open at startup | reserve: metadata, rings, listeners, indexes, recovery | admin | connections | segment files, for each shard |
 //! ```
 //!
-//! Connections and segment files keep to their parts by counting, so that neither takes from the other; the reserve is sized for the most
-//! that everything else has open at a time.
+//! Connections and segment files are counted against their own shares, so neither can take descriptors from the other. The reserve is sized
+//! for the most descriptors that all other users have open at one time.
 
 use crate::config::BrokerConfig;
 use crate::io::descriptors::{self, OpenDescriptors};

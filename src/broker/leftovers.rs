@@ -1,4 +1,5 @@
-//! What lies in the log directory beside the partitions of the image: left of deleted topics by a process that died, mostly.
+//! Cleans up directories in the log directory that belong to none of this broker's partitions in the metadata image. Most are remains of
+//! deleted topics, left by a process that crashed.
 
 use std::path::{Path, PathBuf};
 

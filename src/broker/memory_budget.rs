@@ -1,13 +1,13 @@
-//! Who may take how much of the memory that the process may use. It is one budget, divided here and nowhere else:
+//! Divides the memory that the process may use among its components. All memory forms one budget, and only this file divides it:
 //!
 //! ```text
-//! limit in force (the machine's memory, or less by a control group)
+//! effective limit (the machine's memory, or a lower cgroup limit)
 //! | margin: page cache, sockets, heap | process, executors | tail cache | requests | replies | ... | unused |
 //! ```
 //!
-//! Every part that grows with the load has what it takes where memory is plenty, and the least with which a broker works. Where not all get
-//! what they would take, what is left above the least is divided in proportion; so on a large machine nothing changes, and in a small
-//! container everything is smaller.
+//! Every component that grows with the load has a preferred size and a minimum size with which a broker still works. If the preferred sizes
+//! do not all fit, the memory above the minimums is divided proportionally. On a large machine every component therefore gets its preferred
+//! size, and in a small container all components shrink.
 
 use std::path::PathBuf;
 

@@ -1,4 +1,4 @@
-//! Carries the controller's updates to the shards, through one lane each, and their reports back.
+//! Delivers the controller's metadata updates to the shards, through one queue per shard, and passes the shards' reports back.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,4 +1,5 @@
-//! A broker without its process: what is made from a directory, settings and limits, and can be made again in the same process.
+//! Builds and runs a node from a data directory, a configuration and resource limits. A node is separate from its process, so one process
+//! can create a node repeatedly.
 
 use std::net::SocketAddr;
 use std::path::PathBuf;

@@ -1,8 +1,8 @@
-//! A node's life, as the main task of the controller's executor leads it.
+//! Drives a node's lifecycle from startup to shutdown. This is the main task of the controller's executor.
 //!
 //! ```text
-//! join the cluster -> register, fenced -> (its process recovers the logs) -> withdraw doubtful copies -> be unfenced -> serve
-//!   -> hand over -> be fenced -> stop the shards -> mark the stop clean
+//! join the cluster -> register as fenced -> (the process recovers the logs) -> withdraw replicas that may have lost records
+//!   -> get unfenced -> serve -> transfer leadership -> get fenced -> stop the shards -> mark the shutdown as clean
 //! ```
 
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! Opening every partition at start: in parallel, with progress.
+//! Opens all partitions in parallel at startup, and reports the progress.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

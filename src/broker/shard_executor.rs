@@ -1,4 +1,4 @@
-//! A shard's thread: its executor, its listeners, and what it does with what reaches it from outside.
+//! Runs a shard's thread: sets up its executor and listeners, and handles the messages that reach the shard from outside.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;

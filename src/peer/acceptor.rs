@@ -1,4 +1,4 @@
-//! The peer listener, and the connections that others have made to it.
+//! Runs the peer listener and serves the connections that other nodes open to it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

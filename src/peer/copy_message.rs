@@ -1,11 +1,12 @@
-//! What two shards say to each other. The follower connects; each message is one `Message` frame.
+//! Defines the replication messages between a follower shard and a leader shard. The follower connects. Each message is one `Message`
+//! frame.
 //!
 //! ```text
 //! follower -> leader   | frame header | Report (rkyv)   |
 //! leader -> follower   | frame header | Delivery (rkyv) | the batches of its first item | of its second | ...
 //! ```
 //!
-//! Batches lie outside the frame's checksum: each has its own. The archived layout is the protocol.
+//! The frame's checksum does not cover the batches, because each batch has its own CRC. The rkyv layout of these types is the wire format.
 
 use crate::metadata::LogEnd;
 use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};

@@ -1,4 +1,4 @@
-//! An open connection between two shards: messages, and batches that are not copied on their way.
+//! Sends and receives messages and batches on an open connection between two shards. The batches are not copied in memory.
 
 use std::cell::Cell;
 use std::convert::Infallible;

@@ -1,12 +1,12 @@
-//! What travels between nodes, little-endian. The header is the same in all versions.
+//! Defines the frames that nodes exchange. Integers are little-endian. The header is the same in all protocol versions.
 //!
 //! ```text
 //!  0             4         6      8        12
 //! | body length | version | kind | CRC-32 | body ...
 //! ```
 //!
-//! The CRC (IEEE) covers everything but itself. Who connects sends a `Hello` and is sent a `Verdict`; then it sends messages, each as any
-//! number of `Piece` and one `Message`, and is sent a `Receipt` now and then.
+//! The CRC (IEEE) covers the whole frame except the CRC field. The connecting node sends a `Hello` and receives a `Verdict`. It then sends
+//! messages, each as zero or more `Piece` frames followed by one `Message` frame. The accepting node periodically sends a `Receipt`.
 
 use super::refusal::Refusal;
 use crate::io::checksum_frame::checksum;

@@ -1,4 +1,4 @@
-//! The first frame of a connection: who speaks, and to whom.
+//! Defines the hello, the first frame of a connection. It identifies the sender and the intended recipient.
 
 use std::net::IpAddr;
 

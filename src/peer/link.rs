@@ -1,4 +1,4 @@
-//! The way to one other node: what waits to be sent, and a connection that is made again whenever it ends.
+//! Sends messages to one other node. A link queues the outgoing messages and reconnects whenever its connection ends.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! This node's end of all its connections: who it is, and whom it tells what happens on them.
+//! Holds the state that all peer connections of this node share: the node's identity, and the recipient of connection events.
 
 use std::cell::{Ref, RefCell};
 use std::net::IpAddr;

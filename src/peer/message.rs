@@ -1,4 +1,5 @@
-//! What the controllers of two nodes say to each other. The archived layout is the protocol: a change needs a new `PROTOCOL_VERSION`.
+//! Defines the messages between the controllers of two nodes. The rkyv layout of these types is the wire format, so any change needs a new
+//! `PROTOCOL_VERSION`.
 
 use super::refusal::Refusal;
 use crate::config::HostPort;

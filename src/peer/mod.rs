@@ -1,10 +1,10 @@
-//! What nodes say to each other, and the connections that carry it.
+//! Implements the protocol between nodes and the connections that carry it.
 //!
-//! Owns: the peer listener, frames, the hello, the messages, and the count of what was refused. A node sends on connections that it has made
-//! (`link`) and receives on those that it has accepted (`acceptor`); any message may be lost, and none arrives changed.
-//! Must never know: what a message leads to, who leads, Kafka's protocol.
-//! Runs on: the controller's executor, so that no load on the shards holds a hello up; a connection for a shard is passed on to it.
-//! After a crash: nothing here survives.
+//! Owns: the peer listener, frames, the hello, the messages, and the count of rejections. A node sends on connections that it has opened
+//! (`link`) and receives on connections that it has accepted (`acceptor`). Any message may be lost, but no message arrives corrupted.
+//! Must never know: the effect of a message, which node is the leader, or the Kafka protocol.
+//! Runs on: the controller's executor, so that load on the shards cannot delay a hello. A connection for a shard is passed to that shard.
+//! After a crash: no state here survives.
 
 mod acceptor;
 pub mod copy_message;

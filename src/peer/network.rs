@@ -1,4 +1,4 @@
-//! All connections of a node to the others.
+//! Manages all connections between this node and the other nodes.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! Why a node does not listen to another one.
+//! Defines the reasons for which a node rejects a peer's connection or message.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;

@@ -1,4 +1,4 @@
-//! How a connection between two shards comes about.
+//! Establishes a replication connection between two shards.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! Frames on a connection. No wait here is without an end.
+//! Reads and writes frames on a connection. Every wait has a timeout.
 
 use std::io::IoSlice;
 use std::time::Duration;

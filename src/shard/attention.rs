@@ -1,4 +1,4 @@
-//! The partitions that one task is to look at, each once, in the order in which they called for it.
+//! A work queue of partitions for one task. It holds each partition at most once, in the order in which the partitions were added.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

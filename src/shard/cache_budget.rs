@@ -1,4 +1,4 @@
-//! The memory that the tails of all logs may hold, over all shards: a busy shard may use what the others leave.
+//! The memory budget of the tail cache, shared by all shards. A busy shard may use the part that the other shards leave unused.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

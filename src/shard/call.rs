@@ -1,4 +1,4 @@
-//! A call from one core to another: the answer is put into a shared cell, and a wake-up goes back over the mesh.
+//! Request and reply between two cores. The callee puts the reply into a shared cell and sends a wake-up back over the mesh.
 //!
 //! ```text
 //! caller's core                                    owner's core

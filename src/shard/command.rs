@@ -1,4 +1,5 @@
-//! What one core asks of the core that owns a partition. It carries ids and record bytes, no versions and no Kafka errors.
+//! The commands that a core sends to the shard that owns a partition, and their replies. They carry ids and record bytes, but no API
+//! versions and no Kafka error codes.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;

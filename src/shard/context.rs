@@ -1,4 +1,5 @@
-//! What every part of a shard works with: clocks, figures, settings, the image, open files, memory, the way to other cores.
+//! The context that all parts of a shard share: clocks, metrics, config, the metadata image, open files, memory and the router to other
+//! cores.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

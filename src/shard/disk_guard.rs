@@ -1,14 +1,14 @@
-//! What may still be appended to a log directory whose file system fills up.
+//! The disk guard: decides which appends a log directory still accepts as its file system fills up.
 //!
 //! ```text
 //!   used   0 ......... high watermark ......... reserve watermark ......... 1
-//!   room   | Free      | Reserve: the broker's  | Full: nothing is appended
-//!          |           | own topics only        |
+//!   room   | Free      | Reserve: internal      | Full: nothing is appended
+//!          |           | topics only            |
 //!   back   <---- below the mark by HYSTERESIS --|
 //! ```
 //!
-//! Reads, deletions, retention and changes of metadata go on everywhere: they are how space comes back. The metadata log has a
-//! reserve of its own, see `METADATA_RESERVE_BYTES`.
+//! Reads, deletions, retention and metadata changes continue at every level, so that space can be freed. The metadata log has its own
+//! reserve, see `METADATA_RESERVE_BYTES`.
 
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64};

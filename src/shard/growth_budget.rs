@@ -1,4 +1,4 @@
-//! Memory for what recompression adds to batches until they are written. The budget for requests covers only the size that was received.
+//! Limits the memory that recompression adds to batches until they are written. The request budget covers only the size that was received.
 
 use std::cell::Cell;
 use std::rc::Rc;

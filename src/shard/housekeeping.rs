@@ -1,4 +1,4 @@
-//! The tick of a shard: lets each part do what is due, and publishes the figures.
+//! The periodic tick of a shard: runs the work that is due in each part, and publishes the metrics.
 
 use std::rc::Rc;
 use std::time::Duration;

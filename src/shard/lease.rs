@@ -1,4 +1,5 @@
-//! The broker's lease as far as it holds for one shard. Without it another broker may lead what this shard believes that it leads.
+//! One shard's view of the broker's lease. Without the lease, another broker may already lead a partition that this shard believes it
+//! leads.
 
 use std::cell::Cell;
 

@@ -1,4 +1,5 @@
-//! The health of a log directory, shared by all shards: one I/O error takes it offline for good; how much room is left goes up and down.
+//! The health of a log directory, shared by all shards. One I/O error takes the directory offline until the broker restarts. Its disk guard
+//! level, in contrast, can both worsen and recover.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};

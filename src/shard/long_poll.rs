@@ -1,12 +1,11 @@
-//! A fetch that waits, shared by its connection's core and those that own its partitions.
+//! A delayed fetch (long poll), shared between the core of its connection and the cores that own its partitions.
 //!
 //! ```text
 //! connection's core                      owners' cores
-//! LongPoll::new(missing) --AwaitData-->  each counts what it has, and then every byte that is confirmed
-//! Call completes        <----Wake------  whoever makes the sum complete, and nobody else
+//! LongPoll::new(missing) --AwaitData-->  each counts the bytes it has, and then every newly committed byte
+//! Call completes        <----Wake------  sent only by the owner whose bytes complete the sum
 //! ```
-//! The count is one number that all owners lower, so that the poll is answered once and exactly when the bytes of all its partitions
-//! together are enough.
+//! All owners decrement one shared counter. So the fetch is woken once, exactly when its partitions together have enough bytes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};

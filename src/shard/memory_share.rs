@@ -1,4 +1,4 @@
-//! The memory that one shard may take for what grows with its load. Where it comes from is decided once for the whole process.
+//! One shard's memory limits for everything that grows with its load. The memory is divided up once for the whole process.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {

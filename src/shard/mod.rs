@@ -1,11 +1,13 @@
-//! One shard: everything that one core does with the partitions that it owns.
+//! A shard: all the work that one core does for the partitions that it owns.
 //!
-//! Owns: its partitions, their open files, chunks and reads, the coordinators of groups, and the tasks that write, sync and keep them. Must never know: API
-//! versions, Kafka error codes, sockets. Runs on: its own core, in one executor; nothing here is shared with another core but
-//! messages. After a crash: its partitions' directories; what it held in memory was not confirmed.
+//! Owns: its partitions with their open files, chunks and reads, the group coordinators, and the tasks that write, sync and clean up logs.
+//! Must never know: API versions, Kafka error codes, sockets.
+//! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, the cache budget,
+//! the counters of long polls and the high watermark file.
+//! After a crash: the partition directories remain. Records that were only in memory had not been acknowledged.
 //!
-//! `runtime` executes commands with the `parts`. These stand in folders, of which each uses only those before it: `hosted`, `write`, `read`,
-//! `upkeep`, `groups`, `lifecycle`, `copies`.
+//! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
+//! `write`, `read`, `upkeep`, `groups`, `lifecycle`, `copies`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 

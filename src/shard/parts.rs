@@ -1,4 +1,4 @@
-//! The parts of a shard, wired together. Each knows only parts that are made before it.
+//! Creates the parts of a shard and wires them together. Each part depends only on parts that are created before it.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! Which shard owns a partition: a pure function of ids and the number of shards, so nothing about it is stored.
+//! Maps a partition to the shard that owns it. The mapping is a pure function of the ids and the shard count, so it is never stored.
 
 use crate::model::{ShardId, TopicPartition};
 

@@ -1,4 +1,4 @@
-//! The answers of one command's items. The command is answered once each of them is.
+//! Collects the replies to the items of one command. The command is answered when every item has its reply.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

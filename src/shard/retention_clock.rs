@@ -1,20 +1,21 @@
-//! The time by which ages are judged: the wall clock, without what it has jumped ahead. And the time that is written down to be judged
-//! by later: the wall clock, without what it was set back.
+//! Protects retention and expiry from jumps of the wall clock. It provides two times. The *judging* time is used to compute ages, and
+//! ignores forward jumps. The *stamping* time is used for timestamps whose age is computed later, and ignores backward jumps.
 //!
-//! A clock that is set far ahead would make everything due at once, and what is deleted does not come back when it is set right. So a step
-//! that the monotonic clock did not take is held back: it counts only once it has lasted for `log.retention.clock.jump.hold.ms`, or the
-//! broker is started anew. A step back takes back what was held; beyond that ages are judged by the clock as it is now, by which
-//! everything is younger and nothing more is due. A broker's start has nothing to compare with and believes the clock.
+//! A clock that is set far ahead would expire everything at once, and correcting the clock does not bring deleted data back. So the judging
+//! time ignores a forward jump that the monotonic clock did not make, until the jump has lasted for `log.retention.clock.jump.hold.ms` or
+//! the broker restarts. A backward jump first cancels the ignored forward jump. Beyond that, the judging time follows the wall clock back,
+//! which makes all data younger and expires nothing more. At startup the broker has no earlier reading to compare with, and trusts the wall
+//! clock.
 //!
-//! The other way round, what is stamped while a clock is set back would be old at once when the clock is set right. So a step back counts
-//! for stamps only once it has lasted as long. Of the two times, ages are judged by the earlier and stamps are made by the later one.
+//! Conversely, a timestamp taken while the clock is set back would look old as soon as the clock is corrected. So the stamping time ignores
+//! a backward jump for the same period. The judging time is never later than the stamping time.
 //!
 //! ```text
-//!   wall       12:00   12:01   +3 days   +3 days 00:01   ...   held for a day      or   12:03 (set right)
-//!   judged by  12:00   12:01   12:01     12:02           ...   the wall clock again     12:03
+//!   wall       12:00   12:01   +3 days   +3 days 00:01   ...   after a day         or   12:03 (corrected)
+//!   judging    12:00   12:01   12:01     12:02           ...   the wall clock again     12:03
 //!
-//!   wall       12:00   12:01   -3 days   -3 days 00:01   ...   for a day           or   12:03 (set right)
-//!   stamped    12:00   12:01   12:01     12:02           ...   the wall clock again     12:03
+//!   wall       12:00   12:01   -3 days   -3 days 00:01   ...   after a day         or   12:03 (corrected)
+//!   stamping   12:00   12:01   12:01     12:02           ...   the wall clock again     12:03
 //! ```
 
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Takes commands to the core that owns a partition and answers back; it knows only ids.
+//! Routes commands to the core that owns a partition, and routes the replies back. The router knows partitions only by id.
 
 use crate::io::mesh::Outbox;
 use crate::model::{ShardId, TopicPartition};

@@ -1,4 +1,4 @@
-//! The shard itself: starts its parts, and hands each command to the part that executes it.
+//! The `Shard` type: starts the shard's parts, and dispatches each command to the part that executes it.
 
 use std::cell::Cell;
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! The contents of the broker's high watermark file, in memory. Every shard updates the entries of its partitions, and one writes the file.
+//! The contents of the broker's high watermark file, in memory. Each shard updates its partitions' entries, and one shard writes the file.
 //!
 //! One file for all shards costs the same two syncs for any number of partitions, and does not depend on the number of cores.
 

@@ -1,4 +1,5 @@
-//! A bound on how many of a kind a shard has under way: checks that hold the window of a codec, writes that make way for others.
+//! A FIFO semaphore that limits how many operations of one kind a shard has in flight. It limits the validations and timestamp lookups that
+//! hold a decompression window, and the catch-up writes that yield to other writes.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! The parts of one shard in a simulated world, for their unit tests. Writes are flushed and the metadata is followed; nothing else
+//! A test fixture that runs the parts of one shard in a simulated world. It flushes writes and applies metadata updates. Nothing else
 //! happens unless the test asks for it.
 
 use std::cell::RefCell;

@@ -1,4 +1,4 @@
-//! The records that a coordinator wrote in one turn, put together into batches.
+//! Packs the records that a coordinator wrote in one event-loop iteration into batches.
 
 use bytes::Bytes;
 

@@ -1,4 +1,4 @@
-//! The coordinators of a shard: one for each partition of the offsets topic that it leads.
+//! The group coordinators of a shard: one for each partition of the offsets topic that the shard leads.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,8 +1,8 @@
-//! The coordinator of one partition of the offsets topic, for one epoch of its leader. What comes of each call to the coordinator is passed on
-//! from here: answers to those who wait, records to the log, deadlines to the timer.
+//! Runs the coordinator of one partition of the offsets topic, for one leader epoch. It carries out the effects of each call to the
+//! coordinator: it sends responses to pending requests, appends records to the log, and sets the timer to the next deadline.
 //!
-//! A batch that was appended is applied when the high watermark passes it, whatever its clients were told. The next coordinator loads
-//! the same batches, so a failover changes nothing that clients have read.
+//! An appended batch is applied when the high watermark passes it, even if its clients got an error. The next coordinator loads the same
+//! batches, so a failover changes nothing that clients have read.
 
 use std::cell::{Cell, RefCell, RefMut};
 use std::collections::VecDeque;

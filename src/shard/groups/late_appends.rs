@@ -1,4 +1,4 @@
-//! A coordinator's batches that are in the log although their clients got an error. The high watermark may still pass them.
+//! Tracks a coordinator's batches that are in the log although their clients got an error. The high watermark may still pass these batches.
 
 use std::collections::VecDeque;
 

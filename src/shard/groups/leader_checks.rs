@@ -1,5 +1,5 @@
-//! A coordinator without a lease executes requests in their order, but its answers leave only after a leader check: a successor may have
-//! later commits and another generation.
+//! Delays the responses of a coordinator that has no lease. The coordinator executes requests in order, but responds only after a leader
+//! check, because a successor may have later offset commits and another generation.
 
 use std::rc::Rc;
 

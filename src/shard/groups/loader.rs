@@ -1,4 +1,4 @@
-//! Reads a partition of the offsets topic into its coordinator, in pieces between which others run.
+//! Loads a partition of the offsets topic into its coordinator. The load runs in steps and yields to other tasks between them.
 
 use std::cell::RefCell;
 use std::time::Duration;

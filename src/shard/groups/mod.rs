@@ -1,7 +1,9 @@
-//! Hosts the coordinators of consumer groups, whose rules are in `crate::group`.
+//! Hosts the coordinators of consumer groups. The group logic itself is in `crate::group`.
 //!
-//! Owns: loading, feeding and dismissing a coordinator as the role of its partition changes. Must never know: who decides on a role.
-//! Runs on: the core that owns the group's partition of the offsets topic. After a crash: what was confirmed of that partition.
+//! Owns: loading a coordinator, passing requests to it and unloading it, as its partition gains and loses leadership.
+//! Must never know: how leaders are chosen.
+//! Runs on: the core that owns the group's partition of the offsets topic.
+//! After a crash: the committed records of that partition remain.
 
 mod batch;
 pub(super) mod host;

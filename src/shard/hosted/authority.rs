@@ -1,4 +1,4 @@
-//! What a leader may answer alone, and what needs its followers.
+//! Decides which requests a leader may answer alone, and which need its followers.
 //!
 //! ```text
 //!                                   with a lease         without a lease
@@ -9,9 +9,10 @@
 //! ```
 //!
 //! The high watermark waits for every replica that a clean election can choose, and a follower acknowledges only in its leader's epoch. So
-//! every successor has what the high watermark covers, whether or not this leader has a lease.
+//! every successor has all records below the high watermark, whether or not this leader has a lease.
 //!
-//! A *leader check* asks the same replicas whether they still follow. If all of them do, no successor had accepted a write when the check began.
+//! A *leader check* asks the same replicas whether they still follow this leader. If all of them do, no successor had accepted a write when
+//! the check began.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The tails of a shard's logs in memory, kept within the shard's share of the budget.
+//! A shard's tail cache: keeps the newest chunks of its logs in memory, within the shard's share of the cache budget.
 
 use std::cell::RefCell;
 use std::rc::Rc;

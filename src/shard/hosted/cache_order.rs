@@ -1,4 +1,4 @@
-//! The cached chunks of all logs of a shard, oldest first, so that the oldest goes when the budget is used up.
+//! The eviction order of a shard's tail cache. When the budget is used up, the oldest chunk among all logs of the shard is evicted first.
 
 use std::collections::VecDeque;
 use std::rc::{Rc, Weak};

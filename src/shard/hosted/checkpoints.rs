@@ -1,4 +1,4 @@
-//! The checkpoints of one partition: which is on disk, and which are under way.
+//! Tracks the checkpoints of one partition: which checkpoint is on disk, and which are in flight.
 
 use std::cell::Cell;
 

@@ -1,4 +1,5 @@
-//! A partition's directory, whose files one task at a time makes, renames, cuts and removes. Appending and reading take no turn.
+//! The lock on a partition's directory. Only the task that holds the lock (a `DirectoryTurn`) creates, renames, truncates or removes files.
+//! Appends and reads do not take the lock.
 
 use std::path::Path;
 use std::sync::Arc;

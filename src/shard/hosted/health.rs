@@ -1,4 +1,4 @@
-//! What keeps a copy of a replicated partition from following its leader.
+//! Tracks what keeps a replica from following its leader: a damaged log, a back-off after dropped batches, or a running truncation.
 
 use std::cell::Cell;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! The partitions of which something holds just now. Joining costs the same however many there are.
+//! A list of the partitions that currently meet some condition, such as having unwritten batches. Adding a partition takes constant time.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,7 +1,10 @@
-//! The partitions that a shard holds, as all its parts see them.
+//! The partitions that a shard hosts, as all parts of the shard see them.
 //!
-//! Owns: the table of partitions, the state of each that several parts share, the turns at its directory, the order of the cache, and the
-//! answers to those who wait. Must never know: the parts that work on a partition. Runs on: the shard's core. After a crash: nothing.
+//! Owns: the partition table, the per-partition state that several parts share, the directory locks, the cache's eviction order, and the
+//! replies to pending producers and long polls.
+//! Must never know: the parts that work on a partition.
+//! Runs on: the shard's core.
+//! After a crash: nothing remains, because all of this state is in memory.
 
 pub(super) mod authority;
 pub(super) mod cache;

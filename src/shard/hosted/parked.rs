@@ -1,4 +1,4 @@
-//! The batches of one partition that came and are not appended yet, in the order in which they came.
+//! The queue of one partition's batches that have arrived but are not appended yet, in arrival order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

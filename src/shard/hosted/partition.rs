@@ -1,4 +1,4 @@
-//! A partition as its shard holds it: its replica, and what the parts that work on it tell each other.
+//! A partition as its shard hosts it: the replica, and the state that the parts working on the partition share.
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Telling those who wait for a partition what has become of it: producers and long polls.
+//! Answers the producers and wakes the long polls that wait on a partition, when the partition makes progress or fails.
 
 use std::rc::Rc;
 

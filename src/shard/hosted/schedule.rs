@@ -1,4 +1,4 @@
-//! Partitions by the time at which something is due for them, so that nobody looks at those for which nothing is.
+//! Orders partitions by their next deadline, so that periodic work visits only the partitions that are due.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

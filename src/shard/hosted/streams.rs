@@ -1,4 +1,4 @@
-//! The connections that carry a partition: to its followers, or to its leader.
+//! The replication streams of a partition: the connections to its followers, or to its leader.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};

@@ -1,5 +1,7 @@
-//! The partitions of the image that belong to this shard. A *pending* one is not open: its directory could not be made or read, on a full
-//! disk mostly, or its log is being truncated, or it has lost its log and the cluster does not know yet.
+//! The table of the partitions that the metadata image assigns to this shard. A *pending* partition is not open, for one of these reasons:
+//! - Its directory could not be created or read, usually because the disk is full.
+//! - Its log is being truncated.
+//! - It has lost its log, and the cluster does not know that yet.
 
 use std::cell::RefCell;
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! What stands for a batch's producer while the batch waits.
+//! The token that represents a batch's producer until the batch is acknowledged or refused.
 
 use std::cell::Cell;
 use std::rc::Rc;

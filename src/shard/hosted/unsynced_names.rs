@@ -1,4 +1,4 @@
-//! Names made in a partition's directory that a power cut may still take.
+//! Tracks whether a partition's directory has new entries that are not synced yet, and that a power loss could therefore undo.
 
 use std::cell::Cell;
 

@@ -1,9 +1,9 @@
-//! Following the cluster's metadata: partitions come, go, change their roles and are reconfigured.
+//! Applies cluster metadata updates to a shard: creates and deletes partitions, changes their roles and reconfigures them.
 //!
-//! A change is stored before a shard hears of it, so a shard never refuses one: its image always becomes the new one, and a partition
-//! that cannot be opened is pending. After a crash a start brings directories and image together again.
+//! A change is stored before a shard receives it, so a shard never rejects a change. The shard always adopts the new image, and a partition
+//! that cannot be opened becomes pending. After a crash, startup reconciles the directories with the image.
 //!
-//! Roles, and the image that clients see, change when an update arrives. Only the work on directories and configs is queued.
+//! Roles, and the image that clients see, change as soon as an update arrives. Only the work on directories and configs is queued.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,15 +1,16 @@
-//! Which replicas this broker has ever created. A start needs this to tell a directory that was lost from one that was never made: a replica
-//! without a directory has lost its log only if it is listed here. An unlisted replica has acknowledged nothing and stays eligible.
+//! Records which replicas this broker has ever created. Startup uses the list to tell a lost directory from one that was never created: a
+//! replica without a directory has lost its log only if it is listed here. An unlisted replica has acknowledged nothing and stays eligible.
 //!
 //! ```text
-//! created-replicas        written by each start: all partitions of its image
+//! created-replicas        written at each startup: all partitions of the startup image
 //! created-replicas.<N>    written by shard N after it has synced new directories and before it serves them
 //!
 //! body of each, in a `ChecksumFrame`: | shard count | (topic id, partition count) ... |
 //! ```
 //!
-//! Listing too much is safe: the replica then counts as lost. So every replica counts as created if the first file is missing, as in the
-//! directory of an older release, or if any file is damaged. A node that runs alone keeps no list, because it has no other replicas to elect.
+//! Listing too many replicas is safe: a listed replica without a directory counts as lost. So every replica counts as created if the first
+//! file is missing, as in the directory of an older release, or if any file is damaged. A node that runs alone keeps no list, because it
+//! has no other replicas to elect.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

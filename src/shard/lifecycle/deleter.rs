@@ -1,11 +1,11 @@
-//! What a shard does when a topic is deleted.
+//! Deletes a shard's partitions of a deleted topic. The right column says what a restart does after a crash at that step.
 //!
 //! ```text
-//! TopicDeleted is stored                                a start renames the directories to -stray: no topic has their id
-//!   -> nobody is served any more, the files are closed
-//!     -> the directories are renamed to -delete         a start removes those
-//!       -> the log directory is synced: the names are free for good, and the client is told
-//!         -> the files are removed, bit by bit
+//! TopicDeleted is stored                                renames the directories to -stray: no topic has their id
+//!   -> requests are no longer served, the files are closed
+//!     -> the directories are renamed to -delete         removes those directories
+//!       -> the log directory is synced: the names are durably free, and the client gets its response
+//!         -> the files are removed gradually
 //! ```
 
 use std::path::PathBuf;

@@ -1,4 +1,4 @@
-//! Partitions come into the shard's table and leave it.
+//! Adds partitions to the shard's partition table, and closes them when they leave it.
 
 use std::cell::Cell;
 use std::rc::Rc;

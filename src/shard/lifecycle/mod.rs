@@ -1,7 +1,10 @@
-//! How a partition comes to a shard, changes its role, is truncated and goes: `applier` applies the metadata with the others.
+//! The lifecycle of a partition on a shard: opening, role changes, truncation and deletion. `applier` applies metadata updates, using the
+//! other modules.
 //!
-//! Owns: which partitions are open, and in which role. Must never know: the controller, or how far other shards are. Runs on: the shard's
-//! core; roles change at once, directories one update at a time. After a crash: a start brings directories and image together again.
+//! Owns: which partitions are open, and in which role.
+//! Must never know: the controller, or the progress of other shards.
+//! Runs on: the shard's core. Roles change at once, and directories change one update at a time.
+//! After a crash: startup reconciles the directories with the metadata image.
 
 pub(super) mod applier;
 pub mod created_replicas;

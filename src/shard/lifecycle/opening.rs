@@ -1,7 +1,7 @@
-//! Opening a partition: its directory is claimed, and its log is recovered. This blocks, and so runs beside the shard.
+//! Opens a partition: claims its directory and recovers its log. This work blocks, so it runs outside the shard's thread.
 //!
-//! A copy that has lost its directory, its first segments or its synced end is not opened while the cluster counts on it. So what shows the
-//! loss is still there for the next start, whenever this one ends.
+//! A replica that has lost its directory, its first segments or synced records at its end is not opened while the cluster still relies on
+//! it. So the evidence of the loss is still there at the next startup, no matter when this process exits.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

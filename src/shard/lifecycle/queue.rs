@@ -1,5 +1,5 @@
-//! The changes of the metadata that a shard has yet to follow. One task takes them, one after the other in the order in which the
-//! controller made them, so that no older image ever replaces a newer one, however long one of them takes.
+//! The queue of metadata updates that a shard has yet to apply. One task applies them one at a time, in the order in which the controller
+//! made them. So an older image never replaces a newer one, however long an update takes.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;

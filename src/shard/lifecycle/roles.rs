@@ -1,4 +1,5 @@
-//! Gives each copy the role and the settings that the metadata names. Its log stays open meanwhile, and nothing here waits.
+//! Gives each replica the role and the config that the metadata assigns to it. The log stays open meanwhile, and nothing in this module
+//! waits.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,5 +1,6 @@
-//! A role for the simulation: a leader whose follower has gone silent. It appends, rolls and checkpoints and confirms nothing; then it
-//! resigns and truncates somewhere above its high watermark, as it would under a new leader. A release never starts it.
+//! A replica role for the simulation: a leader whose follower has gone silent. The leader appends, rolls and checkpoints, but commits
+//! nothing. Then it resigns and truncates to a random offset at or above its high watermark, as it would under a new leader. A release
+//! build never starts this role.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,14 +1,14 @@
-//! Cuts the end of a partition's log off.
+//! Truncates the end of a partition's log.
 //!
 //! ```text
-//! the copy has no subscription, so nothing more is appended
-//!   -> a checkpoint: the writes in flight have completed, and all is synced and sealed
-//!     -> the partition is let go of: its appender, cached chunks, open files and blocks read go, and every task on it ends
-//!       -> the files are cut, durably (`storage::recovery::truncation`)
-//!         -> the log is opened at the new recovery point, under a new `LogId`, in the role that the image names
+//! the replica has no subscription, so nothing more is appended
+//!   -> a checkpoint is taken: the writes in flight have completed, and everything is synced and sealed
+//!     -> the partition is closed: its appender, cached chunks, open files and read blocks are dropped, and all its tasks end
+//!       -> the files are truncated durably (`storage::recovery::truncation`)
+//!         -> the log is reopened at the new recovery point, under a new `LogId`, in the role that the image assigns
 //! ```
 //!
-//! So nothing in memory can know of what is gone, and nothing is written at its positions before the cut survives a power loss.
+//! So no state in memory can refer to the removed records, and their file positions are not written again until the truncation is durable.
 
 use std::path::Path;
 use std::rc::Rc;

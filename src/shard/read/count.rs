@@ -1,4 +1,4 @@
-//! What the partitions of a fetch have, counted before anything is read.
+//! Counts the bytes that the partitions of a fetch have available, before anything is read.
 
 use crate::shard::command::ReadBounds;
 use crate::storage::log::Ahead;

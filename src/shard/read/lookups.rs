@@ -1,4 +1,4 @@
-//! Questions about a partition's log: offsets by time, ends of epochs, sizes, producers.
+//! Answers queries about a partition's log: offsets by timestamp, end offsets of leader epochs, log sizes and active producers.
 
 use std::rc::Rc;
 use std::sync::Arc;

@@ -1,7 +1,9 @@
-//! Fetches, long polls and questions about a log.
+//! The read path: fetches, long polls and queries about a log.
 //!
-//! Owns: how much of a fetch is read, and in which slices. Must never know: how a log is written; a reader takes no turn at a directory, and
-//! waits only where its segment is just being replaced. Runs on: the shard's core. After a crash: nothing, since it changes nothing.
+//! Owns: how much a fetch reads, and how that work is sliced.
+//! Must never know: how a log is written. A reader never takes a directory lock, and waits only while its segment is being replaced.
+//! Runs on: the shard's core.
+//! After a crash: nothing to recover, because reads change nothing.
 
 mod count;
 pub(super) mod lookups;

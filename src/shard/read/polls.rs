@@ -1,4 +1,4 @@
-//! Where a long poll begins to wait at the partitions that this shard owns.
+//! Registers a long poll with the partitions that this shard owns.
 
 use std::rc::Rc;
 use std::sync::Weak;

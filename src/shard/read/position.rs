@@ -1,4 +1,4 @@
-//! Whether a consumer's position fits the log, and when the leader may say that it does not.
+//! Validates a consumer's fetch position against the log, and decides when the leader may reject the position.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Fetch: from memory at once, from disk in a task of its own. A read of more than a slice of work lets others run in between.
+//! The fetch path: serves reads from memory at once, and reads from disk in a separate task. A read that needs more than one slice of work
+//! yields to other tasks between slices.
 
 use std::rc::Rc;
 use std::sync::Arc;

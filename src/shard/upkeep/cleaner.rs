@@ -1,4 +1,5 @@
-//! Compaction of the shard's logs, one at a time, in the queue for what may wait: which log, and how fast.
+//! Schedules log compaction: chooses which log to compact next, and throttles the work. A shard compacts one log at a time, in the
+//! background task queue.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,4 +1,4 @@
-//! Segments whose files were renamed for their deletion and stay for `file.delete.delay.ms`.
+//! The queue of segments whose files were renamed for deletion and stay on disk for `file.delete.delay.ms`.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

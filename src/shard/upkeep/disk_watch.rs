@@ -1,4 +1,5 @@
-//! Measures the log directory's file system periodically, to notice what other programs write and what is deleted. One shard does it for all.
+//! Measures the log directory's file system periodically, to notice deletions and the writes of other programs. One shard does this for the
+//! whole broker.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,7 +1,9 @@
-//! What keeps the disk from filling up: retention, compaction, and the removal of files.
+//! Frees disk space: retention, compaction and the removal of files.
 //!
-//! Owns: when records and files go. Must never know: groups, roles, who reads. Runs on: the shard's core, mostly in the queue for what may
-//! wait. After a crash: a log start that was shown stays; a start finishes a swap that was decided, and removes what was renamed.
+//! Owns: when records and files are deleted.
+//! Must never know: groups, replica roles, readers.
+//! Runs on: the shard's core, mostly in the background task queue.
+//! After a crash: a log start offset that clients have seen remains. Startup finishes a committed segment swap, and removes renamed files.
 
 pub(super) mod cleaner;
 mod deleted_files;

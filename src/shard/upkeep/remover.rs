@@ -1,4 +1,4 @@
-//! Removes the files of segments that have left their logs, when their delay is over.
+//! Removes the files of deleted segments once `file.delete.delay.ms` has passed.
 
 use std::cell::RefCell;
 use std::path::Path;

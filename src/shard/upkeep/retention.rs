@@ -1,12 +1,12 @@
-//! Retention: takes what is due out of the logs and deletes its files. In this order, so that a crash at any point leaves a log that
-//! starts where readers were told that it starts:
+//! Retention: removes expired segments from the logs and deletes their files. The steps run in the order below, so that after a crash at
+//! any point the log starts at the offset that readers were given:
 //!
 //! ```text
-//! the checkpoint says that the log starts behind what is due; the next start removes what lies below it
-//!   -> it does: who asks for less gets OFFSET_OUT_OF_RANGE, who is reading goes on
-//!     -> nobody opens the files any more
-//!       -> the files are renamed to .deleted; the next start removes those
-//!         -> after file.delete.delay.ms they are removed
+//! the checkpoint stores a log start offset after the expired segments; a restart removes what lies below it
+//!   -> the log start offset advances: fetches below it get OFFSET_OUT_OF_RANGE, reads in flight continue
+//!     -> the files can no longer be opened
+//!       -> the files are renamed to .deleted; a restart removes such files
+//!         -> the files are removed after file.delete.delay.ms
 //! ```
 
 use std::cell::RefCell;

@@ -1,6 +1,6 @@
-//! Removing large files bit by bit. A file system that is mounted with `discard` tells the device of every block that a removed file
-//! leaves, and the device lets writes wait meanwhile: some 20 ms for a segment of 16 MiB, 140 ms for some GB. Cut off in small pieces
-//! the same blocks hold nothing up.
+//! Removes large files gradually. A file system mounted with `discard` reports every block of a removed file to the device, and the device
+//! stalls writes meanwhile: about 20 ms for a 16 MiB segment, and 140 ms for a few GB. Truncating the file in small steps frees the same
+//! blocks without a stall.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
-//! Directories of partitions that no topic has: renamed to `-stray`, and removed after `file.delete.delay.ms` unless their id is
-//! that of a topic.
+//! Removes stray directories: partition directories that belong to no topic and were renamed to `-stray`. A stray directory is removed
+//! after `file.delete.delay.ms`. It is kept if its topic id belongs to an existing topic, or if its identity is unclear.
 
 use std::cell::RefCell;
 use std::path::{Path, PathBuf};

@@ -1,4 +1,4 @@
-//! Puts a cleaned segment in the place of those that it was made from, or throws it away.
+//! Swaps a cleaned segment in for the segments that it was compacted from, or discards the cleaned segment.
 
 use std::rc::Rc;
 use std::sync::Arc;

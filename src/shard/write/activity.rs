@@ -1,4 +1,5 @@
-//! The partitions that were appended to lately: each is checkpointed now and then, and put to rest when it goes idle. The others cost nothing.
+//! Tracks the partitions with recent appends. It checkpoints each of them periodically, and releases a partition's resources when the
+//! partition goes idle. Idle partitions cost nothing.
 
 use std::cell::Cell;
 use std::rc::Rc;

@@ -1,5 +1,5 @@
-//! Whether a batch may be appended: at once where that takes little time, else in steps between which others run. A batch that is not in
-//! its topic's codec is recompressed after it has passed.
+//! Validates a batch before it is appended. A cheap validation runs at once. An expensive one runs in steps and yields to other tasks
+//! between them. A valid batch that does not use its topic's codec is then recompressed.
 
 use std::rc::Rc;
 

@@ -1,9 +1,9 @@
-//! Checkpoints: what a recovery needs to start where the log was when they were taken.
+//! Writes partition checkpoints. A checkpoint holds what recovery needs to start at the position where the log ended when it was taken.
 //!
 //! ```text
-//! a snapshot of the log's end is taken, in one go
-//!   -> the log is synced up to there
-//!     -> in the directory's turn, unless a later one was faster: it is written
+//! take a snapshot of the log's end, without yielding
+//!   -> sync the log up to that point
+//!     -> write the checkpoint under the directory lock, unless a later one has been written already
 //! ```
 
 use std::rc::Rc;

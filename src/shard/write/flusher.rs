@@ -1,7 +1,7 @@
-//! The flush task: at the end of each turn it starts the writes of what was appended.
+//! The flush task: starts the disk writes for the appended batches at the end of each event-loop iteration.
 //!
-//! "Turn": the tasks of a core that were runnable when the first of them appended something. Batches appended within it are written
-//! together.
+//! An iteration (a "turn") consists of the core's tasks that were runnable when the first of them appended a batch. Batches appended within
+//! one iteration are written together.
 
 use std::cell::RefCell;
 use std::rc::Rc;

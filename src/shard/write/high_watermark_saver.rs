@@ -1,6 +1,6 @@
 //! Stores the high watermarks of replicated partitions within `replica.high.watermark.checkpoint.interval.ms`.
 //!
-//! A restarted leader below `min.insync.replicas` cannot advance its high watermark, so it serves only up to the stored one.
+//! A restarted leader below `min.insync.replicas` cannot advance its high watermark, so it serves only up to the stored high watermark.
 
 use std::rc::Rc;
 use std::time::Duration;

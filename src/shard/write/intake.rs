@@ -1,6 +1,6 @@
-//! Produce: a partition's batches are checked and appended in the order in which they came, and answered when they are confirmed.
+//! The produce path: validates and appends a partition's batches in arrival order, and answers each batch once its acks are satisfied.
 //!
-//! A batch that must wait, for a long check or for room in the log, is *parked*, and so is every later batch of its partition.
+//! A batch that must wait, for a slow validation or for space in the log, is *parked*. Every later batch of its partition is parked too.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,21 +1,23 @@
-//! The way of a batch, from the command to the checkpoint. In the order of reading:
+//! The write path of a batch, from the produce command to the checkpoint. In reading order:
 //!
 //! ```text
 //! intake          keeps a partition's batches in order, and appends them
-//!   checker         may the batch be appended?
-//!   preparer        space in the segment, or the next segment
-//!     preallocation   how much space that may be
+//!   checker         validates the batch
+//!   preparer        preallocates space in the segment, or creates the next segment
+//!     preallocation   limits that space
 //!     space_check     measures the file system for the disk guard
-//! flusher         writes at the end of the turn; a completed write confirms
-//!   syncer          fdatasync, as flush.messages and flush.ms ask
-//!   sealer          a full segment gets its exact length and its indexes
-//!   activity        looks after a partition until it is idle
-//! checkpointer    moves the recovery point, and stores the high watermark
+//! flusher         writes at the end of the event-loop iteration; a completed write releases acks
+//!   syncer          calls fdatasync, as flush.messages and flush.ms require
+//!   sealer          truncates a full segment to its exact length and writes its indexes
+//!   activity        tracks a partition until it is idle
+//! checkpointer    advances the recovery point, and stores the high watermark
 //! high_watermark_saver   stores all high watermarks between checkpoints
 //! ```
 //!
-//! Owns: every write to the end of a log, and when it is made. Must never know: readers, retention, groups, changes of the metadata.
-//! Runs on: the shard's core. After a crash: every batch that was confirmed; after a power loss every batch that was synced.
+//! Owns: every write to the end of a log, and its timing.
+//! Must never know: readers, retention, groups, metadata changes.
+//! Runs on: the shard's core.
+//! After a crash: every acknowledged batch remains. After a power loss, every synced batch remains.
 
 pub(super) mod activity;
 mod checker;

@@ -1,4 +1,4 @@
-//! How much preallocated space a partition may hold, and the release of what exceeds that.
+//! Limits how much preallocated space a partition may hold, and releases the excess.
 //!
 //! The limit covers the unused end of the active segment and the spare file. It is the smaller of:
 //! - a quarter of the partition's log plus `BASE_BYTES`;

@@ -1,4 +1,4 @@
-//! Space ahead of the log's end, made in the background: the next step of the active segment, or the next segment.
+//! Preallocates space ahead of the log's end, in the background: extends the active segment by one step, or creates the next segment.
 
 use std::rc::Rc;
 use std::sync::Arc;

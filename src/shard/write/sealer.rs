@@ -1,4 +1,4 @@
-//! Sealing: a segment whose last write has completed gets its exact length and its index files.
+//! Seals a rolled segment after its last write has completed: truncates the file to its exact length and writes its index files.
 
 use std::rc::Rc;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Group commit: one round of fdatasyncs covers every partition that asked before it began.
+//! Syncs logs with group commit: one round of fdatasyncs covers every partition that requested a sync before the round began.
 
 use std::cell::Cell;
 use std::path::PathBuf;

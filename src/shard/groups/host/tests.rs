@@ -1,4 +1,4 @@
-//! Coordinators on a shard with a real log.
+//! Tests of group coordinators on a shard with a real log.
 
 use super::*;
 use crate::controller::ClusterView;

@@ -1,4 +1,4 @@
-//! What a group's coordinator answers.
+//! The responses of a group coordinator.
 
 use std::sync::Arc;
 

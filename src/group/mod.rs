@@ -1,11 +1,12 @@
-//! Consumer groups: who is in a group, which rebalance it is in, what it has committed. The classic protocol of Kafka.
+//! The consumer group coordinator, for Kafka's classic protocol: group membership, rebalances and committed offsets.
 //!
-//! Owns: the groups' state machine, the committed offsets, the bytes of the records of `__consumer_offsets`.
-//! Must never know: shards, sockets, versions of the wire, clocks, files. Time comes in with each call; who waits is a token that is
-//! handed back; what must be written is handed out, and the coordinator is told when it is on disk.
-//! Runs on: the shard that owns the partition of `__consumer_offsets` that the group's name hashes to; one `Coordinator` each.
-//! After a crash: every confirmed commit and every group as it last became stable or empty, from the records. Members then have a
-//! whole session time-out to be heard of; a rebalance that was under way begins anew when they join again.
+//! Owns: the groups' state machine, the committed offsets, and the record format of `__consumer_offsets`.
+//! Must never know: shards, sockets, API versions, clocks, files. The caller passes the time with each call. A pending request is a token
+//! that the coordinator returns with the response. The coordinator returns the records to write, and the caller reports when they are
+//! committed.
+//! Runs on: the shard that owns the `__consumer_offsets` partition that the group id hashes to. Each partition has one `Coordinator`.
+//! After a crash: the records restore every acknowledged offset commit, and every group as it was when it last became stable or empty.
+//! Members then have a full session timeout to send a heartbeat. An interrupted rebalance starts over when the members rejoin.
 
 mod answer;
 mod check;

@@ -1,4 +1,4 @@
-//! What a client asks of a group's coordinator. What a request means in one version of the protocol and not in another is a flag.
+//! The requests to a group coordinator. They carry no API version: where versions differ in meaning, the request has a flag.
 
 use bytes::Bytes;
 

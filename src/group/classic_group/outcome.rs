@@ -1,6 +1,7 @@
-//! What a group does when one of its writes is committed, times out or is refused.
+//! Handles the outcome of a group's write: committed, timed out or refused.
 //!
-//! Offsets and deletions reach memory only when they are committed. Membership changes in memory first, and the log follows.
+//! Offset commits and deletions are applied in memory only after their write is committed. Membership changes in memory first, and is
+//! written to the log afterwards.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! JoinGroup: who is taken in, under which id, and whether that takes a rebalance.
+//! Handles JoinGroup: decides whether a member is admitted, which member id it gets, and whether the join triggers a rebalance.
 
 use super::{Membership, refused_join};
 use crate::group::answer::{GroupAnswer, GroupError};

@@ -1,7 +1,8 @@
-//! Who is in a group and which rebalance it is in: the state machine of the classic protocol, as Kafka's coordinator runs it.
+//! The members and the rebalance state of a group: the state machine of the classic protocol, as Kafka's coordinator runs it.
 //!
-//! `join` takes members in, `rebalance` gathers them and begins a generation, `sync` hands out its assignments, `session` lets
-//! members go. Every transition is a method here or there that is given the `Turn` it happens in.
+//! `join` admits members, `rebalance` waits for them and starts a generation, `sync` distributes the generation's assignments, and
+//! `session` removes members. Every transition is a method in this module or one of those four, and takes the current `Turn` as an
+//! argument.
 
 mod join;
 mod rebalance;

@@ -1,4 +1,4 @@
-//! From the first who joins to the generation that they make: gathering members, for how long, and who is left out.
+//! The join phase of a rebalance, from the first JoinGroup to the new generation: how long the group waits, and which members it drops.
 
 use std::time::Duration;
 

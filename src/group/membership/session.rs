@@ -1,4 +1,4 @@
-//! Heartbeat, LeaveGroup and members that are not heard of.
+//! Handles Heartbeat, LeaveGroup and session timeouts.
 
 use super::{Membership, refused_join};
 use crate::group::answer::{GroupAnswer, GroupError};

@@ -1,4 +1,4 @@
-//! SyncGroup: the leader's assignment is written, then every member is told its own.
+//! Handles SyncGroup: writes the leader's assignment to the log, then sends each member its own assignment.
 
 use std::collections::BTreeMap;
 

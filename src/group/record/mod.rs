@@ -1,18 +1,19 @@
-//! The records of `__consumer_offsets`, byte for byte as Kafka has them, so that its tools read them and ours read its.
+//! Encodes and decodes the records of `__consumer_offsets`. The format is Kafka's, byte for byte, so Kafka's tools can read Corelog's
+//! records and Corelog can read Kafka's.
 //!
 //! ```text
-//! key     version i16   0, 1: an offset   2: a group   others: not kept here
-//! value   version i16, the fields of that version; none at all: a tombstone
+//! key     version i16   0, 1: offset commit   2: group metadata   others: not handled here
+//! value   version i16, then the fields of that version; a null value is a tombstone
 //!
 //! string  length i16, UTF-8; -1 is null          compact string  length + 1 as varint, UTF-8; 0 is null
 //! bytes   length i32, bytes; -1 is null          compact bytes   length + 1 as varint, bytes; 0 is null
 //! array   count i32, elements                    compact array   count + 1 as varint, elements
-//!                                                tagged fields   count varint, of each: tag varint, size varint, bytes
+//!                                                tagged fields   count varint, for each: tag varint, size varint, bytes
 //! ```
 //!
-//! The sources are the schemas of Kafka's group coordinator (OffsetCommitKey, OffsetCommitValue, GroupMetadataKey,
-//! GroupMetadataValue); KIP-915 rules that a newer value may add tagged fields, which are skipped. Nothing is allocated from a
-//! count or length before as many bytes are there.
+//! The layouts come from the schemas of Kafka's group coordinator (OffsetCommitKey, OffsetCommitValue, GroupMetadataKey,
+//! GroupMetadataValue). Under KIP-915 a newer value may add tagged fields, which the decoder skips. The decoder allocates for a count or
+//! length only after it has checked that the input holds that many bytes.
 
 mod bad_record;
 mod field_reader;

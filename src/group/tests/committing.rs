@@ -1,4 +1,4 @@
-//! Offsets: who may commit, what is seen when, and when it goes.
+//! Tests of offset commits: which clients may commit, when a commit becomes visible, and when offsets expire or are deleted.
 
 use std::time::Duration;
 

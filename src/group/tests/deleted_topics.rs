@@ -1,4 +1,4 @@
-//! Offsets belong to a topic id, although their record keys have only the topic's name.
+//! Tests that committed offsets belong to a topic id, although their record keys hold only the topic name.
 
 use super::stage::*;
 use crate::group::{CommitRequest, GroupId, GroupRequest, WriteRefused};

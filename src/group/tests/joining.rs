@@ -1,4 +1,4 @@
-//! Joining, sharing, leaving.
+//! Tests of joining a group, distributing assignments and leaving.
 
 use super::stage::*;
 use crate::group::{

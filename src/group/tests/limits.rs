@@ -1,4 +1,4 @@
-//! What happens at each bound.
+//! Tests of what the coordinator does at each of its limits.
 
 use super::stage::*;
 use crate::group::check::GROUP_MEMBER_METADATA_BYTES_MAX;

@@ -1,4 +1,4 @@
-//! The coordinator driven from outside, by requests and time: rule by rule, and by random schedules.
+//! Tests that drive the coordinator from outside, with requests and time. Some check one rule each, and others run random schedules.
 
 mod committing;
 mod deleted_topics;

@@ -1,4 +1,4 @@
-//! What the log brings back, and what damaged records do.
+//! Tests of the state that a coordinator restores from the log, and of how it handles damaged records.
 
 use super::stage::*;
 use crate::group::{

@@ -1,6 +1,11 @@
-//! Random schedules: clients that join, work, crash, come back and are slow; writes that time out or are refused; restarts. After every
-//! step the rules hold: a partition has one owner in a generation, no commit of an old generation counts, nobody waits longer than a
-//! rebalance may take, what was committed is there. And once everybody behaves, the group is whole.
+//! Tests with random schedules. Clients join, work, crash, return and stall. Writes time out or are refused, and the coordinator restarts.
+//! These invariants must hold after every step:
+//! - A partition has one owner in each generation.
+//! - No commit from an old generation takes effect.
+//! - No request waits longer than a rebalance may take.
+//! - Committed offsets are not lost.
+//!
+//! Once the faults stop, the group must become stable with all its members.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

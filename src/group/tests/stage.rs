@@ -1,4 +1,4 @@
-//! A coordinator with a clock, a log and people who wait, all in the hands of a test.
+//! The test fixture: a coordinator whose clock, log and waiting clients the test controls.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;

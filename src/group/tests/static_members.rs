@@ -1,4 +1,4 @@
-//! Members with instance ids (KIP-345, KIP-814).
+//! Tests of static members, which have a group instance id (KIP-345, KIP-814).
 
 use super::stage::*;
 use crate::group::{

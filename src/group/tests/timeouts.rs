@@ -1,4 +1,5 @@
-//! Writes that time out or are refused: memory follows the log, so the next coordinator shows what this one showed.
+//! Tests of writes that time out or are refused. The state in memory must match the log, so that the next coordinator returns the same
+//! results.
 
 use super::stage::*;
 use crate::group::{

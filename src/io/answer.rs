@@ -1,4 +1,4 @@
-//! One value from any thread or executor to whoever waits for it on another, or on a thread that runs none.
+//! A one-shot channel between threads. The receiver can await the value on an executor, or block on a thread that has no executor.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! Values as rkyv archives them, in files and between nodes.
+//! Encodes and decodes values with rkyv, for files and for messages between nodes.
 
 use rkyv::api::high::{HighDeserializer, HighSerializer, HighValidator};
 use rkyv::bytecheck::CheckBytes;

@@ -1,4 +1,4 @@
-//! Small files that are replaced whole, by calls that block: run them by `io::blocking::run`.
+//! Replaces small files atomically. These calls block, so run them with `io::blocking::run`.
 
 use std::io::{self, Read};
 use std::path::Path;

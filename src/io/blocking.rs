@@ -1,4 +1,4 @@
-//! Calls that block, off the executor's thread: directory work, small files, names.
+//! Runs blocking calls off the executor's thread: directory operations, small-file I/O and name resolution.
 
 use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};

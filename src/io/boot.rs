@@ -1,4 +1,4 @@
-//! Which run of the machine this is.
+//! Reads the boot id, which changes each time the machine reboots.
 
 use uuid::Uuid;
 

@@ -1,4 +1,4 @@
-//! The checksummed frames of our own files: one around a whole file, and a numbered one for the entries of a log.
+//! Checksummed frames for Corelog's own files: a frame around a whole file, and a numbered frame for each entry of a log.
 
 use rkyv::util::AlignedVec;
 

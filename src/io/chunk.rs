@@ -1,7 +1,7 @@
-//! The unit in which the tail of a log is filled, written, cached and sent.
+//! Chunks: the buffers in which the tail of a log is appended, written to disk, cached and sent.
 //!
-//! An [`OpenChunk`] is unique and grows; [`OpenChunk::freeze`] turns it into a [`Chunk`], which never changes again
-//! and which the kernel, the tail cache and readers on any core hold at the same time.
+//! An [`OpenChunk`] has a single owner and accepts appends. [`OpenChunk::freeze`] turns it into an immutable [`Chunk`], which the kernel,
+//! the tail cache and readers on any core can hold at the same time.
 //!
 //! ```text
 //! 0                      len            padded_len              capacity

@@ -1,4 +1,4 @@
-//! Time as a value that a test can set.
+//! A clock that tests can set.
 
 use std::ops::Add;
 use std::sync::Arc;

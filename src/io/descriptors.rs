@@ -1,4 +1,4 @@
-//! File descriptors of this process: how many it may have, how many it has, and shares of them.
+//! The process's file descriptors: the limit, the number that are open, and budgets for each kind of use.
 
 use std::io;
 use std::mem::MaybeUninit;

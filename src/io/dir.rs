@@ -1,4 +1,4 @@
-//! Directories, by calls that block: run them by `io::blocking::run`.
+//! Directory operations. These calls block, so run them with `io::blocking::run`.
 
 use std::io;
 use std::path::Path;

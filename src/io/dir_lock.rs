@@ -1,11 +1,10 @@
-//! One owner per data directory, for as long as any of its writes may still land.
+//! Locks a data directory for one process, until none of that process's writes can still reach the disk.
 //!
-//! A killed process is gone at once, its files closed; but writes that its rings had handed to a device land later.
-//! The next owner must not start to recover before that. So the lock (flock on an open file) is tied to the rings:
-//! each registers the open file, and the kernel lets go of it only when the ring's last request has ended.
+//! A killed process exits and its files close at once, but writes that its io_uring rings had submitted to the device can complete later.
+//! The next process must not start recovery before they do. So the lock (flock on an open file) is tied to the rings. Each ring registers
+//! the open file, and the kernel releases the file only when the ring's last request has completed.
 //!
-//! The lock file holds one line: the owner's process id and the time when that process began, since ids are used
-//! again.
+//! The lock file holds one line: the owner's process id and, because process ids are reused, the start time of that process.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Seek, Write};

@@ -1,7 +1,7 @@
-//! Waking tasks of the same executor.
+//! Wakes tasks on the same executor.
 //!
-//! [`Event`] wakes everyone who waits at that moment. [`Signal`] is a flag that one task sleeps on: raised any number
-//! of times before the task runs, it wakes it once.
+//! [`Event`] wakes all tasks that are waiting at that moment. [`Signal`] is a flag that one task waits on. The task wakes once, however
+//! many times the flag was raised before the task runs.
 
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};

@@ -1,5 +1,5 @@
-//! What a simulation makes a broker do that a single broker never does by itself. A release has none of it: the answer is no, at compile
-//! time.
+//! Lets the simulation trigger operations, such as log truncation, that a single broker never performs by itself. In release builds this is
+//! disabled at compile time.
 
 use std::time::Duration;
 

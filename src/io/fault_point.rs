@@ -1,5 +1,7 @@
-//! Where small files and directories are changed: each change passes here, so that a test can have any of them fail, or have all of them stop there, as
-//! a process does that dies. A release only makes the change.
+//! Fault injection for changes to small files and directories.
+//!
+//! Every such change passes through this module. A test can fail any one change, or drop that change and all later ones as if the process
+//! had crashed. Release builds only make the change.
 
 use std::io;
 

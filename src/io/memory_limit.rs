@@ -1,4 +1,4 @@
-//! How much memory this process may use: what the machine has, or less where a control group says so (cgroups(7)), as in a container.
+//! Finds how much memory this process may use: the machine's memory, or a lower cgroup limit (cgroups(7)), as in a container.
 
 use std::path::PathBuf;
 

@@ -1,10 +1,11 @@
 //! Disk, sockets, memory, time and the executors that drive them.
 //!
-//! Owns: the only use of glommio and the only `unsafe` in the product; O_DIRECT files, Kafka's sockets as byte
-//! streams, the buffers both fill, the bounded lanes between executors, the clock. Must never know: what the bytes
-//! mean. No record, no request, no partition. Runs on: every executor has its own pools, files, sockets and lanes,
-//! and none of these may move to another; what may (`Chunk`, `ReadBytes`, received `Bytes`) says so by being `Send`.
-//! After a crash: what a completed `LogFile::write` covered is in the file; nothing else here survives.
+//! Owns: all use of glommio and all `unsafe` code in the product; O_DIRECT files, Kafka connections as byte streams, the buffers for both,
+//! the bounded queues between executors, and the clock.
+//! Must never know: what the bytes mean. This module has no notion of records, requests or partitions.
+//! Runs on: every executor. Each has its own pools, files, sockets and queues, which must not move to another executor. The types that may
+//! move (`Chunk`, `ReadBytes`, received `Bytes`) are `Send`.
+//! After a crash: the bytes of every completed `LogFile::write` are in the file. Nothing else in this module survives.
 
 // Without the feature there is one world, and a match that tells them apart has one arm.
 #![cfg_attr(

@@ -1,4 +1,4 @@
-//! One value from one task to another of the same executor.
+//! A one-shot channel between two tasks on the same executor.
 
 use std::cell::{Cell, RefCell};
 use std::future::Future;

@@ -1,5 +1,5 @@
-//! What an error of the operating system means, decided in one place for disks, directories and sockets: a shortage, which passes, or
-//! something broken, which does not.
+//! Classifies operating system errors for disks, directories and sockets in one place. An error is either a temporary resource shortage or
+//! a permanent failure.
 
 use std::fmt;
 use std::io;

@@ -1,16 +1,16 @@
-//! The process's allocator: blocks of whole pages, which disks read and write, come from regions of huge pages; all else from the
-//! system's allocator.
+//! The global allocator. It serves page-aligned blocks for disk I/O from regions of huge pages, and passes all other requests to the system
+//! allocator.
 //!
-//! glommio takes the memory of its buffers from the global allocator, with the alignment of a page. Nobody else in this process asks
-//! for that alignment, so it marks them. In 4 KiB pages the first touch of a tail cache costs about as much CPU as receiving the
-//! bytes that go into it, and so does every read of a megabyte, whose buffer the system's allocator would map and unmap each time.
+//! glommio allocates its buffers from the global allocator with page alignment. No other code in this process requests that alignment, so
+//! the alignment identifies these buffers. With 4 KiB pages, first touching the tail cache's memory costs about as much CPU as receiving
+//! the bytes that fill it. Every 1 MB read would pay the same cost, because the system allocator maps and unmaps its buffer each time.
 //!
-//! Blocks are buddies: a block of 512 KiB is two of 256 KiB, and two freed halves become one again, so that memory which held small
-//! chunks serves large ones when the load changes. It is never given back to the system: what is taken at once is bounded by the
-//! budgets of the pools and by the reads in flight.
+//! This is a buddy allocator. A 512 KiB block splits into two 256 KiB blocks, and two free halves merge again. So memory that held small
+//! chunks can hold large chunks when the load changes. Memory is never returned to the system. Peak use is bounded by the pools' budgets
+//! and by the reads in flight.
 //!
-//! What was never handed out is not resident: the kernel clears a huge page when it is first touched, and whoever touches it waits. So
-//! `page_toucher` does it in advance.
+//! Memory that was never allocated is not resident. The kernel zeroes a huge page on first touch, and the touching thread has to wait. So
+//! `page_toucher` touches pages in advance.
 //!
 //! ```text
 //! region, 64 MiB, on a 64 MiB border

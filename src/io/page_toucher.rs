@@ -1,8 +1,8 @@
 //! A thread that makes memory resident before a shard needs it.
 //!
-//! The kernel clears a huge page when it is first touched. That is 2 MiB at the speed of memory, and where a hypervisor has yet to find
-//! the memory itself several milliseconds: a stall of the shard, in the latency of every request behind it. The clearing costs the same
-//! here; it only keeps nobody waiting. Where this thread gets no CPU, a shard touches the memory itself, as it would without.
+//! The kernel zeroes a huge page on first touch. That means writing 2 MiB, and it takes several milliseconds if a hypervisor must first
+//! provide the memory. On a shard, this stall would add latency to every queued request. Zeroing costs the same on this thread, but delays
+//! no request. If this thread gets no CPU time, the shard touches the memory itself.
 
 use std::sync::Once;
 use std::thread;

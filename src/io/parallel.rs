@@ -1,4 +1,4 @@
-//! Work that blocks, on several threads, during a start.
+//! Runs blocking work on several threads during startup.
 
 use std::thread;
 

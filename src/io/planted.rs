@@ -1,4 +1,4 @@
-//! Faults that can be planted, to show that the simulation finds them. A release has none: every question is answered by no, at compile
+//! Deliberate bugs that a test can enable to show that the simulation detects them. In release builds all of them are disabled at compile
 //! time.
 
 /// A mistake that somebody could make.

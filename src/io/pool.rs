@@ -1,9 +1,8 @@
-//! Memory in size classes that comes home to the executor that took it, from whichever core drops it last.
+//! A per-executor buffer pool with size classes. A buffer returns to the executor that took it, whichever core drops it last.
 //!
-//! Taking needs no lock and, once warm, no allocator: the free lists belong to one executor, last in first out, so
-//! that the memory used next is the memory still in the cache. A lease dropped anywhere travels home on a bounded
-//! lock-free queue, which the next `take` empties. Where that queue is full, or enough is free already, the memory goes to
-//! the allocator instead.
+//! Taking a buffer needs no lock and, once the pool is warm, no allocation. The free lists belong to one executor and are LIFO, so the next
+//! buffer is likely to be still in the CPU cache. A dropped `Lease` returns its buffer through a bounded lock-free queue, which the next
+//! `take` drains. If that queue is full, or the pool already has enough free memory, the buffer goes back to the allocator instead.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Chance: identities that nobody has had before, and keys of hash maps that nobody can guess.
+//! Randomness: unique ids, random numbers, and hash map seeds that clients cannot guess.
 
 use std::collections::{HashMap, HashSet};
 use std::hash::BuildHasher;

@@ -1,8 +1,7 @@
-//! The buffers that sockets are read into.
+//! Receive buffers for sockets.
 //!
-//! A [`RecvBuf`] is initialised memory from a pool: it is filled, frozen into `Bytes` that requests are sliced out
-//! of, and comes home when the last of these is dropped, on whichever core. So a request of 1 MB touches no fresh
-//! page.
+//! A [`RecvBuf`] is initialised memory from a pool. It is filled and then frozen into `Bytes`, from which requests are sliced. The buffer
+//! returns to its pool when the last slice is dropped, on any core. So a 1 MB request touches no new pages.
 
 use std::rc::Rc;
 

@@ -1,4 +1,4 @@
-//! Turns at something that one task at a time may use: first come, first served.
+//! An async lock that tasks on one executor acquire in FIFO order.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;

@@ -1,4 +1,4 @@
-//! What can go wrong with a file, with the path and the position where it did.
+//! File errors, with the path and the position at which they occurred.
 
 use std::fmt;
 use std::io;

@@ -1,4 +1,4 @@
-//! How full a file system is.
+//! Reports how full a file system is.
 
 use std::io;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! One O_DIRECT file.
+//! Reads, writes and syncs one O_DIRECT file.
 
 use std::cell::RefCell;
 use std::fmt;

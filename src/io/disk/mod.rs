@@ -1,7 +1,7 @@
-//! O_DIRECT files: whole chunks out, any range in, every completion's result and length checked.
+//! O_DIRECT files. Writes take whole chunks, and reads take any range. The result and length of every completion are checked.
 //!
-//! A `Result` of [`LogFile::write`] means: all bytes have left for the device and it has answered. Whether they
-//! survive a power cut is what [`LogFile::fdatasync`] decides.
+//! When [`LogFile::write`] succeeds, the device has acknowledged all the bytes. They are only certain to survive a power loss after
+//! [`LogFile::fdatasync`].
 
 mod dma_open;
 mod error;

@@ -1,8 +1,8 @@
-//! The bytes of a disk read, for readers on any core, without a copy.
+//! Shares the bytes of a disk read with readers on any core, without copying them.
 //!
-//! glommio reads into memory that it allocates and counts with non-atomic references, so its `ReadResult` must never
-//! be cloned or dropped on another thread. Here it is wrapped: other cores see a pointer and a length, and whoever
-//! drops the last handle sends the `ReadResult` home, where the next read or tick drops it.
+//! glommio reads into memory that it allocates and tracks with non-atomic reference counts, so its `ReadResult` must never be cloned or
+//! dropped on another thread. This module wraps the `ReadResult`, and other cores see only a pointer and a length. Dropping the last handle
+//! sends the `ReadResult` back to the executor that read it. That executor drops it on its next read or tick.
 
 use std::fmt;
 use std::mem::ManuallyDrop;

@@ -1,4 +1,4 @@
-//! Files on a real disk.
+//! Tests of O_DIRECT files on a real disk.
 
 use std::fs;
 use std::time::Duration;

@@ -1,7 +1,7 @@
-//! A panic on an executor's thread ends the process.
+//! Aborts the process when an executor's thread panics.
 //!
-//! Release builds abort on any panic. Where panics unwind (tests, development) the hook does the same for the threads
-//! that ask for it, before any destructor of the half-dead executor runs.
+//! Release builds abort on any panic. In builds where panics unwind (tests, development), a panic hook aborts for the threads that opted
+//! in. The hook runs before any destructor of the failed executor.
 
 use std::cell::Cell;
 use std::panic;

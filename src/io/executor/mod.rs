@@ -1,8 +1,10 @@
-//! The runtimes: one executor per core for shards, and a short-lived one for tests and tools.
+//! The async runtimes: one executor per core for shards, and a short-lived executor for tests and tools.
 //!
-//! Every executor has a foreground queue (preempted after `PREEMPT_AFTER_MS`, woken at once from other threads), a
-//! background queue with a tenth of the foreground's share of the core, and a tick that is always armed, without
-//! which glommio 0.9 can sleep for ever on runnable tasks (see `tick`).
+//! Every executor has:
+//!
+//! - A foreground queue, which is preempted after `PREEMPT_AFTER_MS` and which other threads can wake immediately.
+//! - A background queue, which gets a tenth of the foreground queue's CPU share.
+//! - A timer that is always armed. Without it, glommio 0.9 can sleep forever while tasks are runnable (see `tick`).
 
 mod abort;
 mod outside_work;

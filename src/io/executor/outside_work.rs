@@ -1,5 +1,7 @@
-//! What an executor has under way on its blocking threads. It must not end before: a blocking thread of glommio that cannot hand its
-//! result over panics, and a panic ends the process.
+//! Tracks the calls that an executor has in flight on its blocking threads.
+//!
+//! The executor must not exit before these calls complete. A glommio blocking thread panics if it cannot deliver its result, and a panic
+//! aborts the process.
 
 use std::cell::Cell;
 use std::future::Future;

@@ -1,6 +1,6 @@
-//! One thread that looks after the ticks of all executors and wakes an executor whose tick has stopped.
+//! A watchdog thread that monitors the ticks of all executors and wakes any executor whose tick has stopped.
 //!
-//! An executor that is merely busy is woken for nothing, which costs it one write to an event counter.
+//! An executor that is only busy gets a spurious wake-up, which costs one write to an eventfd.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};

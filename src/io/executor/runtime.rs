@@ -1,4 +1,4 @@
-//! Setting up an executor and running a main task on it to its end.
+//! Builds an executor and runs a main task on it to completion.
 
 use std::future::Future;
 use std::time::Duration;

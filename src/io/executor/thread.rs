@@ -1,4 +1,4 @@
-//! Threads that run an executor.
+//! Starts and joins the threads that run executors.
 
 use std::future::Future;
 use std::thread;

@@ -1,13 +1,12 @@
-//! The beat that keeps an executor from sleeping on runnable tasks.
+//! A periodic timer that keeps an executor from sleeping while tasks are runnable.
 //!
-//! glommio 0.9 parks when its last round ran no queue. A round also runs none when it finds itself preempted before
-//! its first queue: by the preemption timer (the thread was off its core for a moment), by a wake from another
-//! thread, by a new connection. If that event woke no task, the executor sleeps, with runnable tasks in its queues,
-//! until the next completion or timer, which may never come.
+//! glommio 0.9 parks when its last event-loop iteration ran no task queue. An iteration also runs no queue if it is preempted before the
+//! first queue. The cause can be the preemption timer (the thread was briefly descheduled), a wake-up from another thread, or a new
+//! connection. If that event woke no task, the executor sleeps although its queues hold runnable tasks. It sleeps until the next completion
+//! or timer, which may never come.
 //!
-//! So every executor keeps a timer armed: such a sleep lasts `TICK_MS` at most. The tick's own task can be the one
-//! that is slept on, after its timer has fired; for that case a thread looks after all executors and wakes those
-//! whose tick has stopped (`pulse`).
+//! So every executor keeps a timer armed, which limits such a sleep to `TICK_MS`. The executor can also go to sleep after that timer has
+//! fired and before the tick's own task has run. For that case, a watchdog thread (`pulse`) wakes any executor whose tick has stopped.
 
 use std::cell::RefCell;
 use std::future::{Future, poll_fn};

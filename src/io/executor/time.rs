@@ -1,4 +1,4 @@
-//! Waiting for time to pass.
+//! `sleep` and `timeout` for tasks.
 
 use std::future::Future;
 use std::time::Duration;

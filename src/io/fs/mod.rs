@@ -1,5 +1,6 @@
-//! Small files and directories by calls that block: on a blocking thread (`io::blocking::run`), during a start, in a tool. The names and the
-//! errors are those of `std::fs`.
+//! Blocking calls for small files and directories, with the same names and errors as `std::fs`.
+//!
+//! Use them on a blocking thread (`io::blocking::run`), during startup or in a tool.
 
 mod directory;
 mod file;

@@ -1,5 +1,4 @@
-//! A bounded lane into an executor from any thread, also one that runs none (HTTP, signals), and from executors that are no members of
-//! its mesh.
+//! A bounded queue into an executor for senders outside its mesh: other executors, and threads that run no executor (HTTP, signals).
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

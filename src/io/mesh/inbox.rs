@@ -1,4 +1,4 @@
-//! The receiving end of one lane.
+//! The receiving end of one queue between executors.
 
 use std::sync::atomic::Ordering;
 

@@ -1,12 +1,11 @@
-//! Bounded lanes between executors.
+//! Bounded message queues between executors. The code calls such a queue a lane.
 //!
-//! One lane for each ordered pair of members. Messages pushed during one turn travel as one batch with at most one
-//! wake-up. A lane counts the messages that its receiver has not taken yet; at `MESH_QUEUE_MESSAGES_MAX` it is full,
-//! and whoever makes new work for that member waits ([`Outbox::ready`]). Answers are pushed even then
-//! ([`Outbox::push_answer`]): they are as many as the requests that were let in, and holding them back could stop both
-//! sides for ever.
+//! The mesh has one queue for each ordered pair of executors. Messages pushed during one event-loop iteration travel as one batch, with at
+//! most one wake-up. A queue is full when it holds `MESH_QUEUE_MESSAGES_MAX` messages that the receiver has not taken. A task that has a
+//! new request for that receiver then waits ([`Outbox::ready`]). Responses are pushed even into a full queue ([`Outbox::push_answer`]).
+//! Their number is bounded by the requests already admitted, and holding them back could deadlock both executors.
 //!
-//! [`foreign_lane`] leads from threads that run no executor into one that does.
+//! [`foreign_lane`] creates a queue into an executor from threads that run no executor.
 
 mod foreign;
 mod inbox;

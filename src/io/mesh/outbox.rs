@@ -1,4 +1,4 @@
-//! The sending ends of one member.
+//! The sending ends of one executor's queues.
 
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};

@@ -1,4 +1,4 @@
-//! Setting up the lanes: made in one place, then connected by each member on its own executor.
+//! Sets up the mesh. All queues are created in one place, and each member then connects its ends on its own executor.
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;

@@ -1,4 +1,4 @@
-//! Lanes between real executors.
+//! Tests of the queues between real executors.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};

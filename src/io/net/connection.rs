@@ -1,4 +1,4 @@
-//! A connection as two halves for two tasks of one executor.
+//! A TCP connection, split into a read half and a write half for two tasks on the same executor.
 
 use std::cell::{Cell, RefCell};
 use std::future::poll_fn;

@@ -1,4 +1,4 @@
-//! What can go wrong with a socket, with the address.
+//! Socket errors, with the address on which they occurred.
 
 use std::fmt;
 use std::io;

@@ -1,8 +1,7 @@
-//! TCP: one listening socket per executor behind one address, connections that two tasks share.
+//! TCP: one listening socket per executor on a shared address, and connections that two tasks share.
 //!
-//! [`bind`] is called once, before the executors start, so that an address that is taken is one clear error. The
-//! kernel spreads connections over the listeners; an [`Accepted`] one may still be sent to another executor before it
-//! becomes a [`Connection`] there.
+//! [`bind`] is called once, before the executors start, so that an address in use causes one clear error. The kernel spreads connections
+//! over the listening sockets. An [`Accepted`] socket can still be sent to another executor and become a [`Connection`] there.
 
 mod connection;
 mod error;

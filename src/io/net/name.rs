@@ -1,4 +1,4 @@
-//! Names of hosts.
+//! Resolves host names, and reads this machine's host name.
 
 use std::ffi::CStr;
 use std::io;

@@ -1,4 +1,4 @@
-//! Connections between an executor and blocking sockets.
+//! Tests of connections between an executor and blocking sockets.
 
 use std::io::{IoSlice, Read, Write};
 use std::net::{Ipv4Addr, Shutdown, SocketAddr, TcpStream as BlockingStream};

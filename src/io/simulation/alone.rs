@@ -1,4 +1,4 @@
-//! A world of one node and one task, for the unit tests of what lies above `io`.
+//! A simulation with one node and one task, for unit tests of the modules above `io`.
 
 use std::rc::Rc;
 use std::time::Duration;

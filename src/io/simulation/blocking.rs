@@ -1,4 +1,5 @@
-//! Calls that block: each runs at some later moment. Between two of its file operations others may run, and a kill may strike at any.
+//! Simulates blocking calls. Each call runs at some later time. Other work may run between two of its file operations, and the process may
+//! be killed at any of them.
 
 use std::any::Any;
 use std::cell::RefCell;

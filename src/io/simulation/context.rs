@@ -1,4 +1,4 @@
-//! Which world, and where in it, the code that runs now is.
+//! Tracks which simulated world, node and executor the current code runs in.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;

@@ -1,6 +1,6 @@
-//! Files by calls that do not block: what a ring's requests are in the real world.
+//! Simulates asynchronous file I/O, which uses io_uring outside the simulation.
 //!
-//! A request takes effect when it completes. One that a killed process had under way may happen, whole or torn, or not.
+//! A request takes effect when it completes. If the process is killed, a request in flight may be applied fully, partly or not at all.
 
 use std::cell::RefCell;
 use std::future::poll_fn;

@@ -1,4 +1,4 @@
-//! How often things go wrong.
+//! The rates of simulated disk and network faults.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Files by calls that block. Each is one operation of the disk: a kill may strike there, before it or behind it, and it may fail.
+//! Simulates blocking file calls. Each call is one disk operation. The operation may fail, and the process may be killed just before or
+//! just after it.
 
 use std::ffi::OsString;
 use std::fmt;

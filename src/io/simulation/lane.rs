@@ -1,4 +1,4 @@
-//! A lane between two executors: first in, first out.
+//! A simulated FIFO queue between two executors.
 
 use std::collections::VecDeque;
 use std::future::poll_fn;

@@ -1,13 +1,16 @@
-//! A world on one thread, from one seed: time, tasks, disks and networks of several nodes.
+//! A deterministic simulation of time, tasks, disks and networks for several nodes, on one thread and from one seed.
 //!
-//! Everything in `io` that touches the outside asks [`context::here`] first. Inside a [`World`] it gets this one's answer,
-//! elsewhere the kernel's. One seed gives one run: the order of tasks, the length of every wait, what fails and what a power loss
-//! leaves are drawn from it, and nothing else decides anything.
+//! All code in `io` that interacts with the operating system first calls [`context::here`]. Inside a [`World`] the simulation handles the
+//! operation, and elsewhere the kernel does. The seed alone determines the run: the order of tasks, the length of every wait, which
+//! operations fail and what survives a power loss.
 //!
-//! What is kept of io's contract: `spawn_local` runs to its first wait at once; lanes, connections and foreign lanes are first in
-//! first out; a write that has completed is seen by every later read. Everything else happens in any order.
+//! The simulation keeps these guarantees of `io`, and may reorder everything else:
 //!
-//! Only with the feature `simulation`, which a release does not have.
+//! - `spawn_local` immediately runs the task until it first waits.
+//! - Connections, mesh queues and foreign queues are FIFO.
+//! - Every read sees all writes that completed before it.
+//!
+//! This module needs the `simulation` feature, which release builds do not enable.
 
 #[cfg(test)]
 mod alone;

@@ -1,10 +1,10 @@
-//! Listeners, and the ways between the two ends of each connection.
+//! Simulates listeners, and the link in each direction of a connection.
 //!
 //! ```text
-//! write -> under way (first in, first out, each piece after a delay) -> arrived -> read
+//! write -> in flight (FIFO, each packet after a delay) -> arrived -> read
 //! ```
 //!
-//! A way that is cut keeps its pieces, as TCP sends them again and again. The end of a process resets its connections.
+//! A link that is down keeps its data, because TCP would keep retransmitting it. When a process exits, its connections are reset.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;

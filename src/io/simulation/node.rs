@@ -1,4 +1,4 @@
-//! A machine: its disk, its clock, and whether the process on it lives.
+//! A simulated machine: its disk, its clock, and whether its process is running.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};

@@ -1,4 +1,4 @@
-//! A node's files as a test sees them, past its process.
+//! Gives a test direct access to a simulated node's files, bypassing the node's process.
 
 use std::path::{Path, PathBuf};
 

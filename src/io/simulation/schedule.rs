@@ -1,4 +1,4 @@
-//! Tasks that are ready, and what is due later.
+//! The simulation's scheduler: runnable tasks, and events that are due later.
 
 use std::collections::BTreeMap;
 use std::future::{Future, poll_fn};

@@ -1,4 +1,4 @@
-//! One end of a connection, as its process holds it.
+//! One end of a simulated connection, as the owning process uses it.
 
 use std::io::{self, IoSlice};
 use std::task::{Context, Poll, Waker};

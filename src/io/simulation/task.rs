@@ -1,4 +1,4 @@
-//! A task's handle.
+//! The handle of a simulated task.
 
 use std::cell::RefCell;
 use std::future::Future;

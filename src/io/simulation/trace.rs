@@ -1,4 +1,4 @@
-//! What happened, for a reader and for the comparison of two runs.
+//! Records simulation events, for debugging and for checking that two runs are identical.
 
 use std::collections::VecDeque;
 use std::fmt;

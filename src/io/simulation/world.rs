@@ -1,4 +1,4 @@
-//! The world as its driver sees it.
+//! The interface through which a test drives the simulation.
 
 use std::any::Any;
 use std::backtrace::Backtrace;

@@ -1,4 +1,4 @@
-//! The bytes of a file.
+//! The contents of a simulated file.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! A node's disk: what its file system shows now, and what of that a power loss leaves.
+//! Simulates a node's disk: the current state of its file system, and the part of that state that survives a power loss.
 //!
 //! ```text
 //! write, resize   -> now                      fsync of the file:      unsynced -> durable
@@ -8,8 +8,8 @@
 //! power loss      -> durable + of each unsynced change all, nothing or (of a write) some sectors
 //! ```
 //!
-//! Strict where file systems differ: a new file's name needs its directory's fsync, and names of one directory are kept or lost
-//! without regard to their order, as far as they are names of different things.
+//! Where real file systems differ, the model gives the weakest guarantee. A new file's name is durable only after an fsync of its
+//! directory. Changes to the names of different files in one directory survive or are lost independently of their order.
 
 mod content;
 mod power_loss;

@@ -1,4 +1,4 @@
-//! What a power loss leaves.
+//! Decides which unsynced changes survive a simulated power loss.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem;

@@ -1,4 +1,4 @@
-//! AlterConfigs (key 33), versions 0 to 2: all settings of a resource at once; what is not named goes back to its default.
+//! AlterConfigs (key 33), versions 0 to 2. Replaces all configs of a resource, so an omitted config reverts to its default.
 
 use kafka_protocol::messages::alter_configs_request::{AlterConfigsRequest, AlterConfigsResource};
 use kafka_protocol::messages::alter_configs_response::{

@@ -1,5 +1,7 @@
-//! What a client may do, as the bit sets of KIP-430. Nobody is refused anything here, so that each holds all that can be done to
-//! its resource; -2147483648 says that the client did not ask.
+//! Builds the authorized-operations bit sets of KIP-430.
+//!
+//! Corelog has no authorizer, so each set holds all operations that apply to its resource. The value -2147483648 means that the client did
+//! not request the set.
 
 /// Kafka's numbers of operations.
 const READ: u32 = 3;

@@ -1,4 +1,4 @@
-//! The brokers as one client may reach them: by the listener of the name that it came by.
+//! Lists the broker addresses for a client. Each address belongs to the listener with the same name as the one the client connected to.
 
 use std::sync::Arc;
 

@@ -1,4 +1,5 @@
-//! What the two ways of altering settings share: naming the resources, asking the controller, one result for each.
+//! Code shared by AlterConfigs and IncrementalAlterConfigs: identifies the resources, sends the changes to the controller, and returns one
+//! result per resource.
 
 use kafka_protocol::ResponseError;
 

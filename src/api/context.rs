@@ -1,4 +1,4 @@
-//! What every handler can reach: this connection's shard, and the controller.
+//! The context that every handler receives, with access to the connection's shard and to the controller.
 
 use std::net::IpAddr;
 use std::rc::Rc;

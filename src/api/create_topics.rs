@@ -1,5 +1,5 @@
-//! CreateTopics (key 19), versions 2 to 7. KIP-464 (defaults by -1), KIP-525 (the settings in the answer, from version 5 on),
-//! KIP-516 (topic ids, from version 7 on).
+//! CreateTopics (key 19), versions 2 to 7. KIP-464 (-1 selects the default), KIP-525 (configs in the response, from version 5 on), KIP-516
+//! (topic ids, from version 7 on).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;

@@ -1,5 +1,5 @@
 //! DescribeGroups (key 15), versions 0 to 6. KIP-430 (authorized operations, from version 3 on), KIP-345 (static members, from 4 on),
-//! KIP-1043 (an error for a group that is not there, from 6 on).
+//! KIP-1043 (an error for an unknown group, from 6 on).
 
 use kafka_protocol::messages::GroupId as WireGroupId;
 use kafka_protocol::messages::describe_groups_request::DescribeGroupsRequest;

@@ -1,6 +1,7 @@
-//! DescribeQuorum (key 55), versions 0 to 2. KIP-595, KIP-836 (times, from version 1 on), KIP-853 (directories and listeners, from 2 on).
+//! DescribeQuorum (key 55), versions 0 to 2. KIP-595, KIP-836 (timestamps, from version 1 on),
+//! KIP-853 (directories and listeners, from 2 on).
 //!
-//! Any broker answers, with what the controller told it at its last heartbeat. An entry's offset is its index.
+//! Any broker responds, using the quorum state from its last heartbeat response. A Raft entry's index is reported as its offset.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_quorum_response::{

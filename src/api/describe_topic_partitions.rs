@@ -1,4 +1,4 @@
-//! DescribeTopicPartitions (key 75), version 0. KIP-966: topics page by page, in the order of their names.
+//! DescribeTopicPartitions (key 75), version 0. KIP-966 (paginated topics, sorted by name).
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! The table of handlers.
+//! Dispatches each request to the handler for its API key.
 
 use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;

@@ -1,4 +1,4 @@
-//! Our errors as Kafka's codes. Every match is exhaustive, so that a new error must say what a client is told.
+//! Maps Corelog's errors to Kafka error codes. Every match is exhaustive, so a new error does not compile until it has a code.
 
 use std::slice;
 

@@ -1,5 +1,5 @@
-//! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (sessions: declined), KIP-320 (leader epochs), KIP-516 (topic ids from
-//! 13 on), KIP-595 (diverging epoch from 12 on). Replicas do not fetch here: their traffic has a listener of its own.
+//! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (fetch sessions are declined), KIP-320 (leader epochs), KIP-516 (topic ids
+//! from 13 on), KIP-595 (diverging epoch from 12 on). Followers do not use this API. They replicate over the peer listener.
 
 use std::future::Future;
 use std::pin::Pin;

@@ -1,4 +1,4 @@
-//! A fetch's answer in Kafka's words.
+//! Converts the result of a fetch into a Kafka Fetch response.
 
 use bytes::Bytes;
 use kafka_protocol::ResponseError;

@@ -1,8 +1,10 @@
-//! FindCoordinator (key 10), versions 0 to 6. KIP-699 (several keys at once, from version 4 on).
+//! FindCoordinator (key 10), versions 0 to 6. KIP-699 (batched keys, from version 4 on).
 //!
-//! A group's coordinator leads its partition of the topic of committed offsets; the first who asks waits until that is made. There are no
-//! transactions: their keys are refused for good, as InitProducerId refuses them. To COORDINATOR_NOT_AVAILABLE clients ask again for as
-//! long as they have patience, which is a minute with some and for ever with others. There are no share groups either.
+//! A group's coordinator is the leader of the group's partition of `__consumer_offsets`. The first request waits until that topic is
+//! created.
+//!
+//! Corelog supports neither transactions nor share groups. A transactional id gets a non-retriable error, as it does from InitProducerId.
+//! COORDINATOR_NOT_AVAILABLE would make some clients retry for a minute and others forever.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! The way from a group's name to its coordinator: the partition of the offsets topic that the name hashes to, and the shard that owns it.
+//! Routes a group id to its coordinator: the offsets topic partition that the id hashes to, and the shard that owns that partition.
 
 use std::future::Future;
 

@@ -1,5 +1,5 @@
-//! JoinGroup (key 11), versions 0 to 9. KIP-394 (ids before members, from version 4 on), KIP-345 (static members, from 5 on),
-//! KIP-559 (protocol types in the answer, from 7 on), KIP-814 (no assignment anew, from 9 on).
+//! JoinGroup (key 11), versions 0 to 9. KIP-394 (member id required to join, from version 4 on), KIP-345 (static members, from 5 on),
+//! KIP-559 (protocol type in the response, from 7 on), KIP-814 (skip assignment, from 9 on).
 
 use bytes::Bytes;
 use kafka_protocol::messages::join_group_request::JoinGroupRequest;

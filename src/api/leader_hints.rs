@@ -1,4 +1,4 @@
-//! Who leads instead, told with the refusal, so that a client needs no round of metadata (KIP-951).
+//! Adds the current leader to an error response, so that the client needs no Metadata request to find it (KIP-951).
 
 use kafka_protocol::ResponseError;
 

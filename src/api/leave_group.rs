@@ -1,4 +1,4 @@
-//! LeaveGroup (key 13), versions 0 to 5. KIP-345 (several members, static ones too, from version 3 on).
+//! LeaveGroup (key 13), versions 0 to 5. KIP-345 (batches of members, including static members, from version 3 on).
 
 use kafka_protocol::messages::leave_group_request::LeaveGroupRequest;
 use kafka_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};

@@ -1,4 +1,4 @@
-//! Metadata (key 3), versions 0 to 13. KIP-516 (topic ids; to ask by id, from version 12 on), KIP-430 (authorized operations).
+//! Metadata (key 3), versions 0 to 13. KIP-516 (topic ids; lookup by id from version 12 on), KIP-430 (authorized operations).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -1,10 +1,13 @@
-//! The Kafka APIs, one file each: decode what it needs, ask the owner, encode. Versions and error codes end here.
+//! The Kafka API handlers, one file per API. A handler decodes the request, calls the shard or controller that owns the state, and encodes
+//! the response. API versions and Kafka error codes do not pass beyond this module.
 //!
-//! Owns: the table of handlers, the mapping of our errors to Kafka's codes. Must never know: sockets, files, how a shard works inside.
-//! Runs on: the shard that holds the client's connection. After a crash: nothing here survives.
+//! Owns: the table of handlers, and the mapping from Corelog's errors to Kafka error codes.
+//! Must never know: sockets, files, or the internals of a shard.
+//! Runs on: the shard that holds the client's connection.
+//! After a crash: nothing here survives.
 //!
-//! A request is **dispatched** when its handler returns (its place in the order of effects is then fixed: what it asks of a partition's
-//! owner is on its way), and **completed** when the future that the handler returned is.
+//! A request is **dispatched** when its handler returns. The handler has then sent its operations to the shards that own the partitions,
+//! which fixes their order relative to later requests. A request is **completed** when the future that the handler returned completes.
 
 mod acls;
 pub mod admin_context;

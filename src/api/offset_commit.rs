@@ -1,4 +1,4 @@
-//! OffsetCommit (key 8), versions 2 to 9. KIP-211 (no retention of their own from version 5 on), KIP-320 (leader epochs, from 6 on),
+//! OffsetCommit (key 8), versions 2 to 9. KIP-211 (no per-request retention time from version 5 on), KIP-320 (leader epochs, from 6 on),
 //! KIP-345 (static members, from 7 on).
 
 use kafka_protocol::ResponseError;

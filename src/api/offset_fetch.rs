@@ -1,5 +1,5 @@
-//! OffsetFetch (key 9), versions 1 to 9. KIP-88 (all offsets of a group, from version 2 on), KIP-320 (leader epochs, from 5 on),
-//! KIP-447 (stable offsets only, from 7 on: every offset is, since none waits for a transaction), KIP-709 (several groups, from 8 on).
+//! OffsetFetch (key 9), versions 1 to 9. KIP-88 (all offsets of a group, from version 2 on), KIP-320 (leader epochs, from 5 on), KIP-447
+//! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on). Corelog has no transactions, so every offset is stable.
 
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequest;
 use kafka_protocol::messages::offset_fetch_response::{

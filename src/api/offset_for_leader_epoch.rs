@@ -1,4 +1,4 @@
-//! OffsetForLeaderEpoch (key 23), versions 2 to 4. KIP-101, KIP-320. Replicas do not ask here.
+//! OffsetForLeaderEpoch (key 23), versions 2 to 4. KIP-101, KIP-320. Followers do not use this API.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_for_leader_epoch_request::OffsetForLeaderEpochRequest;

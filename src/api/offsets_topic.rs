@@ -1,4 +1,4 @@
-//! The topic of committed offsets: created when it is first needed.
+//! Creates the `__consumer_offsets` topic when it is first needed.
 
 use std::sync::Arc;
 

@@ -1,4 +1,4 @@
-//! Splitting a request by the shards that own its partitions, and putting the answers back in its order.
+//! Splits a request by the shards that own its partitions, and reassembles the results in request order.
 
 use kafka_protocol::ResponseError;
 

@@ -1,4 +1,4 @@
-//! What a handler gives back: pieces of an encoded frame, or nothing.
+//! The result of a handler: the buffers of an encoded response frame, or no response.
 
 use std::future::Future;
 use std::pin::Pin;

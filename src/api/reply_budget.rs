@@ -1,12 +1,14 @@
-//! The bytes of replies: those that exist and are not sent yet, and those that a request under way may bring. They are counted before
-//! anything is read for them; at a bound a connection is not served.
+//! Limits the memory that responses use, per connection and per shard.
 //!
-//! A fetch is granted how much it may bring, never more than there is room for, so that many of them get less each in place of
-//! waiting for each other. What any other reply takes is known when it exists. Where it depends on what the broker holds, and not on the
-//! request, a guess counts until then, and a connection has one such request under way.
+//! The budget counts unsent responses and the bytes reserved for requests in flight. Bytes are reserved before any data is read. When a
+//! connection reaches a limit, the broker pauses its requests.
 //!
-//! A connection holds at most as much as it leaves free. So `n` greedy ones take the `n + 1`th part of the shard's bytes each, and as
-//! much is left to everyone else: it takes hundreds of them to make the others wait.
+//! A fetch is granted a maximum size that fits in the remaining budget. So many concurrent fetches each return less data instead of waiting
+//! for each other. The size of any other response is known only when it is built. If that size depends on the broker's state rather than on
+//! the request, an estimate is reserved until then, and a connection may have only one such request in flight.
+//!
+//! A connection may hold at most as many bytes as remain free on the shard. So `n` greedy connections each hold `1 / (n + 1)` of the
+//! shard's budget, and the same amount remains for all others. It takes hundreds of greedy connections to make the others wait.
 
 use std::cell::Cell;
 use std::future::Future;

@@ -1,4 +1,4 @@
-//! How a user names the brokers to begin with.
+//! Adds the default port to a bootstrap server address that has none.
 
 /// Where a Kafka broker listens if nobody says otherwise.
 const DEFAULT_PORT: u16 = 9092;

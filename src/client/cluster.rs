@@ -1,4 +1,4 @@
-//! The brokers of a cluster, and which of them to ask.
+//! Tracks the brokers of a cluster, and chooses the broker for each request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

@@ -1,4 +1,4 @@
-//! The settings of topics and brokers, as a cluster reports and changes them.
+//! Describes and alters the configs of topics and brokers.
 
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;

@@ -1,4 +1,4 @@
-//! One connection: size-prefixed frames out and in, versions agreed once.
+//! A connection to one broker. It negotiates API versions once, then sends and receives size-prefixed frames.
 
 mod socket;
 

@@ -1,11 +1,12 @@
-//! What members of a consumer group tell each other through their coordinator, which does not look inside.
+//! Encodes and decodes the subscriptions and assignments that members of a consumer group exchange. The coordinator relays them as opaque
+//! bytes.
 //!
 //! ```text
 //! subscription: | version 2 | topic count 4 | { length 2 | topic } ... | user data length 4, -1: none | user data | later fields |
 //! assignment:   | version 2 | topic count 4 | { length 2 | topic | partition count 4 | { partition 4 } ... } ... | user data as above |
 //! ```
 //!
-//! Version 0 is written, which every client reads; later versions only add fields behind, which are passed over.
+//! The client writes version 0, which every Kafka client can read. Later versions only append fields, which the decoder skips.
 
 use super::metadata::TopicPartition;
 

@@ -1,4 +1,4 @@
-//! Asking a cluster for other leaders.
+//! Requests partition leader elections.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::elect_leaders_request::TopicPartitions;

@@ -1,4 +1,4 @@
-//! What can go wrong between a client and a cluster, each with the address and the API in it.
+//! Client errors, with the broker address and the API for which they occurred.
 
 use std::io;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Reading records from the leaders of their partitions.
+//! Fetches records from partition leaders.
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;

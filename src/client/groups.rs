@@ -1,4 +1,4 @@
-//! Consumer groups as their coordinators know them: who is in them, and what they have committed.
+//! Admin requests to group coordinators about consumer groups, their members and their committed offsets.
 
 use std::collections::BTreeMap;
 

@@ -1,5 +1,4 @@
-//! Being a member of a consumer group, by the classic protocol and with the range assignor: join, be given partitions, heartbeat,
-//! commit, leave.
+//! Consumer group membership with the classic protocol and the range assignor: join, receive an assignment, heartbeat, commit, leave.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};

@@ -1,4 +1,4 @@
-//! What a cluster tells about itself: brokers, topics, and who leads their partitions.
+//! Requests cluster metadata: brokers, topics and partition leaders.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,10 +1,11 @@
-//! The outbound Kafka client, on blocking sockets: what the command line and the load generator ask of a cluster.
+//! A Kafka client on blocking sockets, used by the command line and the load generator.
 //!
-//! Owns: connections, the versions that both sides speak, which broker leads a partition, controls the cluster or coordinates a group,
-//! and the requests about topics, settings, offsets, records and groups, as questions with typed answers. It talks to any broker that
-//! speaks Kafka's protocol, so nothing in it counts on the peer being Corelog. Must never know: what this process serves, arguments,
-//! terminals, tables.
-//! Runs on: the thread that calls it, which it blocks for no longer than its timeouts; never on a shard's core.
+//! It works with any broker that speaks the Kafka protocol, so it must not assume that the broker is Corelog.
+//!
+//! Owns: connections, API version negotiation, finding partition leaders, the controller and group coordinators, and typed requests for
+//! topics, configs, offsets, records and groups.
+//! Must never know: the server side of this process, command-line arguments, terminals or output tables.
+//! Runs on: the calling thread, which it blocks for no longer than its timeouts. It never runs on a shard's core.
 //! After a crash: nothing here survives.
 
 pub mod bootstrap;

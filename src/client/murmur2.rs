@@ -1,4 +1,4 @@
-//! The hash by which Kafka's default partitioner finds a key's partition.
+//! The murmur2 hash, which Kafka's default partitioner uses to map a key to a partition.
 
 const SEED: u32 = 0x9747_b28c;
 const MULTIPLIER: u32 = 0x5bd1_e995;

@@ -1,4 +1,4 @@
-//! The nodes of a cluster: which are brokers, which vote, and making one vote.
+//! Describes the brokers and voters of a cluster, and adds or removes voters.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Where a partition begins, where it ends, and where it had come to at a time.
+//! Looks up a partition's earliest offset, its latest offset, or the offset for a timestamp.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! A while in which a cluster does not answer, as when its broker is restarted.
+//! Retries for a limited time while a cluster is unavailable, for example during a broker restart.
 
 use std::time::{Duration, Instant};
 

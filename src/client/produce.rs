@@ -1,4 +1,4 @@
-//! Sending record batches to the leaders of their partitions.
+//! Sends record batches to partition leaders.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

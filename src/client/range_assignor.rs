@@ -1,5 +1,5 @@
-//! Kafka's range assignor: of each topic's partitions every subscribed member gets a run, the first members one more where it does not
-//! come out even.
+//! Kafka's range assignor. For each topic, every subscribed member gets a contiguous range of partitions. If the partitions do not divide
+//! evenly, the first members get one more.
 
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
-//! What the client speaks: each API in a range of versions, with the shape of its response.
+//! Lists the APIs that the client supports, with the version range and response schema of each.
 //!
-//! The codec makes room for as many elements as an array declares, so a response is walked by this table before it is decoded, as the broker
-//! does with requests. Names are those of Kafka's message schemas, and a test compares field by field with them. A range ends where what is
-//! asked would have to be said in another way: by topic ids, or for several groups at once.
+//! The codec allocates as many elements as an array declares. So the client validates a response against this table before decoding it, as
+//! the broker does with requests. Field names match Kafka's message schemas, and a test compares the two field by field. A version range
+//! ends before the request would need a different form, such as topic ids or batched groups.
 
 mod nodes;
 

@@ -1,4 +1,4 @@
-//! Creating, growing and deleting topics.
+//! Creates and deletes topics, and adds partitions to them.
 
 use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};

@@ -1,4 +1,4 @@
-//! The responses about the nodes of a cluster.
+//! The schemas of the responses that concern a cluster's nodes.
 
 use crate::protocol::field::{
     BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field,

@@ -1,4 +1,4 @@
-//! `corelog cluster`
+//! `corelog cluster`: describes the cluster, elects partition leaders, and adds or removes voters.
 
 use clap::{Args, Subcommand};
 

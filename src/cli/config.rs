@@ -1,4 +1,4 @@
-//! `corelog config`: the settings that this software has, and those of a running cluster.
+//! `corelog config`: lists the configs that Corelog supports, and shows or changes the configs of a running cluster.
 
 use clap::{ArgGroup, Args, Subcommand};
 use serde::Serialize;

@@ -1,4 +1,4 @@
-//! `corelog consume`: records become lines.
+//! `corelog consume`: prints records as lines.
 
 mod format;
 mod output;

@@ -1,8 +1,8 @@
-//! The command line: one file per subcommand, and how each ends.
+//! The command line, with one file per subcommand. This file runs the chosen subcommand and returns its exit code.
 //!
-//! Owns: arguments, what is printed where, exit codes, signals, where logs go, and the checks of the machine.
-//! Must never know: how a broker works inside; it starts one, waits for it and asks it to stop, or talks to one over Kafka's protocol.
-//! Runs on: the main thread and the one that waits for signals; neither is pinned to a core.
+//! Owns: arguments, output, exit codes, signals, the destination of logs, and the preflight checks.
+//! Must never know: the internals of a broker. It only starts, waits for and stops a broker, or talks to one over the Kafka protocol.
+//! Runs on: the main thread and the signal-handling thread. Neither is pinned to a core.
 //! After a crash: nothing here survives, and nothing needs to.
 
 mod args;

@@ -1,4 +1,4 @@
-//! `corelog produce`: lines become records.
+//! `corelog produce`: sends each input line as a record.
 
 mod batches;
 mod line_reader;

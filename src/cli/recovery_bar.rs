@@ -1,4 +1,4 @@
-//! Recovery's progress on the terminal: a bar where somebody looks, lines where not; and at the end one line of what was found.
+//! Shows the progress of log recovery: a bar on an interactive terminal, and log lines otherwise. A summary line follows at the end.
 
 use std::io::{self, IsTerminal};
 use std::sync::atomic::{AtomicU64, Ordering};

@@ -1,4 +1,4 @@
-//! Times and durations as people write them.
+//! Times and durations in human-readable form.
 
 use std::time::Duration;
 

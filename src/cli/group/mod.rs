@@ -1,4 +1,4 @@
-//! `corelog group`: who consumes what, how far behind, and setting that right.
+//! `corelog group`: lists, describes and deletes consumer groups, and resets or deletes their committed offsets.
 
 mod delete;
 mod describe;

@@ -1,4 +1,4 @@
-//! Whether the file system tells the device at once of every block that a deleted file leaves (`discard`, mount(8)).
+//! Checks for the `discard` mount option (mount(8)), with which the file system trims a deleted file's blocks immediately.
 
 use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;

@@ -1,8 +1,7 @@
-//! What the machine must offer before a broker can run on it, and what it should offer.
+//! Checks that the machine meets a broker's requirements and recommendations.
 //!
-//! Each check asks the kernel itself, by doing the thing or reading its answer, and never guesses from a version or a name.
-//! FAIL means that a broker cannot work here. WARN means that it works and something is worse than it could be. Every line
-//! that is not OK carries the command that changes it.
+//! Each check tries the operation or queries the kernel, and never guesses from a version or a name. FAIL means that a broker cannot run
+//! here. WARN means that a broker can run, but not as well as it could. Every result other than OK includes the command that fixes it.
 
 mod data_directory;
 mod discard;

@@ -1,4 +1,4 @@
-//! `corelog topic`: what there is, and making it otherwise.
+//! `corelog topic`: creates, lists, describes, alters and deletes topics.
 
 mod alter;
 mod create;

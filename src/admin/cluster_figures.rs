@@ -1,4 +1,4 @@
-//! The cluster on `/metrics`, as this node sees it.
+//! The cluster metrics on `/metrics`, from this node's view of the cluster.
 
 use std::fmt;
 

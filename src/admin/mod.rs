@@ -1,9 +1,9 @@
-//! The operator's HTTP door: figures for Prometheus, liveness, readiness and a page for people.
+//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, and the status page.
 //!
-//! Owns: the admin listener with its thread, the readiness of the process, how figures look outside.
-//! Must never know: partitions, clients or the log; it reads figures and the readiness, and changes nothing.
-//! Runs on: a thread of its own that is pinned to no core, so that a scrape never takes a shard's turn.
-//! After a crash: nothing survives; it starts not ready.
+//! Owns: the admin listener and its thread, the readiness state of the process, and the output format of metrics.
+//! Must never know: partitions, clients or the log. It only reads metrics and the readiness state.
+//! Runs on: its own thread, which is not pinned to a core, so that a scrape never runs on a shard's event loop.
+//! After a crash: nothing survives. The process starts as not ready.
 
 mod cluster_figures;
 mod connection_limit;

@@ -1,4 +1,4 @@
-//! The settings that say who a node is among others.
+//! The configs that define a node's role in the cluster and how it reaches the other nodes.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! `KAFKA_*` environment variables as configs, by the naming rules of the Apache, Confluent and Bitnami images.
+//! Reads `KAFKA_*` environment variables as configs, using the naming rules of the Apache, Confluent and Bitnami images.
 
 /// Variables that those images use for the JVM, for logging and for their own scripts, without `KAFKA_`.
 const NOT_CONFIGS: &str = "BASE_DIR CONF_DIR CONF_FILE DAEMON_GROUP DAEMON_USER DATA_DIR DEBUG ENABLE_KRAFT HOME INITSCRIPTS_DIR \

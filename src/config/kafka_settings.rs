@@ -1,8 +1,8 @@
-//! Broker configs of Apache Kafka 3 and 4 that are not in `BROKER_SETTINGS`, and what Corelog does with each.
+//! Lists the broker configs of Apache Kafka 3 and 4 that are not in `BROKER_SETTINGS`, and what Corelog does with each.
 //!
-//! A config is accepted without effect only if no client or operator can rely on the difference. A config that limits, secures, places or
-//! extends something is refused unless its value asks for nothing. Names are listed one by one, so that a misspelt name is refused too.
-//! `metadata.log.dir` and `controller.quorum.auto.join.enable` depend on other configs, and are judged in `load`.
+//! A config is accepted and ignored only if no client or operator can rely on the difference. A config that limits, secures, places or
+//! extends something is rejected unless its value requests nothing. Names are listed one by one, so that a misspelt name is rejected too.
+//! `metadata.log.dir` and `controller.quorum.auto.join.enable` depend on other configs, so `load` checks them.
 
 /// What becomes of a config that is not in `BROKER_SETTINGS`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

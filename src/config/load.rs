@@ -1,4 +1,4 @@
-//! From the properties file, the environment and the command line to a `BrokerConfig`, or to a list of everything that is wrong.
+//! Builds a `BrokerConfig` from the properties file, the environment and the command line, or reports all errors in them.
 
 use std::collections::BTreeMap;
 use std::fmt;

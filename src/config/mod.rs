@@ -1,10 +1,10 @@
-//! The settings: one definition each, and every view that is made of them.
+//! Defines each config once, and derives all views of the configs from those definitions.
 //!
-//! Owns: the tables of broker and topic settings (Kafka's names), their checks, the layers from default to topic override, the
-//! properties file, and the typed views `BrokerConfig` and `TopicConfig` that the rest of the broker acts by.
-//! Must never know: who stores an override, who asks for a description, what a setting does.
-//! Runs on: any core; everything here is plain data and pure functions, but for reading the properties file at start.
-//! After a crash: file settings are read again; online settings come back from the metadata log.
+//! Owns: the tables of broker and topic configs (under Kafka's names), their validation, the precedence from default to topic override, the
+//! properties file, and the typed views `BrokerConfig` and `TopicConfig` that the rest of the broker reads.
+//! Must never know: where overrides are stored, which caller describes configs, or how a config takes effect.
+//! Runs on: any core. Apart from reading the properties file at startup, the module is plain data and pure functions.
+//! After a crash: static configs are read from the file again, and dynamic configs are restored from the metadata log.
 
 mod alter;
 mod broker;

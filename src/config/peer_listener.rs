@@ -1,4 +1,6 @@
-//! Where the peer listener is bound and advertised. Kafka's files have no `peer.listener`, so it follows from their listeners.
+//! Decides where the peer listener is bound and advertised.
+//!
+//! Kafka's config files have no `peer.listener`, so it is derived from the listeners that they do have.
 
 use std::collections::BTreeMap;
 

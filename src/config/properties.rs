@@ -1,4 +1,4 @@
-//! Java's `.properties` format, as Kafka's `server.properties` is written:
+//! Parses Java's `.properties` format, which Kafka's `server.properties` uses:
 //!
 //! ```text
 //! # a comment, ! another          key = value      key: value      key value

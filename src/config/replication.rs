@@ -1,4 +1,4 @@
-//! The settings that say how many copies a partition has, and how they are kept.
+//! The configs for replication factors and for keeping replicas in sync.
 
 /// Copies of a partition where nobody says, and there are brokers enough.
 const USUAL_FACTOR: usize = 3;

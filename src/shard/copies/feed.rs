@@ -378,8 +378,8 @@ impl Feed {
         }
     }
 
-    /// Sends batches directly from the chunks that are being written. A lagging follower is passed to the catch-up task if the high watermark
-    /// does not wait for it, or if its next batches are no longer in memory.
+    /// Sends batches directly from the chunks that are being written. A lagging follower is passed to the catch-up task if the high
+    /// watermark does not wait for it, or if its next batches are no longer in memory.
     fn send_live(&self, id: TopicPartition) {
         let mut subscriptions = self.subscriptions.borrow_mut();
         let Some(it) = subscriptions.get_mut(&id).filter(|it| it.stands()) else {

@@ -1,4 +1,4 @@
-//! A batch on its way into a log.
+//! A validated record batch that is ready to be appended to a log.
 
 use bytes::Bytes;
 
@@ -13,7 +13,8 @@ pub struct CheckedBatch {
 }
 
 impl CheckedBatch {
-    /// The `records` field of a produce request that has passed `record::Validation`: everything that does not depend on the log.
+    /// Wraps the `records` field of a produce request. The field must have passed `record::Validation`, which runs every check that does
+    /// not depend on the log.
     pub fn of(valid: ValidBatch, records: Bytes) -> Self {
         assert_eq!(valid.size_bytes(), records.len(), "the batch that passed");
         Self {

@@ -1,12 +1,12 @@
-//! Up to where a log is confirmed: which of "written" and "synced" an ack waits for (`flush.messages`).
+//! Tracks the durable end of a log. `flush.messages` decides whether an ack waits for the write or for the sync.
 
 use crate::model::Offset;
 
-/// The end of the confirmed prefix. It never goes back. It is a copy's durable end: what a follower acknowledges.
+/// The durable end of a replica, which is the offset that a follower acknowledges to its leader. It never moves backwards.
 ///
 /// ```text
 /// flush.messages = 1    every ack waits for an fdatasync that covers its batch
-/// flush.messages = n    the ack that makes n records unsynced waits, as do those behind it
+/// flush.messages = n    the ack that brings the unsynced records to n waits for an fdatasync, and so do later acks
 /// unset                 an ack waits for the completed O_DIRECT write only
 /// ```
 #[derive(Debug)]
@@ -15,11 +15,11 @@ pub struct Confirmation {
     confirmed: Offset,
 }
 
-/// What a step of the log means for those who wait.
+/// The durable end after a write or a sync has completed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Confirmed {
     pub up_to: Offset,
-    /// An fdatasync must run before the rest can be confirmed.
+    /// An fdatasync must run before the remaining written records can be acknowledged.
     pub needs_sync: bool,
 }
 
@@ -41,7 +41,7 @@ impl Confirmation {
         self.confirmed
     }
 
-    /// The log is written up to `written` and synced up to `synced`.
+    /// Advances the durable end, given that the log is written up to `written` and synced up to `synced`.
     pub fn advance(&mut self, written: Offset, synced: Offset) -> Confirmed {
         let unsynced_count =
             u64::try_from(written.since(synced)).expect("what is synced was written");

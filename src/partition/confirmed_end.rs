@@ -1,24 +1,25 @@
-//! Where in the log the confirmed prefix ends, to the byte.
+//! Tracks the high watermark as an exact byte position in the log.
 //!
-//! What is written often ends inside a batch, so the marks of written and synced bytes say less: a reader would be promised bytes that
-//! cannot be shown yet.
+//! The written and synced positions cannot be used for this, because a write often ends inside a batch. A reader would be promised bytes
+//! that it may not see yet.
 
 use std::collections::VecDeque;
 
 use crate::model::{LogMark, Offset};
 
-/// At the limit a batch counts as one with the batch before it: both are confirmed when the later one is.
+/// How many ends of uncommitted batches are tracked. At the limit, a new batch is merged with the previous batch, and both count as
+/// committed once the new batch is.
 const UNCONFIRMED_ENDS_MAX: usize = 4096;
 
 #[derive(Debug)]
 pub struct ConfirmedEnd {
     end: LogMark,
-    /// The ends of the batches that are not confirmed, oldest first.
+    /// The ends of the uncommitted batches, oldest first.
     unconfirmed: VecDeque<LogMark>,
 }
 
 impl ConfirmedEnd {
-    /// Of a log that is confirmed up to `end`.
+    /// Starts tracking a log that is committed up to `end`.
     pub fn new(end: LogMark) -> Self {
         Self {
             end,
@@ -30,13 +31,14 @@ impl ConfirmedEnd {
         self.end
     }
 
-    /// A batch was appended that ends at `end`.
+    /// Records that a batch ending at `end` was appended.
     pub fn on_appended(&mut self, end: LogMark) {
         self.unconfirmed.truncate(UNCONFIRMED_ENDS_MAX - 1);
         self.unconfirmed.push_back(end);
     }
 
-    /// Everything below `up_to` is confirmed. Returns how many bytes that are more; over a whole segment as many as anybody may wait for.
+    /// Marks everything below `up_to` as committed, and returns the number of newly committed bytes. If those bytes span more than one
+    /// segment, returns `u64::MAX`, which satisfies any waiting fetch.
     pub fn advance(&mut self, up_to: Offset) -> u64 {
         let before = self.end;
         while let Some(&next) = self.unconfirmed.front()

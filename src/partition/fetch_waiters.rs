@@ -1,32 +1,34 @@
-//! Those who wait until a partition has more bytes to be seen: long polls.
+//! Tracks the fetches (long polls) that wait for more committed bytes in a partition.
 
 use crate::io::planted::Planted;
 
-/// Fetches waiting on one partition from which those that have ended are swept out. Waiters are bounded by the connections.
+/// The smallest number of waiters on a partition that triggers a sweep of finished fetches. The number of connections bounds the number of
+/// waiters.
 const FETCH_WAITERS_SWEEP_COUNT: usize = 64;
 
-/// A fetch that waits for bytes, of this partition and maybe of others.
+/// A fetch that waits for bytes from this partition, and possibly from other partitions.
 pub trait WaitsForBytes {
-    /// So many bytes more are there. Says whether the fetch now has all that it waits for.
+    /// Counts `bytes` newly available bytes. Returns whether the fetch now has all the bytes that it waits for.
     fn count(&self, bytes: u64) -> bool;
 
-    /// Whether nobody waits any more.
+    /// Whether the fetch has stopped waiting.
     fn is_over(&self) -> bool;
 }
 
-/// The long polls of one partition. A step of the high watermark costs an addition for each, and none is told before it has enough.
+/// The long polls of one partition. Each advance of the high watermark costs one addition per poll. A poll is woken only when it has enough
+/// bytes.
 #[derive(Debug)]
 pub struct FetchWaiters<W> {
     waiting: Vec<Waiter<W>>,
-    /// With so many, those that are over are swept out before another is added. A multiple of those that were left the last time,
-    /// so that sweeping costs each new one but a step or two.
+    /// At this many waiters, finished polls are swept out before another poll is added. The threshold is a multiple of the number that
+    /// survived the last sweep, so the amortized cost of sweeping is one or two steps per new poll.
     sweep_at_count: usize,
 }
 
 #[derive(Debug)]
 struct Waiter<W> {
     poll: W,
-    /// What the partition may still add: no more of it fits into the poll's answer.
+    /// How many more bytes of this partition fit into the poll's response.
     room_bytes: u64,
 }
 
@@ -40,7 +42,7 @@ impl<W> Default for FetchWaiters<W> {
 }
 
 impl<W: WaitsForBytes> FetchWaiters<W> {
-    /// `poll` is told of every byte from now on, up to `room_bytes` of them.
+    /// Registers `poll`. Bytes committed from now on count towards the poll, up to `room_bytes` in total.
     pub fn push(&mut self, poll: W, room_bytes: u64) {
         if self.waiting.len() >= self.sweep_at_count {
             self.waiting.retain(|waiter| !waiter.poll.is_over());
@@ -49,7 +51,7 @@ impl<W: WaitsForBytes> FetchWaiters<W> {
         self.waiting.push(Waiter { poll, room_bytes });
     }
 
-    /// The high watermark has passed so many bytes more. Hands back those who have enough, and forgets those that are over.
+    /// Counts `bytes` newly committed bytes. Removes and returns the polls that now have enough bytes or have already finished.
     pub fn on_grown(&mut self, bytes: u64) -> impl Iterator<Item = W> {
         let is_done = move |waiter: &mut Waiter<W>| {
             let counted = bytes.min(waiter.room_bytes);
@@ -61,7 +63,7 @@ impl<W: WaitsForBytes> FetchWaiters<W> {
             .filter(|_| !Planted::LongPollSleepsOn.is_here())
     }
 
-    /// Everybody, when the partition goes away.
+    /// Removes and returns all polls. Used when the partition goes away.
     pub fn fire_all(&mut self) -> impl Iterator<Item = W> {
         self.waiting.drain(..).map(|waiter| waiter.poll)
     }
@@ -73,7 +75,7 @@ mod tests {
     use std::cell::Cell;
     use std::rc::Rc;
 
-    /// What it lacks, and how often it was asked to count.
+    /// Holds the number of bytes that the poll still needs, and the number of calls to `count`.
     #[derive(Clone, Default)]
     struct Poll(Rc<(Cell<u64>, Cell<u32>)>);
 

@@ -1,4 +1,4 @@
-//! The follower's part of a replica: it confirms nothing itself, and takes the high watermark from its leader.
+//! The state of a replica in the follower role. A follower commits nothing itself: it takes the high watermark from its leader.
 
 use crate::io::planted::Planted;
 use crate::model::{LeaderEpoch, NodeId, Offset};
@@ -7,7 +7,7 @@ use crate::model::{LeaderEpoch, NodeId, Offset};
 pub struct Follower {
     leader: NodeId,
     epoch: LeaderEpoch,
-    /// `None` until the leader has found this log to be a prefix of its own: truncation comes first.
+    /// `None` until the leader has verified that this log is a prefix of the leader's log. Any truncation happens before that.
     leader_high_watermark: Option<Offset>,
 }
 
@@ -41,7 +41,7 @@ impl Follower {
         self.leader_high_watermark = Some(high_watermark);
     }
 
-    /// How much is confirmed of a log that is durable up to there.
+    /// The follower's high watermark, given that its log is durable up to `durable`. `None` until the leader has accepted the log.
     pub(super) fn confirmed_of(&self, durable: Offset) -> Option<Offset> {
         self.leader_high_watermark
             .map(|it| match Planted::FollowerBeyondHighWatermark.is_here() {

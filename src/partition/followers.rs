@@ -1,4 +1,5 @@
-//! What a leader knows of the other copies in its epoch: how far each has got, whom the high watermark waits for, who belongs in the ISR.
+//! Tracks a leader's followers during one leader epoch: how far each has replicated, which of them the high watermark waits for, and which
+//! belong in the ISR.
 
 use std::time::Duration;
 
@@ -8,7 +9,8 @@ use crate::metadata::{IsrChange, Nodes};
 use crate::model::{BrokerEpoch, NodeId, Offset};
 use crate::partition::leader::Leadership;
 
-/// The high watermark waits for a follower that is out and no further behind than this. Else a busy leader could stay ahead of it for ever.
+/// The high watermark also waits for a follower in state `Out` that lags by at most this long. Otherwise a busy leader could stay ahead of
+/// the follower forever.
 const NEAR: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Default)]
@@ -20,20 +22,21 @@ pub struct Followers {
     probe_round: ProbeRound,
 }
 
-/// Counts the times that a leader has asked its followers whether they still follow it.
+/// Numbers the leader checks, in which a leader asks its followers whether they still follow it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ProbeRound(u64);
 
 #[derive(Debug, Default)]
 enum Isr {
-    /// As the image says.
+    /// The ISR is the one in the metadata image.
     #[default]
     Committed,
-    /// Until the partition epoch ends the controller may have either, so the high watermark waits for the members of both (KIP-497).
+    /// The leader has proposed a change. Until the partition epoch changes, the controller may hold either the old or the new ISR, so the
+    /// high watermark waits for the members of both (KIP-497).
     Proposed(IsrChange),
 }
 
-/// See [`crate::metadata::Partition`].
+/// The state of a replica. See [`crate::metadata::Partition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     InSync,
@@ -42,7 +45,8 @@ enum Standing {
     Out,
 }
 
-/// Orders a follower's subscriptions: what it said on a connection that it has given up may arrive after what it says on the next.
+/// Orders a follower's subscriptions. A message on a connection that the follower has abandoned can arrive after a message on its next
+/// connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SubscriptionId {
     pub life: BrokerEpoch,
@@ -53,18 +57,18 @@ pub struct SubscriptionId {
 struct FollowerProgress {
     node: NodeId,
     standing: Standing,
-    /// The last one heard of; no earlier one counts.
+    /// The latest subscription seen. Messages from earlier subscriptions are ignored.
     subscription: Option<SubscriptionId>,
     is_subscribed: bool,
-    /// Its connection is open, but has delivered nothing for a while.
+    /// The follower's connection is open, but has delivered nothing for a while.
     is_silent: bool,
-    /// It still followed this leader after that round began.
+    /// The latest probe round that the follower answered. It still followed this leader after that round began.
     answered_round: ProbeRound,
-    /// `None` until it has reported.
+    /// The follower's durable end. `None` until the follower has reported it.
     durable: Option<Offset>,
-    /// It has all that the leader had then.
+    /// The follower has every record that the leader had at this time.
     caught_up_at: Monotonic,
-    /// What the leader had at a later time.
+    /// The leader's durable end at a later time, and that time. `caught_up_at` advances when the follower reaches this offset.
     goal: (Offset, Monotonic),
     is_near: bool,
 }
@@ -78,7 +82,7 @@ pub struct Lag {
 }
 
 impl Followers {
-    /// Takes what the image says. The leader's own log is durable up to `own`.
+    /// Updates the followers from the metadata image. The leader's own log is durable up to `own`.
     pub fn renew(&mut self, leadership: Leadership<'_>, own: Offset) {
         let Leadership { state, now, .. } = leadership;
         if state.partition_epoch != self.partition_epoch {
@@ -113,12 +117,12 @@ impl Followers {
         }
     }
 
-    /// The leader included, as in all counts here.
+    /// The size of the ISR. Like all counts here, it includes the leader.
     pub fn in_sync_count(&self) -> usize {
         1 + self.in_sync().count()
     }
 
-    /// Of those in sync.
+    /// The number of in-sync replicas that are subscribed, plus the leader.
     pub fn subscribed_count(&self) -> usize {
         1 + self.in_sync().filter(|it| it.is_subscribed).count()
     }
@@ -139,13 +143,13 @@ impl Followers {
         self.in_sync().all(|it| it.durable >= Some(end))
     }
 
-    /// The one in sync that has most of the log, and how much; of equals `preferred`.
+    /// The in-sync follower with the highest durable end, and that offset. `preferred` wins a tie.
     pub fn foremost(&self, preferred: NodeId) -> Option<(NodeId, Offset)> {
         let reported = self.in_sync().filter_map(|it| Some((it.node, it.durable?)));
         reported.max_by_key(|(node, durable)| (*durable, *node == preferred))
     }
 
-    /// Whether the controller may take that copy for one that has all that was confirmed.
+    /// Whether the controller may assume that the replica on `node` has all committed records.
     pub fn may_be_elected(&self, node: NodeId) -> bool {
         self.is_joining(node)
             || self
@@ -157,12 +161,13 @@ impl Followers {
         self.get(node).is_some_and(|it| it.subscription > Some(id))
     }
 
-    /// Whether the high watermark waits for it.
+    /// Whether the high watermark waits for the follower on `node`.
     pub fn is_awaited(&self, node: NodeId) -> bool {
         self.get(node).is_some_and(|it| self.awaits(it))
     }
 
-    /// How much is confirmed of a log that the leader has up to `own`; `None` while the high watermark stands still.
+    /// The offset up to which the log is committed, given that the leader's log is durable up to `own`. `None` while the high watermark
+    /// cannot advance.
     pub fn confirmed_of(&self, own: Offset) -> Option<Offset> {
         if self.are_too_few() {
             return Planted::HighWatermarkUnderMinIsr.is_here().then_some(own);
@@ -171,7 +176,7 @@ impl Followers {
         awaited.try_fold(own, |least, it| Some(least.min(it.durable?)))
     }
 
-    /// A follower whose log is a prefix of the leader's has it durable up to `durable`.
+    /// Records that a follower's log is durable up to `durable`. The follower's log must be a prefix of the leader's log.
     pub fn on_report(
         &mut self,
         node: NodeId,
@@ -223,13 +228,14 @@ impl Followers {
         }
     }
 
-    /// If so, no successor had begun to lead when `round` began.
+    /// Whether every possible successor has answered `round`. If so, none of them had become leader when `round` began.
     pub fn have_answered(&self, round: ProbeRound) -> bool {
         self.possible_successors()
             .all(|follower| follower.answered_round >= round)
     }
 
-    /// What to ask of the controller, again and again until the partition epoch ends. Who joins has the log up to `needed`.
+    /// Returns the ISR change to request from the controller, if any. Repeats the same change until the partition epoch changes. A follower
+    /// must have the log up to `needed` to join the ISR.
     pub fn review(
         &mut self,
         nodes: &Nodes,
@@ -288,7 +294,7 @@ impl Followers {
         it.standing != Standing::Out || it.is_near || self.is_joining(it.node)
     }
 
-    /// The next leader is one of these, unless the election is unclean. The high watermark waits for all of them.
+    /// The followers that can become the next leader without an unclean election. The high watermark waits for all of them.
     fn possible_successors(&self) -> impl Iterator<Item = &FollowerProgress> {
         self.all
             .iter()
@@ -303,7 +309,8 @@ impl Followers {
         self.all.iter().filter(|it| it.standing == Standing::InSync)
     }
 
-    /// `None` where a later subscription was heard of.
+    /// Records `id` as the follower's latest subscription, and returns the follower. `None` if a later subscription has been seen, or if
+    /// `node` is not a follower.
     fn hear_of(&mut self, node: NodeId, id: SubscriptionId) -> Option<&mut FollowerProgress> {
         let it = self
             .all
@@ -348,7 +355,7 @@ mod tests {
         }
     }
 
-    /// Of leader 1, with 2 and 3 as far as `durable`.
+    /// The followers 2 and 3 of leader 1, with the durable ends in `durable`.
     fn followers(isr: &[i32], durable: [i64; 2]) -> Followers {
         let state = Partition {
             isr: isr.iter().copied().map(NodeId).collect(),

@@ -1,4 +1,4 @@
-//! The leader's part of a replica: its followers, and who may be answered when the log gets on. It lasts one epoch.
+//! The state of a replica in the leader role: its followers, pending acks and waiting fetches. The state lasts for one leader epoch.
 
 use crate::io::clock::Monotonic;
 use crate::metadata::Partition;
@@ -7,7 +7,7 @@ use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::partition::followers::Followers;
 use crate::partition::pending_acks::PendingAcks;
 
-/// What the metadata and the topic's settings tell a leader.
+/// The leader's inputs from the metadata and the topic config.
 #[derive(Clone, Copy, Debug)]
 pub struct Leadership<'a> {
     pub state: &'a Partition,
@@ -15,26 +15,28 @@ pub struct Leadership<'a> {
     pub now: Monotonic,
 }
 
-/// Who must have a batch before it is confirmed.
+/// Which replicas must have a batch before the leader acknowledges it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
     Leader,
     All,
 }
 
-/// A leader that is about to end its epoch takes no more batches, so that its successor has all that it has confirmed.
+/// A leadership transfer or controlled shutdown in progress. The leader stops accepting batches, so that its successor has every batch that
+/// the leader has acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub struct HandOver {
-    /// `None`: the broker stops, and nobody can follow it.
+    /// The successor. `None` if the broker is shutting down and no replica can take over.
     pub to: Option<NodeId>,
     pub since: Monotonic,
 }
 
-/// `A` is handed back when a batch is confirmed, `W` when there is enough to read.
+/// `A` is the token of a pending ack, returned when its batch can be acknowledged. `W` is the token of a waiting fetch, returned when there
+/// is enough data to read.
 pub struct Leader<A, W> {
     epoch: LeaderEpoch,
     elected_at: Monotonic,
-    /// Up to here a leader before may have confirmed.
+    /// A previous leader may have committed records up to this offset.
     inherited_end: Offset,
     followers: Followers,
     hand_over: Option<HandOver>,
@@ -45,12 +47,12 @@ pub struct Leader<A, W> {
     waiters: FetchWaiters<W>,
 }
 
-/// Who may go on after a step of the log.
+/// The pending acks and waiting fetches that can complete after the log has advanced.
 #[must_use]
 pub struct Progress<A, W> {
     pub acks: Vec<A>,
     pub waiters: Vec<W>,
-    /// An fdatasync must run for the rest.
+    /// An fdatasync must run before the remaining written records can be acknowledged.
     pub needs_sync: bool,
 }
 
@@ -103,12 +105,13 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         self.hand_over
     }
 
-    /// There is no way back but a new epoch.
+    /// Starts a leadership transfer. The transfer cannot be cancelled: only a new leader epoch ends it.
     pub fn begin_hand_over(&mut self, to: Option<NodeId>, now: Monotonic) {
         self.hand_over.get_or_insert(HandOver { to, since: now });
     }
 
-    /// The controller may still grant a paused transfer at any time, so only the whole ISR acknowledges the batches accepted meanwhile.
+    /// Pauses or resumes the transfer. The controller may still grant a paused transfer at any time, so a batch accepted during the pause
+    /// is acknowledged only when the whole ISR has it.
     pub fn set_hand_over_paused(&mut self, is_paused: bool) {
         self.is_hand_over_paused = is_paused;
     }
@@ -126,17 +129,20 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         }
     }
 
-    /// Keeps the token of a batch that came during the hand-over until the role ends: then its producer can be told who leads.
+    /// Holds the token of a batch that arrived during a leadership transfer. The token is returned when the leader resigns, so that the
+    /// producer can be told the new leader. `take_acks` can remove the token earlier.
     pub fn hold(&mut self, token: A) {
         self.acks_of_leader.push(Offset(i64::MAX), token);
     }
 
-    /// Has `token` told of what consumers may see from now on, up to `room_bytes`, and handed back once it has enough.
+    /// Registers a waiting fetch. Bytes that become visible to consumers from now on count towards `token`, up to `room_bytes`. The token
+    /// is returned once the fetch has enough bytes.
     pub fn wait_for_data(&mut self, token: W, room_bytes: u64) {
         self.waiters.push(token, room_bytes);
     }
 
-    /// Who may go on now that the log is `durable` here, and the high watermark has passed `grown_bytes` more.
+    /// Returns the acks and fetches that can complete, now that the local log is durable up to `durable` and the high watermark has
+    /// advanced by `grown_bytes`.
     pub(super) fn advance(
         &mut self,
         durable: Offset,
@@ -154,7 +160,7 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         }
     }
 
-    /// Of the batches that wait for `acks`, those whose wait is over without them.
+    /// Removes and returns the pending acks of level `acks` for which `is_over` is true. These stop waiting without being acknowledged.
     pub fn take_acks(&mut self, acks: Acks, is_over: impl Fn(&A) -> bool) -> Vec<A> {
         match acks {
             Acks::Leader => self.acks_of_leader.take_where(is_over),
@@ -162,7 +168,7 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         }
     }
 
-    /// Everybody who waits, because nothing more will be confirmed here.
+    /// Removes and returns all pending acks and waiting fetches, because this leader will commit nothing more.
     pub fn give_up(&mut self) -> Progress<A, W> {
         Progress {
             acks: self

@@ -1,7 +1,9 @@
-//! This broker's copies of partitions, and the roles that they play: leader or follower.
+//! This broker's partition replicas and their roles: leader or follower.
 //!
-//! Owns: when a batch may be confirmed and shown, and which followers are in sync. Must never know: sockets, clocks, files, other cores; who
-//! waits is a token that it hands back. Runs on: the shard that owns the partition. After a crash: the high watermark of the last checkpoint.
+//! Owns: the rules for when a batch may be acknowledged and shown to consumers, and for which followers are in sync.
+//! Must never know: sockets, clocks, files or other cores. A waiting request is an opaque token that this module returns to the caller.
+//! Runs on: the shard that owns the partition.
+//! After a crash: the high watermark restarts from the last checkpoint.
 
 pub mod checked_batch;
 pub mod confirmation;

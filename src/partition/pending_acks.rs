@@ -1,10 +1,11 @@
-//! Those who wait until the log is confirmed up to an offset.
+//! A queue of acks, each waiting for the log to reach an offset.
 
 use std::collections::VecDeque;
 
 use crate::model::Offset;
 
-/// Ordered by offset, since appends are. Bounded by the requests in flight, which are bounded per connection and shard.
+/// The queue is ordered by offset, like the appends. Its length is bounded by the requests in flight, which are limited per connection and
+/// per shard.
 #[derive(Debug)]
 pub struct PendingAcks<T> {
     waiting: VecDeque<(Offset, T)>,
@@ -19,9 +20,9 @@ impl<T> Default for PendingAcks<T> {
 }
 
 impl<T> PendingAcks<T> {
-    /// `token` is handed back once the log is confirmed up to `end`, the offset behind the batch's last record.
+    /// Queues `token` until the log can be acknowledged up to `end`, the offset after the batch's last record.
     pub fn push(&mut self, end: Offset, token: T) {
-        // A repeat of an earlier batch waits for that one's end; it goes in front of those behind it.
+        // A duplicate batch waits for the end of the original batch, so it is inserted ahead of the acks for later offsets.
         let at = self.waiting.partition_point(|(other, _)| *other <= end);
         self.waiting.insert(at, (end, token));
     }
@@ -31,7 +32,7 @@ impl<T> PendingAcks<T> {
         self.waiting.drain(..done).map(|(_, token)| token)
     }
 
-    /// Those who wait no longer.
+    /// Removes and returns the tokens for which `is_over` is true.
     pub fn take_where(&mut self, is_over: impl Fn(&T) -> bool) -> Vec<T> {
         if !self.waiting.iter().any(|(_, it)| is_over(it)) {
             return Vec::new();
@@ -43,7 +44,7 @@ impl<T> PendingAcks<T> {
         over.into_iter().map(|(_, token)| token).collect()
     }
 
-    /// Everybody who waits, when the log can confirm nothing any more.
+    /// Removes and returns all tokens. Used when the log can acknowledge nothing more.
     pub fn fail_all(&mut self) -> impl Iterator<Item = T> {
         self.waiting.drain(..).map(|(_, token)| token)
     }

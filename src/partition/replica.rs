@@ -1,4 +1,4 @@
-//! This broker's copy of a partition. The log and what is known of its producers outlive the role that the copy plays.
+//! This broker's replica of a partition. The log and the producer state are kept when the replica changes its role.
 
 use std::time::Duration;
 
@@ -27,34 +27,36 @@ pub struct Replica<A, W> {
     role: Role<A, W>,
 }
 
-/// What the copy is for at present. Those who wait belong to the role, not to the log.
+/// The replica's current role. Pending acks and waiting fetches belong to the role, not to the log.
 enum Role<A, W> {
     Leader(Box<Leader<A, W>>),
     Follower(Follower),
-    /// Before, between and after roles: nothing is appended, confirmed or shown.
+    /// The replica has no role. It appends nothing, commits nothing and serves no reads.
     Resigned,
 }
 
-/// The copy does not lead its partition.
+/// The replica is not the leader of its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct NotLeader;
 
-/// What became of a batch.
+/// The result of trying to append a batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is in the log (now, or as the repeat of a batch that is), and may be answered once `confirm_at` is confirmed.
+    /// The batch is in the log: it was just appended, or it duplicates an earlier batch. It may be acknowledged once the replicas that
+    /// `acks` requires have the log up to `confirm_at`.
     InLog {
         base_offset: Offset,
         log_append_time: Option<TimestampMs>,
         confirm_at: Offset,
     },
-    /// The log has no room for it yet; nothing has changed.
+    /// The log has no room for the batch yet. Nothing has changed.
     NotNow(Admission),
-    /// Nothing has changed.
+    /// The replica is not the leader. Nothing has changed.
     NotLeader,
     /// Nothing has changed: the leader is transferring its leadership.
     HandingOver,
-    /// `confirm_at`: clients take this refusal as success, so it may be given only once that offset is confirmed.
+    /// The producer state rejects the batch. Clients treat DUPLICATE_SEQUENCE_NUMBER as success, so that error may be sent only once the
+    /// log can be acknowledged up to `confirm_at`. For the other errors, `confirm_at` is 0.
     Refused {
         why: ProducerRefusal,
         confirm_at: Offset,
@@ -82,7 +84,7 @@ pub enum ProducerRefusal {
 }
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
-    /// A copy without a role, confirmed up to `high_watermark`.
+    /// Creates a replica without a role. Its log is committed up to `high_watermark`.
     pub fn new(
         log: Log,
         producers: ProducerState,
@@ -104,7 +106,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.durable.set_flush_messages(flush_messages);
     }
 
-    /// Leads from the high watermark on that it has, or continues to lead. Panics if it leads in another epoch: it resigns first.
+    /// Makes the replica the leader, starting from its current high watermark, or updates a replica that already leads. Panics if the
+    /// replica leads in another epoch: the caller must call `resign` first.
     pub fn lead(&mut self, leadership: Leadership<'_>) {
         let (state, own) = (leadership.state, self.durable_end());
         if self.leader().is_err() {
@@ -128,13 +131,13 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         leader.followers_mut().renew(leadership, own);
     }
 
-    /// Panics unless it has resigned.
+    /// Makes the replica a follower. Panics unless the replica has resigned.
     pub fn follow(&mut self, follower: Follower) {
         assert!(matches!(self.role, Role::Resigned), "one role at a time");
         self.role = Role::Follower(follower);
     }
 
-    /// Ends its role, and hands back everybody who waited for it. Writes under way continue.
+    /// Ends the current role, and returns its pending acks and waiting fetches. Writes in flight continue.
     pub fn resign(&mut self) -> Progress<A, W> {
         match std::mem::replace(&mut self.role, Role::Resigned) {
             Role::Leader(mut leader) => leader.give_up(),
@@ -177,7 +180,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.confirmed_end().offset
     }
 
-    /// The same for a client. `None`: a leader before may have told of a higher one (KIP-207).
+    /// The high watermark to report to a client. `None` if this replica is not the leader, or if a previous leader may have reported a
+    /// higher value (KIP-207).
     pub fn settled_high_watermark(&self) -> Option<Offset> {
         Some(self.high_watermark()).filter(|it| {
             self.leader()
@@ -185,9 +189,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         })
     }
 
-    /// Whether a fetch at `offset` may be told the high watermark. Until a new leader has settled, its high watermark may be lower than that of
-    /// its predecessor, so fetches wait. If it cannot settle soon, it serves the committed records that it knows of, but never reports their end
-    /// as the end of the log.
+    /// Whether the response to a fetch at `offset` may carry the high watermark. A new leader's high watermark may be lower than its
+    /// predecessor's until it reaches the inherited log end, so fetches wait until then. If that cannot happen soon, the leader serves the
+    /// records that it knows to be committed, but never reports their end as the end of the log.
     pub fn can_answer_fetch(&self, offset: Offset, now: Monotonic) -> bool {
         self.leader().is_ok_and(|leader| {
             self.high_watermark() >= leader.inherited_end()
@@ -197,13 +201,14 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         })
     }
 
-    /// The largest epoch up to `epoch`, and where it ends (KIP-101, 279). `None` for an epoch after the `current` one, or an unknown one.
+    /// The largest epoch that is not above `epoch`, and its end offset (KIP-101, KIP-279). `None` if `epoch` is unknown or later than
+    /// `current`.
     pub fn end_of_epoch(&self, epoch: LeaderEpoch, current: LeaderEpoch) -> Option<LogEnd> {
         if epoch > current || !epoch.is_known() {
             return None;
         }
         let (epochs, offset) = (self.log.epochs(), self.log.end().offset);
-        // The log knows an epoch only from its first record on; those without one end where the log does.
+        // The log records an epoch only with that epoch's first record. Epochs that have no record yet end at the log end offset.
         let Some(latest) = epochs.latest().filter(|_| epoch < current) else {
             return Some(LogEnd { epoch, offset });
         };
@@ -214,19 +219,19 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         })
     }
 
-    /// The high watermark to the byte.
+    /// The high watermark as an exact byte position.
     pub fn confirmed_end(&self) -> LogMark {
         self.confirmed_end.mark()
     }
 
-    /// Up to where this copy has the log as `flush.messages` asks.
+    /// The offset up to which this replica's log is written or synced, as `flush.messages` requires.
     pub fn durable_end(&self) -> Offset {
         self.durable.confirmed()
     }
 
     pub fn log_end(&self) -> LogEnd {
         let offset = self.log.end().offset;
-        // Where all below is deleted, the entry at the log's start is what is left of that epoch.
+        // If all records have been deleted, the epoch entry at the log start offset still gives the last record's epoch.
         let last = offset.plus(-1).max(self.log.start());
         LogEnd {
             epoch: self
@@ -245,7 +250,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// The leader has accepted this log, and has this high watermark.
+    /// Records that the leader has accepted this log as a prefix of its own, and that the leader's high watermark is `high_watermark`.
     pub fn hear_leader(&mut self, high_watermark: Offset) {
         if let Role::Follower(follower) = &mut self.role {
             follower.hear(high_watermark);
@@ -253,7 +258,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// Appends what the leader has sent; hands it back where the log has no room yet.
+    /// Appends batches received from the leader. Returns them as the error if the log has no room yet.
     pub fn append_copied(
         &mut self,
         run: CopiedRun,
@@ -281,7 +286,8 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         Ok(())
     }
 
-    /// Has `token` handed back once `acks` have the log up to `confirm_at`; now, if they have. Panics unless it leads.
+    /// Queues `token` until the replicas that `acks` requires have the log up to `confirm_at`. Returns the token at once if they already
+    /// do. Otherwise panics unless this replica is the leader.
     pub fn wait_for_ack(&mut self, acks: Acks, confirm_at: Offset, token: A) -> Option<A> {
         let reached = match acks {
             Acks::Leader => self.durable_end(),
@@ -371,12 +377,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// What consumers may see from the batch of `offset` on.
+    /// How much consumers may read, starting at the batch that contains `offset`.
     pub fn ahead(&self, offset: Offset) -> Ahead {
         self.log.ahead(offset, self.confirmed_end())
     }
 
-    /// The same without a look at the batches, so that it may be an index interval too much.
+    /// Like `ahead`, but does not inspect the batches, so the result may be too high by up to one index interval.
     pub fn ahead_at_most(&self, offset: Offset) -> Ahead {
         self.log.ahead_at_most(offset, self.confirmed_end())
     }
@@ -391,7 +397,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.progress()
     }
 
-    /// To be called after whatever may have moved the high watermark.
+    /// Advances the durable end and the high watermark. Call this after any event that may have moved the high watermark.
     pub fn progress(&mut self) -> Progress<A, W> {
         let durable = self
             .durable
@@ -407,7 +413,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         }
     }
 
-    /// By how many bytes.
+    /// Returns the number of bytes by which the high watermark advanced.
     fn raise_high_watermark(&mut self) -> u64 {
         let confirmed = match &self.role {
             Role::Leader(leader) => leader.followers().confirmed_of(self.durable_end()),

@@ -1,40 +1,42 @@
-//! How fast a follower writes backlogs to a disk that is throttled, as by `io.max` of a container's cgroup.
+//! Paces a follower's catch-up writes when its disk is throttled, for example by `io.max` in a container's cgroup.
 //!
-//! Such a disk takes its budget at once and then nothing until the next one, so a short queue does not keep a live batch from waiting. Where
-//! quick writes and stalls take turns evenly, what got through is the disk's rate, and backlogs stay below it for a while.
+//! A throttled disk accepts its whole budget at once, and then stalls until the next budget period. A short write queue therefore does not
+//! protect live batches from waiting. If fast writes and stalls alternate at regular intervals, the measured throughput is taken as the
+//! disk's rate, and catch-up stays below that rate for a while.
 
 use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 
-/// A write that takes so long has stalled.
+/// A write that takes at least this long counts as a stall.
 const STALL_MIN: Duration = Duration::from_millis(8);
 
-/// A cycle lasts from the end of one stall to the end of the next. So many in a row, of nearly one length, show a throttle; Linux's has
-/// 100 ms. A busy machine stalls too, but unevenly, and must not pass for one.
+/// A cycle lasts from the end of one stall to the end of the next. This many consecutive cycles of nearly equal length indicate a throttle.
+/// Linux throttles in cycles of 100 ms. A busy machine also stalls, but irregularly, and must not be mistaken for a throttle.
 const CYCLE_COUNT: usize = 4;
 const CYCLE_MIN: Duration = Duration::from_millis(50);
 const CYCLE_RATIO_MAX: f64 = 1.25;
 
-/// With fewer the disk is merely slow; and a stall that is less of its cycle is no budget that was used up.
+/// With fewer writes per cycle, the disk is just slow. A stall that takes less than `STALLED_SHARE_MIN` of its cycle does not indicate an
+/// exhausted budget.
 const WRITES_PER_CYCLE_MIN: usize = 8;
 const STALLED_SHARE_MIN: f64 = 0.1;
 
-/// Of the disk's rate, and for how long; then it is measured anew.
+/// Catch-up is limited to this share of the disk's rate for `PACED_FOR`. Then the rate is measured again.
 const PACED_SHARE: f64 = 0.8;
 const PACED_FOR: Duration = Duration::from_secs(15);
 const PACED_BYTES_PER_SECOND_MIN: f64 = 10e6;
 
-/// Time that was not used, as by a late timer, is made up for up to this.
+/// Later writes may make up for at most this much unused time, such as the delay of a late timer.
 const CATCH_UP_MAX: Duration = Duration::from_millis(5);
 
 #[derive(Debug, Default)]
 pub struct DiskPace {
-    /// The end of the last stall, and what was written since.
+    /// The end of the last stall. The next two fields count the writes since then.
     since: Monotonic,
     write_count: usize,
     written_bytes: usize,
-    /// The last ones that look like a throttle's: how long each took, and its bytes.
+    /// The duration and the written bytes of each recent cycle that looks throttled.
     cycles: Vec<(Duration, usize)>,
     pace: Option<Pace>,
 }
@@ -47,7 +49,7 @@ struct Pace {
 }
 
 impl DiskPace {
-    /// For how long a write of this size is to wait.
+    /// Returns how long a write of `size_bytes` must wait.
     pub fn admit(&mut self, size_bytes: usize, now: Monotonic) -> Duration {
         self.pace.take_if(|it| now >= it.until);
         let Some(pace) = &mut self.pace else {
@@ -61,13 +63,13 @@ impl DiskPace {
     }
 
     pub fn on_written(&mut self, size_bytes: usize, started: Monotonic, now: Monotonic) {
-        // What is paced says nothing of what the disk could do.
+        // Paced writes do not show how fast the disk could be.
         if self.pace.is_some() {
             return;
         }
         self.write_count += 1;
         self.written_bytes += size_bytes;
-        // Writes that are under way together share a stall.
+        // Writes that are in flight together share one stall, which is counted once.
         if now.since(started) >= STALL_MIN && started >= self.since {
             self.end_cycle(now.since(started), now);
         }
@@ -92,7 +94,7 @@ impl DiskPace {
         }
         (self.since, self.write_count, self.written_bytes) = (now, 0, 0);
         if self.cycles.len() == CYCLE_COUNT {
-            // The median: a throttle may have had something left over for one of them.
+            // Use the median, because the throttle may have carried unused budget into one cycle.
             let rates = self
                 .cycles
                 .drain(..)
@@ -122,7 +124,8 @@ mod tests {
     const FAST: Duration = Duration::from_micros(400);
     const MINUTE: Duration = Duration::from_secs(60);
 
-    /// Writes for a minute to a disk that says how long a write takes at each time. Gives the MB/s, and the writes that stalled.
+    /// Simulates a minute of writes. `disk` returns the duration of a write that starts at the given time. Returns the throughput in MB/s
+    /// and the number of stalled writes.
     fn refill(mut disk: impl FnMut(Duration) -> Duration) -> (f64, usize) {
         let (mut pace, mut time) = (DiskPace::default(), Duration::ZERO);
         let (mut written_bytes, mut stall_count) = (0, 0);
@@ -139,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_throttled_disk_is_used_to_three_quarters_and_seldom_up_to_its_budget() {
-        // 200 MB/s in slices of 100 ms, of which there are 600.
+        // The disk allows 200 MB/s in slices of 100 ms. The minute has 600 slices.
         let (mut slice, mut used_bytes) = (0, 0);
         let (mb_per_s, stall_count) = refill(|time| {
             let now = time.as_millis() / 100;

@@ -1,5 +1,5 @@
-//! Where a follower's log parts from its leader's (KIP-101, KIP-279). One leader wrote all batches of an epoch, so two logs that have the
-//! same epoch at an offset are equal up to there.
+//! Finds the offset where a follower's log diverges from its leader's log (KIP-101, KIP-279). A single leader wrote all batches of an
+//! epoch, so two logs that have the same epoch at an offset are identical up to that offset.
 
 use std::ops::Range;
 
@@ -9,16 +9,17 @@ use crate::model::Offset;
 use crate::peer::copy_message::{Cut, Position};
 use crate::storage::leader_epochs::LeaderEpochs;
 
-/// What a leader makes of a subscription.
+/// The leader's verdict on the log of a follower that subscribes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     Prefix,
     Cut(Cut),
-    /// The follower has records from here on that were confirmed: it is the leader's log that is wrong.
+    /// The follower has committed records from this offset on, and the leader lacks them. The leader's log is the wrong one.
     LeaderLacks(Offset),
 }
 
-/// The leader has these `epochs`, and `held` in its segments. `is_electable`: the follower has all that was confirmed.
+/// Compares the follower's position with the leader's log. `epochs` are the leader's epochs, and `held` is the offset range in its
+/// segments. `is_electable` says that the follower has all committed records.
 pub fn judge(
     epochs: &LeaderEpochs,
     held: Range<Offset>,
@@ -61,7 +62,8 @@ pub fn judge(
     }
 }
 
-/// Where a follower with these `epochs` cuts its `log` when told of `common`. `None`: nothing of it can stay.
+/// The offset to which a follower truncates its `log` when the leader reports `common` as the end of their common prefix. `epochs` are the
+/// follower's epochs. `None` if the follower must discard its whole log.
 pub fn cut_at(epochs: &LeaderEpochs, log: Range<Offset>, common: LogEnd) -> Option<Offset> {
     let own = epochs.end_offset_for(common.epoch, log.end).end_offset;
     Some(own.min(common.offset)).filter(|it| log.contains(it))

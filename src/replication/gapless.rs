@@ -1,7 +1,7 @@
-//! Batches from a leader's disk as a follower takes them: one after the other without a gap.
+//! Turns batches read from a leader's disk into a run without offset gaps, which is what a follower requires.
 //!
-//! They go into an active segment, where a recovery takes a gap for damage. So what compaction has removed is sent as batches without
-//! records, one for each epoch; the follower's own compaction removes these.
+//! The follower appends the batches to its active segment, where recovery treats a gap as corruption. The leader therefore fills the gaps
+//! left by compaction with empty batches, one per leader epoch. The follower's own compaction removes the empty batches.
 
 use bytes::Bytes;
 
@@ -15,13 +15,14 @@ use crate::storage::reading::byte_run::ByteRun;
 pub struct Gapless {
     pub run: ByteRun,
     pub next: Offset,
-    /// In a log that was never compacted that is damage.
+    /// A gap was filled. In a log that was never compacted, a gap means corruption.
     pub had_gap: bool,
 }
 
 impl Gapless {
-    /// Of the whole batches in `read`, for a follower at `from`; their segment ends before `end`. It ends before the first one of which
-    /// something may be wrong that no checksum covers; `None` if that leaves none.
+    /// Builds a run from the complete batches in `read`, for a follower whose log ends at `from`. `end` is the end offset of the segment
+    /// that holds the batches. The run stops before the first batch with a suspect base offset or leader epoch, which no checksum covers.
+    /// Returns `None` if no batch is left.
     pub fn of(read: &ByteRun, from: Offset, end: Offset, epochs: &LeaderEpochs) -> Option<Self> {
         let mut made = Self::starting_at(from);
         let (mut cursor, mut bytes) = (read.cursor(), [0; RECORD_BATCH_HEADER_BYTES]);
@@ -33,7 +34,7 @@ impl Gapless {
             let goes_back = header.next_offset() <= made.next
                 || header.base_offset < made.next && header.record_count > 0;
             if goes_back && at > last_at {
-                // Or the one before has jumped ahead.
+                // The previous batch may be the corrupt one, with an offset that jumped ahead. Leave it out too.
                 return Self::of(&read.clone().cut(read.start(), last_at), from, end, epochs);
             }
             let is_of_its_epoch = epochs
@@ -50,7 +51,7 @@ impl Gapless {
                 made.fill(header.base_offset, header.leader_epoch, epochs);
                 (taken_to, made.had_gap) = (at, true);
             } else if header.base_offset < made.next {
-                // The follower ends within what this log was itself sent for a gap.
+                // The follower's log ends inside an empty batch that this replica once received as the filler for a gap.
                 made.fill(header.next_offset(), header.leader_epoch, epochs);
                 taken_to = batch_end;
             }
@@ -60,7 +61,7 @@ impl Gapless {
         (made.next > from).then_some(made)
     }
 
-    /// In the place of one record that is lost.
+    /// Builds an empty batch that replaces the lost record at `offset`.
     pub fn without(offset: Offset, epochs: &LeaderEpochs) -> Option<Self> {
         let mut made = Self::starting_at(offset);
         made.fill(offset.plus(1), epochs.latest()?.epoch, epochs);

@@ -1,7 +1,10 @@
-//! The rules of the stream from a leader's log into a follower's. `shard::copies` moves the bytes by them.
+//! The rules for streaming batches from a leader's log to a follower's log. `shard::copies` moves the bytes according to these rules.
 //!
-//! Owns: where two logs part, what may be on its way, what a leader may send of its disk and what a follower takes. Must never know: sockets,
-//! files, clocks, who is in sync. Runs on: the shards at both ends; nothing here waits. After a crash: nothing; followers subscribe again.
+//! Owns: finding where two logs diverge, limiting the data in flight, and deciding what a leader may send from its disk and what a follower
+//! accepts.
+//! Must never know: sockets, files, clocks, or which replicas are in sync.
+//! Runs on: the leader's shard and the follower's shard. No function here waits.
+//! After a crash: no state survives, and followers subscribe again.
 
 pub mod disk_pace;
 pub mod divergence;

@@ -1,8 +1,8 @@
-//! How a leader learns that a follower still follows it.
+//! Probes for the leader check, by which a leader learns that a follower still follows it.
 //!
 //! A probe is an empty item that asks for a receipt. The follower puts the receipt into its next report, together with a `Cancel` for every
-//! subscription whose role has ended. A report has room for `ITEMS_PER_MESSAGE_MAX` items, so only one that is not full is known to have them all.
-//! A subscription that survives such a report was still valid after the probe was sent.
+//! subscription whose follower role has ended. A report holds at most `ITEMS_PER_MESSAGE_MAX` items, so only a report that is not full is
+//! known to contain every `Cancel`. A subscription that survives such a report was still valid after the probe was sent.
 
 use rustc_hash::FxHashMap;
 
@@ -10,17 +10,17 @@ use crate::model::{LeaderEpoch, Offset, TopicPartition};
 use crate::partition::followers::ProbeRound;
 use crate::peer::copy_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 
-/// The subscriptions that one probe stands for: at most one for each partition.
+/// The subscriptions that one probe covers: at most one per partition.
 pub type Probed = FxHashMap<TopicPartition, (Ticket, ProbeRound)>;
 
-/// Of one connection. One probe is in flight at a time, and the next one covers all that was requested meanwhile.
+/// The probes of one connection. One probe is in flight at a time, and the next probe covers all requests made in the meantime.
 #[derive(Debug, Default)]
 pub struct Probes {
     requested: Probed,
     in_flight: Probed,
-    /// Messages with backlog that the follower owes a receipt for.
+    /// The number of catch-up messages for which the follower still owes a receipt.
     backlog_count: usize,
-    /// While the probe's receipt is outstanding: how many receipts come before it.
+    /// How many receipts are due before the probe's receipt. `None` unless the probe's receipt is outstanding.
     receipts_ahead: Option<usize>,
 }
 
@@ -57,7 +57,7 @@ impl Probes {
         self.backlog_count += 1;
     }
 
-    /// Returns how many of a report's receipts are for backlog.
+    /// Takes the `count` receipts of a report, and returns how many of them are for catch-up messages.
     pub fn on_receipts(&mut self, mut count: usize) -> usize {
         if let Some(ahead) = self.receipts_ahead {
             self.receipts_ahead = ahead.checked_sub(count);

@@ -1,7 +1,9 @@
-//! How many parts of a backlog may be in the network at once: as many as keep it busy, and no more, since a live batch waits behind them.
+//! Limits how many catch-up messages are in the network at once. The limit is just high enough to keep the link busy, because live batches
+//! queue behind these messages.
 //!
-//! The follower sends a receipt for each message with such a part. One that takes longer than the quickest has stood in a queue (the idea
-//! of TCP Vegas and RFC 6817). The kernel's own control would not do: it fills queues for throughput, and knows of none in the follower.
+//! The follower sends a receipt for each catch-up message. If a receipt takes longer than the fastest one seen, the message has waited in a
+//! queue (the idea of TCP Vegas and RFC 6817). The kernel's congestion control is not enough: it fills queues to gain throughput, and it
+//! cannot see the queues inside the follower.
 
 use std::collections::VecDeque;
 use std::ops::RangeInclusive;
@@ -9,18 +11,19 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 
-/// For how long a part may stand in queues.
+/// How long a catch-up message may wait in queues before the limit is lowered.
 const QUEUED_MAX: Duration = Duration::from_millis(1);
 
-/// The most are a backlog's whole credit.
+/// The range of the limit. At the maximum, the messages use all of catch-up's share of the window.
 const ALLOWED_COUNTS: RangeInclusive<usize> = 1..=16;
 
 #[derive(Debug)]
 pub struct Receipts {
-    /// Of the messages without a receipt, the oldest first.
+    /// The send times of the messages that have no receipt yet, oldest first.
     sent_at: VecDeque<Monotonic>,
     allowed_count: usize,
-    /// Only what was sent since then shows whether that count is right. So it moves by one in a round trip, and does not swing.
+    /// When `allowed_count` was last evaluated. Only messages sent since then show whether the count is right. The count therefore changes
+    /// by at most one per round trip, and does not oscillate.
     judged_at: Monotonic,
     quickest: Duration,
 }
@@ -45,7 +48,7 @@ impl Receipts {
         self.sent_at.push_back(now);
     }
 
-    /// Those beyond what was sent count for nothing.
+    /// Processes `count` receipts. Receipts in excess of the messages sent are ignored.
     pub fn on_received(&mut self, count: usize, now: Monotonic) {
         let was_in_use = !self.allow_more();
         for sent_at in self.sent_at.drain(..count.min(self.sent_at.len())) {
@@ -70,7 +73,8 @@ impl Receipts {
 mod tests {
     use super::*;
 
-    /// Over a link that takes 500 us for each part: how much of the time it is busy, and the longest wait of a part for it.
+    /// Simulates a link that takes 500 us per message. Returns the share of time that the link is busy, and the longest time that a message
+    /// waits for the link.
     fn carry(round_trip: Duration) -> (f64, Duration) {
         const PART_TIME: Duration = Duration::from_micros(500);
         const PART_COUNT: u32 = 10_000;

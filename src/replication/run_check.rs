@@ -1,4 +1,4 @@
-//! What a follower checks of the batches that it is sent, piece by piece as they arrive.
+//! Validates the batches that a follower receives from its leader, incrementally as the bytes arrive.
 
 use std::ops::RangeInclusive;
 
@@ -27,7 +27,7 @@ pub struct RunCheck {
     next: Offset,
     epochs: RangeInclusive<LeaderEpoch>,
     headers: Vec<RecordBatchHeader>,
-    /// Of the batch that is arriving.
+    /// The header bytes of the batch that is currently arriving.
     header: [u8; RECORD_BATCH_HEADER_BYTES],
     seen_bytes: usize,
     crc: CrcCheck,
@@ -35,7 +35,7 @@ pub struct RunCheck {
 }
 
 impl RunCheck {
-    /// For batches from `next` on, of the log's last epoch up to that of the subscription.
+    /// Expects batches that start at `next`. `epochs` ranges from the log's last leader epoch to the subscription's leader epoch.
     pub fn new(next: Offset, epochs: RangeInclusive<LeaderEpoch>) -> Self {
         Self {
             first: next,
@@ -49,7 +49,7 @@ impl RunCheck {
         }
     }
 
-    /// False once something was wrong.
+    /// Checks the next piece of the run. Returns false once any check has failed.
     pub fn add(&mut self, mut piece: &[u8]) -> bool {
         while self.verdict.is_ok() && !piece.is_empty() {
             self.verdict = self
@@ -59,7 +59,7 @@ impl RunCheck {
         self.verdict.is_ok()
     }
 
-    /// The headers of all batches; at least one.
+    /// Returns the headers of all batches. A valid run has at least one batch.
     pub fn finish(self) -> Result<Vec<RecordBatchHeader>, BadRun> {
         self.verdict?;
         (self.seen_bytes == 0 && !self.headers.is_empty())
@@ -67,7 +67,7 @@ impl RunCheck {
             .ok_or(BadRun::Torn(self.next))
     }
 
-    /// Up to the end of the header or of the batch; says how much that was.
+    /// Consumes `piece` up to the end of the current header or batch. Returns the number of bytes consumed.
     fn take_part(&mut self, piece: &[u8]) -> Result<usize, BadRun> {
         let from = self.seen_bytes;
         let known = self
@@ -131,7 +131,7 @@ pub(super) mod tests {
     use crate::model::TimestampMs;
     use crate::record::encode::BatchBuilder;
 
-    /// A batch of one record at each offset, in its epoch.
+    /// Encodes a batch of one record for each `(offset, leader epoch)` pair.
     pub fn run(batches: &[(i64, i32)]) -> Vec<u8> {
         let batch = |&(offset, epoch)| {
             BatchBuilder::new()
@@ -143,7 +143,7 @@ pub(super) mod tests {
         batches.iter().flat_map(batch).collect()
     }
 
-    /// From offset 7 on, in epochs 2 to 4.
+    /// Checks a run that must start at offset 7 and have leader epochs from 2 to 4.
     pub fn check(bytes: &[u8], piece_bytes: usize) -> Result<Vec<RecordBatchHeader>, BadRun> {
         let mut check = RunCheck::new(Offset(7), LeaderEpoch(2)..=LeaderEpoch(4));
         for piece in bytes.chunks(piece_bytes) {

@@ -1,6 +1,8 @@
-//! The credit of one connection: batches count against it from their sending until the follower has them durable. So a slow follower
-//! holds one window of memory at either end, and one run of batches more; what it has missed is then read from the log. That backlog has a
-//! part of the credit, and makes way for clients as long as it gains on its logs.
+//! The flow-control window of one replication connection.
+//!
+//! A batch counts against the window from the time it is sent until it is durable on the follower. A slow follower therefore holds at most
+//! one window of memory plus one run of batches at each end. The batches that it has missed (its backlog) are later read from the log. This
+//! catch-up has its own share of the window, and yields to clients as long as it gains on the logs.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -8,17 +10,18 @@ use std::rc::Rc;
 
 use crate::model::Offset;
 
-/// Whatever a follower grants.
+/// The window stays within these bounds, whatever size the follower grants.
 pub const WINDOW_BYTES_MIN: usize = 256 * 1024;
 pub const WINDOW_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// A small run counts as so much: it holds a page.
+/// A smaller run is charged this many bytes, because it holds a whole page.
 const RUN_COST_BYTES_MIN: usize = 4096;
 
-/// What catches up has at most this part of the window.
+/// Catch-up may use at most `1 / BACKLOG_PART` of the window.
 const BACKLOG_PART: usize = 4;
 
-/// A backlog that has not gained on its logs goes at full speed for so many periods, whoever waits: to catch up goes before latency.
+/// If catch-up has not gained on the logs, it runs at full speed for this many periods, even if clients have to wait. Catching up takes
+/// priority over latency.
 const HURRIED_PERIODS: u32 = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,15 +34,15 @@ pub enum Lane {
 pub struct Window {
     granted_bytes: Cell<usize>,
     used_bytes: [Cell<usize>; 2],
-    /// In the last period neither end had clients.
+    /// Neither broker served clients in the last period.
     is_alone: Cell<bool>,
     hurried_period_count: Cell<u32>,
-    /// In this period, in offsets: how far backlogs got on, and how much their logs grew.
+    /// How many offsets catch-up has sent in this period, and by how many offsets the same logs have grown.
     sent_count: Cell<i64>,
     grown_count: Cell<i64>,
 }
 
-/// What one subscription has on its way; given back when it is dropped.
+/// The runs that one subscription has in flight. Dropping it releases their bytes in the window.
 #[derive(Debug)]
 pub struct InFlight {
     window: Rc<Window>,
@@ -65,20 +68,20 @@ impl Window {
         self.granted_bytes.get() / BACKLOG_PART
     }
 
-    /// Whether a backlog is on its way that is to keep the queues of the network and of the follower's disk short.
+    /// Whether catch-up data is in flight and must yield to clients, by keeping the queues of the network and the follower's disk short.
     pub fn backlog_makes_way(&self) -> bool {
         self.used_bytes[Lane::Backlog as usize].get() > 0
             && !self.is_alone.get()
             && self.hurried_period_count.get() == 0
     }
 
-    /// A log has grown by `grown_count` offsets while its backlog got on by `sent_count`.
+    /// Records that catch-up has sent `sent_count` offsets of a log while the log grew by `grown_count` offsets.
     pub fn on_backlog_sent(&self, sent_count: i64, grown_count: i64) {
         self.sent_count.update(|it| it.saturating_add(sent_count));
         self.grown_count.update(|it| it.saturating_add(grown_count));
     }
 
-    /// A backlog gains if it is twice as fast as its logs.
+    /// Ends a measurement period. Catch-up counts as gaining if it was at least twice as fast as the logs grew.
     pub fn end_period(&self, had_clients: bool) {
         self.is_alone.set(!had_clients);
         if self.sent_count.take() / 2 < self.grown_count.take() {
@@ -97,7 +100,7 @@ impl InFlight {
         }
     }
 
-    /// Batches up to `end`.
+    /// Charges the window for a run of batches that ends at `end`.
     pub fn on_sent(&mut self, end: Offset, lane: Lane, size_bytes: usize) {
         let cost_bytes = size_bytes.max(RUN_COST_BYTES_MIN);
         self.window.used_bytes[lane as usize].update(|it| it + cost_bytes);

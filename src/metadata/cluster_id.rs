@@ -5,14 +5,14 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use crate::io::random;
 
-/// The id of a cluster, written as Kafka writes it: the 22 characters of a UUID in unpadded URL-safe base64.
+/// The id of a cluster, formatted as in Kafka: a UUID as 22 characters of unpadded URL-safe base64.
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, Hash, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
 pub struct ClusterId(u128);
 
 impl ClusterId {
-    /// A new random one. It does not begin with `-`, which a command line would take for an option.
+    /// Generates a random id. The id never begins with `-`, which a command line would parse as an option.
     pub fn random() -> Self {
         loop {
             let id = Self(random::uuid().as_u128());
@@ -43,7 +43,7 @@ mod tests {
 
     #[test]
     fn a_cluster_id_is_written_as_kafka_writes_it() {
-        // The same bytes by `base64 -w0`, in the URL-safe alphabet and without its `==`.
+        // The expected string is the output of `base64 -w0` for the same bytes, in the URL-safe alphabet and without the `==`.
         let id = ClusterId::from_bits(0x0011_2233_4455_6677_8899_aabb_ccdd_eeff);
         assert_eq!(id.to_string(), "ABEiM0RVZneImaq7zN3u_w");
     }

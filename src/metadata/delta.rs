@@ -4,22 +4,22 @@ use super::partition::Partition;
 use super::topic::Topic;
 use crate::model::{NodeId, TopicPartition};
 
-/// What is different between an image and an earlier one: what a shard must do to follow.
+/// The differences between an image and an earlier image. A shard applies them to follow the metadata.
 #[derive(Clone, Debug, Default)]
 pub struct MetadataDelta {
     pub topics: Vec<TopicChange>,
-    /// Online settings of this broker or of all brokers changed, and with them perhaps every topic's defaults.
+    /// The dynamic config of a broker or the cluster-wide default changed. This may change the defaults of every topic.
     pub broker_settings_changed: bool,
 }
 
-/// One topic before and after; at least one of them is there.
+/// One topic before and after a change. At least one of the two is `Some`.
 #[derive(Clone, Debug)]
 pub struct TopicChange {
     pub before: Option<Arc<Topic>>,
     pub after: Option<Arc<Topic>>,
 }
 
-/// A partition whose leader, epochs, replicas or in-sync replicas are not what they were.
+/// A partition whose state has changed, for example its leader, epochs, replicas or ISR.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionChange<'a> {
     pub id: TopicPartition,
@@ -39,7 +39,7 @@ impl MetadataDelta {
 }
 
 impl TopicChange {
-    /// The partitions of which `node` has a copy now and had none, with the topic that they belong to.
+    /// The partitions that have a replica on `node` now but had none before, each with its topic.
     pub fn new_copies(&self, node: NodeId) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
         let had = move |id: TopicPartition| {
             self.before
@@ -55,7 +55,7 @@ impl TopicChange {
         })
     }
 
-    /// Of the partitions that are there before and after, those that differ.
+    /// The partitions that exist both before and after, and whose state differs.
     pub fn changed_partitions(&self) -> impl Iterator<Item = PartitionChange<'_>> {
         let before = self.before.iter().flat_map(|it| it.partitions_from(0));
         let after = self.after.iter().flat_map(|it| &it.partitions);
@@ -65,7 +65,7 @@ impl TopicChange {
         both.filter(|it| it.before != it.after)
     }
 
-    /// The topic that is gone, with all its partitions.
+    /// The topic with all its partitions, if it was deleted.
     pub fn deleted(&self) -> Option<&Arc<Topic>> {
         if self.after.is_none() {
             self.before.as_ref()
@@ -74,7 +74,7 @@ impl TopicChange {
         }
     }
 
-    /// The topic, if its settings changed while it existed.
+    /// The topic, if it exists both before and after and its config changed.
     pub fn reconfigured(&self) -> Option<&Arc<Topic>> {
         let (before, after) = (self.before.as_ref()?, self.after.as_ref()?);
         (before.overrides != after.overrides).then_some(after)

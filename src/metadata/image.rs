@@ -15,7 +15,7 @@ use crate::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
 };
 
-/// The index of the last entry of the metadata log that an image holds. Images of one version are equal on all nodes.
+/// The index of the last metadata log entry that an image includes. Images with the same version are equal on all nodes.
 #[derive(
     Clone,
     Copy,
@@ -31,8 +31,8 @@ use crate::model::{
 )]
 pub struct ImageVersion(pub u64);
 
-/// What the cluster agreed on, at one moment. It never changes: `apply` makes the next one, which shares with this one
-/// everything that stayed the same. A clone costs four reference counts.
+/// The cluster's metadata at one point in the metadata log. An image is immutable: `apply` builds the next image, which shares all
+/// unchanged data with this one. A clone increments four reference counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataImage {
     cluster_id: ClusterId,
@@ -44,8 +44,8 @@ pub struct MetadataImage {
     next_producer_id: ProducerId,
 }
 
-/// Why a record does not fit the image: the log was written by something else, or damaged in a way that its checksums do not
-/// see.
+/// Why a record cannot be applied to the image. Either another program wrote the log, or the log has corruption that its checksums do not
+/// detect.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ApplyError {
     #[error("topic {0} does not exist")]
@@ -85,7 +85,7 @@ impl MetadataImage {
         }
     }
 
-    /// The image that a cluster's records from its first one on build.
+    /// Builds an image from a cluster's records, which must start with `ClusterFormed`.
     pub fn from_records(records: &[MetadataRecord]) -> Result<Self, ApplyError> {
         match records {
             [MetadataRecord::ClusterFormed { cluster_id }, rest @ ..] => {
@@ -137,18 +137,18 @@ impl MetadataImage {
             .sum()
     }
 
-    /// In the order of their names.
+    /// All topics, sorted by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
         self.ids.values().filter_map(|id| self.topics.get(id))
     }
 
-    /// Kafka's offline partitions.
+    /// The number of partitions without a leader, which Kafka calls offline partitions.
     pub fn leaderless_count(&self) -> usize {
         let partitions = self.topics().flat_map(|it| &it.partitions);
         partitions.filter(|it| it.leader.is_none()).count()
     }
 
-    /// Those whose name is `first` or sorts behind it, in the order of their names.
+    /// The topics whose name is `first` or sorts after it, sorted by name.
     pub fn topics_from<'a>(&'a self, first: &str) -> impl Iterator<Item = &'a Arc<Topic>> {
         let range = self
             .ids
@@ -156,12 +156,12 @@ impl MetadataImage {
         range.filter_map(|(_, id)| self.topics.get(id))
     }
 
-    /// What is set online for one broker, or (`None`) for all of them.
+    /// The dynamic config of one broker, or the cluster-wide default if `node` is `None`.
     pub fn broker_settings(&self, node: Option<NodeId>) -> Overrides {
         self.broker_settings.get(&node).cloned().unwrap_or_default()
     }
 
-    /// The settings of a node with those over them that are set online.
+    /// The node's static config with the dynamic config applied on top.
     pub fn config_of(&self, node: &BrokerConfig) -> Result<BrokerConfig, ConfigError> {
         node.with_online(
             &self.broker_settings(None),
@@ -169,12 +169,12 @@ impl MetadataImage {
         )
     }
 
-    /// Producer ids from this one up were never handed out.
+    /// The first producer id that has never been allocated.
     pub fn next_producer_id(&self) -> ProducerId {
         self.next_producer_id
     }
 
-    /// The image after these records. Either all of them apply or none.
+    /// Returns the image with `records` applied. Either all of the records apply or none does.
     pub fn apply(&self, records: &[MetadataRecord]) -> Result<Self, ApplyError> {
         let mut next = self.clone();
         records
@@ -183,7 +183,7 @@ impl MetadataImage {
         Ok(next)
     }
 
-    /// What is different from an earlier image, however many changes lie between the two.
+    /// The differences from an earlier image, however many changes lie between the two images.
     pub fn delta_since(&self, earlier: &Self) -> MetadataDelta {
         let deleted = earlier
             .topics()
@@ -211,7 +211,7 @@ impl MetadataImage {
         let mut records = vec![MetadataRecord::ClusterFormed {
             cluster_id: self.cluster_id.to_bits(),
         }];
-        // Before the topics, whose leaders they would change.
+        // Node records come before the topics, because applying them afterwards would change the partitions' leaders.
         records.extend(self.nodes.to_records());
         for (node, settings) in self.broker_settings.iter() {
             let node_id = node.map(|node| node.0);
@@ -349,8 +349,9 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// A fenced broker drops out of its partitions, and those without a leader get one where they can. As a rule of the image this takes one
-    /// small record however many partitions there are, so that a failover is one entry, and a broker starts on a full disk too.
+    /// Removes a fenced broker from its partitions, and elects leaders for leaderless partitions where possible. The image derives these
+    /// changes itself, so one small record is enough for any number of partitions. A failover is therefore a single log entry, and a broker
+    /// can start even on a full disk.
     fn follow_fencing(&mut self, broker: NodeId, loss: Loss) {
         for topic in Arc::make_mut(&mut self.topics).values_mut() {
             let mut led_counts: BTreeMap<NodeId, usize> = BTreeMap::new();

@@ -1,4 +1,5 @@
-//! A node as one of those that follow the metadata log. These types are archived as they stand: see `MetadataRecord`.
+//! Describes a node as a member of the Raft group that replicates the metadata log. The archived layout of these types is part of the file
+//! format: see `MetadataRecord`.
 
 use std::fmt;
 
@@ -6,7 +7,8 @@ use super::cluster_id::ClusterId;
 use crate::config::HostPort;
 use crate::model::NodeId;
 
-/// Drawn when a data directory is made. A node with another directory is another voter, since it has forgotten its votes (KIP-853).
+/// A random id, generated when a data directory is created. A node with a new directory is a different voter, because it has forgotten its
+/// votes (KIP-853).
 #[derive(
     Clone,
     Copy,
@@ -26,13 +28,13 @@ impl DirectoryId {
         Self(ClusterId::random().to_bits())
     }
 
-    /// What Raft knows its node by; never 0.
+    /// The node's id in Raft. Never 0.
     pub fn raft_id(self) -> u64 {
         self.0 as u64 | 1 << 63
     }
 }
 
-/// As Kafka writes all its UUIDs.
+/// Uses Kafka's format for UUIDs.
 impl fmt::Display for DirectoryId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         ClusterId::from_bits(self.0).fmt(f)
@@ -43,9 +45,9 @@ impl fmt::Display for DirectoryId {
 pub struct Member {
     pub node: NodeId,
     pub directory: DirectoryId,
-    /// Of its peer listener.
+    /// The address of the node's peer listener.
     pub address: HostPort,
-    /// `process.roles` has `controller`.
+    /// Whether `process.roles` includes `controller`.
     pub may_vote: bool,
     pub seat: Seat,
 }
@@ -53,7 +55,7 @@ pub struct Member {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Seat {
     Voter,
-    /// It was a voter with another directory, and is one again when it has caught up.
+    /// The node was a voter with another directory. It becomes a voter again when it has caught up.
     Learner,
     Observer,
 }

@@ -1,9 +1,9 @@
-//! What the cluster agreed on: its nodes, topics, partitions, settings that were set online, producer ids.
+//! The cluster's metadata: nodes, topics, partitions, dynamic configs and producer ids.
 //!
-//! Owns: the image (immutable), the records that change it, their archived form, and the delta that tells a shard what to do.
-//! Must never know: files, who decides on a change, who follows it.
-//! Runs on: any core; pure functions over plain data, shared between cores by reference count.
-//! After a crash: nothing here survives on its own; the controller's log holds the records.
+//! Owns: the immutable image, the records that change it, their archived form, and the delta that tells a shard what to do.
+//! Must never know: files, which component decides on a change, or which components react to it.
+//! Runs on: any core. The code is pure functions over plain data, which cores share by reference counting.
+//! After a crash: nothing here survives on its own. The controller's log holds the records.
 
 mod cluster_id;
 mod delta;

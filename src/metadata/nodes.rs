@@ -1,4 +1,4 @@
-//! The part of the image that is about the cluster itself: who is in it, who votes, which brokers serve.
+//! The part of the metadata image that describes the nodes: the cluster's members, the voters, and the registered brokers.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::registration::Registration;
 use crate::model::limits::MEMBERS_MAX;
 use crate::model::{BrokerEpoch, NodeId};
 
-/// The highest level that this program knows. A level stands for the records that may be in the log, and for what applying them does.
+/// The highest feature level that this program supports. A level defines which records may be in the log, and what applying them does.
 pub const FEATURE_LEVEL: u16 = 1;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -24,9 +24,9 @@ pub struct Nodes {
 pub enum NodeRecord {
     FeatureLevelFinalized(u16),
     ControllerElected(NodeId),
-    /// In the place of the member with that node id, if there is one.
+    /// Adds the member, or replaces the member that has the same node id.
     MemberSet(Member),
-    /// As a member and as a broker.
+    /// Removes both the node's membership and its broker registration.
     NodeRemoved(NodeId),
     BrokerRegistered(Registration),
     FencingChanged {
@@ -51,7 +51,7 @@ pub enum UnfittingNode {
 }
 
 impl Nodes {
-    /// Voters 1 to 3, each a broker that serves in epoch 1.
+    /// Voters 1 to 3, each an unfenced broker with broker epoch 1.
     #[cfg(test)]
     pub(crate) fn example() -> Self {
         let mut nodes = Self::default();
@@ -81,7 +81,7 @@ impl Nodes {
         self.feature_level
     }
 
-    /// The last one that was elected; it may be gone since.
+    /// The most recently elected controller. It may have failed since.
     pub fn controller(&self) -> Option<NodeId> {
         self.controller
     }
@@ -102,24 +102,24 @@ impl Nodes {
         self.brokers.get(&node)
     }
 
-    /// The fenced ones too.
+    /// All registered brokers, including fenced brokers.
     pub fn brokers(&self) -> impl Iterator<Item = &Registration> {
         self.brokers.values()
     }
 
-    /// Whether it is a broker, and not fenced.
+    /// Whether `node` is a registered broker that is not fenced.
     pub fn serves(&self, node: NodeId) -> bool {
         self.broker(node).is_some_and(|it| !it.is_fenced)
     }
 
-    /// The life in which it serves, if it does.
+    /// The broker epoch of `node`, if it is an unfenced broker.
     pub fn serving_epoch(&self, node: NodeId) -> Option<BrokerEpoch> {
         self.broker(node)
             .filter(|it| !it.is_fenced)
             .map(|it| it.epoch)
     }
 
-    /// Whether `MemberSet` of it finds a place.
+    /// Checks that a `MemberSet` record for `member` can be applied.
     pub fn check_room(&self, member: &Member) -> Result<(), UnfittingNode> {
         let others = || self.members().filter(|it| it.node != member.node);
         if others().any(|it| it.directory.raft_id() == member.directory.raft_id()) {
@@ -131,7 +131,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// Gives the broker that may have begun or ceased to serve, and what its copies may have lost.
+    /// Applies `record`. Returns the broker that may have been fenced or unfenced, if any, and what its replicas may have lost.
     pub(super) fn apply(
         &mut self,
         record: &NodeRecord,

@@ -1,15 +1,16 @@
-//! What the cluster agreed on about one partition, and who may lead it.
+//! The metadata of one partition, and the rules for electing its leader. Each replica is in one of four states:
 //!
 //! ```text
-//!            fenced, or lagging           its log may have lost something
+//!            fenced, or lagging           its log may have lost records
 //!   in sync --------------------> eligible -------------------------------> last known
 //!      ^                             |                                          |
-//!      |          caught up          v   the leader has enough copies in sync   |
+//!      |          caught up          v      the ISR has min.insync.replicas     |
 //!      '--------------------------- out <---------------------------------------'
 //! ```
 //!
-//! The high watermark waits for every copy that is not out, and only the leader puts one out. So the first two kinds have all that was
-//! confirmed, the third had it, and no rule here depends on a setting (KIP-966). A copy that has lost its log puts itself out.
+//! The high watermark waits for every replica that is not out, and only the leader moves a replica to out. In-sync and eligible replicas
+//! therefore have all committed records, last-known replicas once had them, and no election rule depends on a config (KIP-966). As an
+//! exception, a replica that has lost its log moves itself to out.
 
 use super::nodes::Nodes;
 use super::registration::Ending;
@@ -18,25 +19,27 @@ use crate::model::{LeaderEpoch, NodeId, Offset};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The preferred leader first.
+    /// The preferred leader comes first.
     pub replicas: Vec<NodeId>,
-    /// None of them is fenced, but for the only copy of a partition.
+    /// Contains no fenced broker, unless that broker has the partition's only replica.
     pub isr: Vec<NodeId>,
-    /// Replicas outside the ISR that have all that was confirmed.
+    /// Replicas outside the ISR that have all committed records.
     pub elr: Vec<NodeId>,
-    /// Where nobody else is left, the one of these with the greatest log leads, once all have told theirs.
+    /// Replicas that had all committed records, but may have lost some. If no in-sync or eligible replica is left, the controller waits
+    /// until all of these have reported their log ends, and elects the one with the longest log.
     pub last_known: Vec<NodeId>,
-    /// While nobody leads: the copies that have told how far their logs reach.
+    /// The replicas that have reported their log ends while the partition has no leader.
     pub candidates: Vec<Candidate>,
-    /// `None` while nobody can lead.
+    /// `None` while no replica can lead.
     pub leader: Option<NodeId>,
-    /// To whom the leader is asked to hand over.
+    /// The replica to which the leader is asked to transfer leadership.
     pub successor: Option<NodeId>,
-    /// Rises with every new leader.
+    /// Increases whenever the leader is set, even if the same replica stays the leader.
     pub leader_epoch: LeaderEpoch,
-    /// Rises with every change of this partition; what an ISR change must carry to be accepted.
+    /// Increases with every change to this partition. An ISR change must carry the current value to be accepted.
     pub partition_epoch: i32,
-    /// Of a partition with several copies; kept here, it does not go back with a new leader.
+    /// The log start offset of a partition with several replicas. It is kept in the metadata so that a leader change does not move it
+    /// backwards.
     pub log_start: Offset,
 }
 
@@ -46,7 +49,7 @@ pub struct Candidate {
     pub end: LogEnd,
 }
 
-/// The epoch of a log's last batch, and the offset after it.
+/// The leader epoch of a log's last batch, and the offset after that batch.
 #[derive(
     Clone,
     Copy,
@@ -64,18 +67,19 @@ pub struct LogEnd {
     pub offset: Offset,
 }
 
-/// What a copy that drops out may have lost.
+/// What a replica may have lost when it drops out of its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Loss {
     Nothing,
-    /// What was not synced, or could not be written. It stays last known.
+    /// Records that were not synced or could not be written. The replica stays in the election as a last-known replica.
     Something,
-    /// Its disk or its directory, or records that were synced. It is out: were it to lead, it would cut copies that have more.
+    /// The replica's disk or directory, or synced records. The replica is out, because as leader it would truncate replicas that have more
+    /// records.
     Everything,
 }
 
 impl Partition {
-    /// A new partition: all its replicas are in sync, for there is nothing to have missed, and the first one leads.
+    /// Creates a partition whose first replica is the leader. All replicas are in sync, because the log is still empty.
     pub fn new(replicas: Vec<NodeId>) -> Self {
         Self {
             isr: replicas.clone(),
@@ -95,12 +99,12 @@ impl Partition {
         self.replicas.len() > 1
     }
 
-    /// Whether that copy has all that was confirmed.
+    /// Whether the replica on `node` has all committed records.
     pub fn is_electable(&self, node: NodeId) -> bool {
         self.isr.contains(&node) || self.elr.contains(&node)
     }
 
-    /// Whether that copy has a better standing than it deserves after `loss`.
+    /// Whether the replica on `node` must be demoted after `loss`, because its current state promises records that it may lack.
     pub fn counts_on(&self, node: NodeId, loss: Loss) -> bool {
         match loss {
             Loss::Nothing => false,
@@ -113,7 +117,7 @@ impl Partition {
         Some(self.candidates.iter().find(|it| it.node == node)?.end)
     }
 
-    /// Whether another copy than that of `node` leads, or could now.
+    /// Whether a replica other than the one on `node` is the leader or could be elected now.
     pub fn can_do_without(&self, node: NodeId, nodes: &Nodes) -> bool {
         self.isr
             .iter()
@@ -121,7 +125,7 @@ impl Partition {
             .any(|it| *it != node && nodes.serves(*it))
     }
 
-    /// The partition after `change`, in the epochs that follow from it.
+    /// Returns the partition with `change` applied, in the next partition epoch. Clears a successor that is no longer in the ISR.
     #[must_use]
     pub fn changed(&self, change: impl FnOnce(&mut Self)) -> Self {
         let mut next = self.clone();
@@ -131,7 +135,7 @@ impl Partition {
         next
     }
 
-    /// Begins a new leader epoch, also where the leader stays.
+    /// Sets the leader and starts a new leader epoch, even if the leader stays the same.
     pub fn set_leader(&mut self, leader: Option<NodeId>) {
         (self.leader, self.successor) = (leader, None);
         self.leader_epoch = LeaderEpoch(self.leader_epoch.0.saturating_add(1));
@@ -141,7 +145,7 @@ impl Partition {
         }
     }
 
-    /// The greatest log of the brokers that serve becomes the truth, whatever it lacks. `None`: no such broker has a copy.
+    /// Elects the unfenced replica with the longest log, whatever records it lacks. `None` if no unfenced broker has a replica.
     pub fn after_unclean_election(&self, nodes: &Nodes) -> Option<Self> {
         let leader = self.greatest(|it| nodes.serves(it))?;
         Some(self.changed(|it| {
@@ -157,7 +161,7 @@ impl Partition {
             .sort_by_key(|it| self.replicas.iter().position(|replica| replica == it));
     }
 
-    /// The copy of `node` takes no part for now. [`Self::elect`] is to follow.
+    /// Demotes the replica on `node` according to `loss`, and ends its leadership. Call [`Self::elect`] afterwards.
     pub(super) fn drop_out(&mut self, node: NodeId, loss: Loss) {
         let (was_electable, was_known) = (self.is_electable(node), self.last_known.contains(&node));
         if self.leader == Some(node) {
@@ -178,7 +182,8 @@ impl Partition {
         }
     }
 
-    /// Gives a partition without a leader one, if that loses nothing which any copy still has; of equals the one with the least `burden`.
+    /// Elects a leader for a leaderless partition, if that loses no committed record that any replica still has. Among equally suitable
+    /// replicas, the one with the lowest `burden` wins.
     pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
         if self.leader.is_some() {
             return;
@@ -209,7 +214,8 @@ impl Partition {
         }
     }
 
-    /// Its brokers ended before they had made its directories, and so all are out. A broker with another disk cannot tell.
+    /// Whether all replicas report an empty log from their original disks. This happens when the brokers exit before creating the
+    /// partition's directories, which leaves all replicas out. An empty log on a new disk proves nothing.
     fn was_never_written(&self, nodes: &Nodes) -> bool {
         self.replicas.iter().all(|&node| {
             self.told_end(node)
@@ -220,7 +226,7 @@ impl Partition {
         })
     }
 
-    /// By what they have told; of equals the first.
+    /// The replica with the longest reported log among those that `counts` accepts. The first replica wins a tie.
     fn greatest(&self, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let copies = self.replicas.iter().copied().filter(|it| counts(*it));
         copies.rev().max_by_key(|it| self.told_end(*it))
@@ -233,7 +239,7 @@ impl Partition {
         self.set_leader(Some(leader));
     }
 
-    /// The partition once `broker` has begun or ceased to serve; `None` if that changes nothing.
+    /// The partition after `broker` has been fenced or unfenced. `None` if the partition does not change.
     pub(super) fn after_fencing(
         &self,
         broker: NodeId,
@@ -255,7 +261,8 @@ impl Partition {
         (next != *self).then(|| self.changed(|it| *it = next))
     }
 
-    /// The partition without the copy of `node`; in a new epoch, unless nobody leads before or after.
+    /// The partition after the replica on `node` has dropped out. A new leader epoch starts, unless the partition has no leader both before
+    /// and after.
     pub(super) fn after_withdrawal(&self, node: NodeId, loss: Loss, nodes: &Nodes) -> Self {
         self.changed(|it| {
             it.drop_out(node, loss);

@@ -1,4 +1,5 @@
-//! What a copy asks of the controller about its partition, and what comes of it. The answer is the next image.
+//! The partition changes that a replica requests from the controller (like Kafka's AlterPartition), and the rules for granting them. The
+//! replica learns the result from the next metadata image.
 
 use super::nodes::Nodes;
 use super::partition::{Candidate, LogEnd, Loss, Partition};
@@ -7,7 +8,7 @@ use crate::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartition};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Petition {
     pub partition: TopicPartition,
-    /// Who asks, in which life, and under which leader. In any other it is void.
+    /// The requesting broker, followed by its broker epoch and the leader epoch that it knows. A request with a stale epoch is ignored.
     pub from: NodeId,
     pub broker_epoch: BrokerEpoch,
     pub leader_epoch: LeaderEpoch,
@@ -16,44 +17,47 @@ pub struct Petition {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wish {
-    /// Of the leader.
+    /// From the leader: shrink or expand the ISR.
     ChangeIsr(IsrChange),
-    /// Of the leader: records below are deleted.
+    /// From the leader: raise the log start offset. Records below it are deleted.
     RaiseStart(Offset),
-    /// Of the leader, which takes no more batches. Its epoch ends even if the successor has dropped out.
+    /// From the leader, which has stopped accepting batches: transfer leadership to this replica. The leader epoch ends even if the
+    /// successor has left the ISR.
     HandOver(NodeId),
-    /// Of the leader: the successor that an election has named has a full disk. The leader and its epoch stay.
+    /// From the leader: the successor named by an election has a full disk. The leader and its epoch stay the same.
     DeclineSuccessor,
-    /// Of any copy while nobody leads.
+    /// From any replica of a leaderless partition: reports the replica's log end for the election.
     Stand(LogEnd),
-    /// The same, by `unclean.leader.election.enable`.
+    /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows.
     ElectUnclean,
-    /// Of a copy that is damaged or cannot be written. It begins a new epoch, so that the leader forgets what the copy has acknowledged.
+    /// From a replica that is corrupt or cannot be written. Starts a new leader epoch, so that the leader forgets what the replica has
+    /// acknowledged.
     Withdraw(Loss),
-    /// Of a copy that has lost its log. It is out, also where no other one can lead.
+    /// From a replica that has lost its log. The replica becomes out, even if no other replica can lead.
     Forfeit,
 }
 
-/// It always ends the partition epoch that it names, and so its leader learns when it can no longer happen.
+/// A change to the ISR. Granting it always ends the partition epoch that it names, even if the ISR stays the same. The leader thus learns
+/// when the change can no longer be applied.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IsrChange {
     pub partition_epoch: i32,
-    /// Each with the life in which it has caught up (KIP-903).
+    /// The replicas to add, each with the broker epoch in which it caught up (KIP-903).
     pub joining: Vec<(NodeId, BrokerEpoch)>,
     pub leaving: Vec<NodeId>,
-    /// With so many in sync afterwards, all other copies are out.
+    /// If the ISR has at least this many replicas after the change, all other replicas become out.
     pub min_in_sync_count: usize,
 }
 
 impl Petition {
-    /// What the partition becomes; `None` if the petition is void.
+    /// Returns the partition with the request applied. `None` if the request is stale or not allowed.
     pub fn grant(&self, before: &Partition, nodes: &Nodes) -> Option<Partition> {
         let from = self.from;
         let broker = nodes
             .broker(from)
             .filter(|it| it.epoch == self.broker_epoch && before.replicas.contains(&from))?;
         if broker.is_fenced {
-            // What its recovery has found holds under any leader.
+            // A fenced broker may only report a loss found by its recovery. The loss holds in any leader epoch.
             let Wish::Withdraw(loss) = self.wish else {
                 return None;
             };

@@ -6,14 +6,13 @@ use super::partition::{Candidate, Partition};
 use crate::io::archive;
 use crate::model::{NodeId, Offset, TopicPartition};
 
-/// One fact that changes the metadata. The metadata log is made of batches of these; a snapshot is one batch that builds the
-/// whole image.
+/// One change to the metadata. The metadata log consists of batches of these records. A snapshot is one batch that builds the whole image.
 ///
-/// The archived layout is the file format: changing a record, or adding one, needs a new `RECORD_LAYOUT_VERSION`, and the old
-/// layout must stay readable. A test pins the bytes.
+/// The archived layout is the file format. Changing or adding a record needs a new `RECORD_LAYOUT_VERSION`, and the old layout must stay
+/// readable. A test pins the bytes.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum MetadataRecord {
-    /// The first record of a cluster's life.
+    /// The first record in a cluster's metadata log.
     ClusterFormed {
         cluster_id: u128,
     },
@@ -26,39 +25,39 @@ pub enum MetadataRecord {
     TopicDeleted {
         topic_id: u128,
     },
-    /// More partitions of a topic, at its end.
+    /// Appends partitions to a topic.
     PartitionsAdded {
         topic_id: u128,
         partitions: Vec<PartitionRecord>,
     },
-    /// All that is set for the topic from now on.
+    /// Replaces all config overrides of the topic.
     TopicSettingsReplaced {
         topic_id: u128,
         settings: Vec<(String, String)>,
     },
-    /// All that is set online for one broker, or (`None`) for all of them, from now on.
+    /// Replaces the whole dynamic config of one broker, or the cluster-wide default if `node_id` is `None`.
     BrokerSettingsReplaced {
         node_id: Option<i32>,
         settings: Vec<(String, String)>,
     },
-    /// Every producer id below this one may have been handed out.
+    /// Every producer id below `next_producer_id` may have been allocated.
     ProducerIdsAllocated {
         next_producer_id: i64,
     },
-    /// All that holds for one partition from now on. From layout version 2 on.
+    /// Replaces the whole state of one partition. Since layout version 2.
     PartitionChanged {
         topic_id: u128,
         index: i32,
-        /// Boxed: the largest kind sets the archived size of every record.
+        /// Boxed, because the largest variant determines the archived size of every record.
         partition: Box<PartitionRecord>,
     },
-    /// What only a partition with several copies has, and `PartitionChanged` empties. From layout version 3 on.
+    /// Sets the fields that only a partition with several replicas uses. `PartitionChanged` resets these fields. Since layout version 3.
     CopiesSet {
         topic_id: u128,
         index: i32,
         copies: Box<CopiesRecord>,
     },
-    /// From layout version 3 on.
+    /// Since layout version 3.
     Node(Box<NodeRecord>),
 }
 
@@ -71,7 +70,7 @@ pub struct PartitionRecord {
     pub partition_epoch: i32,
 }
 
-/// These fields of a [`Partition`].
+/// The fields of a [`Partition`] that only a partition with several replicas uses.
 #[derive(
     Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
 )]
@@ -84,7 +83,7 @@ pub struct CopiesRecord {
 }
 
 impl MetadataRecord {
-    /// The records that make `partition` the state of `id`.
+    /// The records that set the state of partition `id` to `partition`.
     pub fn setting(
         id: TopicPartition,
         partition: &Partition,
@@ -113,8 +112,8 @@ impl MetadataRecord {
     }
 }
 
-/// The version of the archived layout of `MetadataRecord`, kept beside it in every frame. Each version has more kinds of records; the
-/// others keep their bytes.
+/// The version of the archived layout of `MetadataRecord`, stored with the records in every frame. Each version adds record types, and
+/// existing types keep their bytes.
 pub const RECORD_LAYOUT_VERSION: u8 = 3;
 
 #[derive(Debug, thiserror::Error)]
@@ -132,7 +131,7 @@ pub fn encode_records(records: &[MetadataRecord]) -> AlignedVec {
     archive::encode(&records.to_vec())
 }
 
-/// The records of a batch. The bytes may stand at any address and hold anything: they are checked before they are read.
+/// Decodes a batch of records. `bytes` may have any alignment and any content, because it is validated before it is read.
 pub fn decode_records(
     layout_version: u8,
     bytes: &[u8],
@@ -147,7 +146,7 @@ pub fn decode_records(
 mod tests {
     use super::*;
 
-    /// One of each of version 1, with every field set.
+    /// One record of each type in layout version 1, with every field set.
     fn one_of_each() -> Vec<MetadataRecord> {
         let partition = PartitionRecord {
             replicas: vec![1, 2],
@@ -208,8 +207,8 @@ mod tests {
         }
     }
 
-    /// Data directories in use hold these bytes. If this fails, the layout has changed: give it a new version, and keep reading
-    /// the old one.
+    /// Existing data directories hold these bytes. If this test fails, the layout has changed: give it a new version, and keep reading the
+    /// old layout.
     #[test]
     fn the_archived_layout_is_pinned() {
         let bytes = encode_records(&one_of_each());

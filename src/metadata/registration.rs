@@ -1,4 +1,5 @@
-//! What a broker tells the cluster at each start. These types are archived as they stand: see `MetadataRecord`.
+//! The registration that a broker sends to the controller at each start. The archived layout of these types is part of the file format: see
+//! `MetadataRecord`.
 
 use super::member::DirectoryId;
 use super::partition::Loss;
@@ -10,22 +11,23 @@ use crate::model::{BrokerEpoch, NodeId};
 pub struct Registration {
     pub node: NodeId,
     pub directory: DirectoryId,
-    /// The version of the image that it came with.
+    /// The broker epoch, which is the version of the image that added this registration.
     pub epoch: BrokerEpoch,
-    /// Of the process that registered.
+    /// Identifies the process that registered.
     pub incarnation: u128,
-    /// The last one in which this directory was unfenced; 0 if none. The directory has saved it before that, or is an older copy.
+    /// The last broker epoch in which the broker was unfenced with this directory, or 0 if there was none. The broker saves its epoch in
+    /// the directory before it is unfenced, so a directory with a lower saved epoch is an outdated copy.
     pub served_epoch: BrokerEpoch,
     pub rack: Option<String>,
-    /// The name of each listener, and what its clients connect to.
+    /// The name and the advertised address of each client listener.
     pub listeners: Vec<(String, HostPort)>,
     pub shard_count: u16,
     pub ending: Ending,
-    /// It leads nothing, and clients are not told of it: it has not opened its logs yet, or its session has ended.
+    /// A fenced broker leads no partitions and is hidden from clients. Either it has not opened its logs yet, or its session has expired.
     pub is_fenced: bool,
 }
 
-/// How a broker's life before this one ended, which says what its logs may lack (KIP-966); the later the more.
+/// How the broker's previous incarnation ended, which determines what its logs may lack (KIP-966). Later variants may have lost more.
 #[derive(
     Clone,
     Copy,
@@ -40,20 +42,20 @@ pub struct Registration {
 )]
 pub enum Ending {
     Clean,
-    /// The machine went on, so that what was written is there.
+    /// The process died but the machine kept running, so all written data is intact.
     Killed,
-    /// The machine has started anew: what was not synced may be gone.
+    /// The machine has rebooted, so unsynced data may be lost.
     PowerLost,
-    /// There was none, or it had another directory.
+    /// The broker had no previous incarnation, or that incarnation used another data directory.
     NewDirectory,
 }
 
-/// Where a UUID has its version (RFC 9562).
+/// The bit position of the version field in a UUID (RFC 9562).
 const UUID_VERSION_SHIFT: u32 = 76;
 
 impl Registration {
-    /// An incarnation of this release. The layout has no field for what a broker supports, and earlier releases draw a version 4 UUID
-    /// that nobody looks into, so this release identifies itself by version 8, the one for custom formats.
+    /// Builds an incarnation id that identifies this release. The layout has no field for the features that a broker supports. Earlier
+    /// releases generate a version 4 UUID and never inspect it, so this release uses version 8, which is reserved for custom formats.
     pub fn new_incarnation(random: u128) -> u128 {
         random & !(0xf << UUID_VERSION_SHIFT) | 8 << UUID_VERSION_SHIFT
     }
@@ -70,7 +72,7 @@ impl Registration {
             .map(|(_, address)| address)
     }
 
-    /// A broker that serves.
+    /// An unfenced broker.
     #[cfg(test)]
     pub(crate) fn example(node: NodeId, rack: Option<String>) -> Self {
         let address = HostPort {

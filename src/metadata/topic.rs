@@ -2,14 +2,14 @@ use super::partition::Partition;
 use crate::config::Overrides;
 use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
-/// What the cluster agreed on about one topic.
+/// The metadata of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub id: TopicId,
     pub name: TopicName,
-    /// By partition index; at least one.
+    /// Indexed by partition number. Never empty.
     pub partitions: Vec<Partition>,
-    /// The settings that were set for this topic.
+    /// The topic's config overrides.
     pub overrides: Overrides,
 }
 

@@ -1,11 +1,11 @@
-//! What a shard is sent when the metadata changes.
+//! The message that a shard receives when the metadata changes.
 
 use std::sync::Arc;
 
 use super::delta::MetadataDelta;
 use super::image::MetadataImage;
 
-/// Counts the updates that the shards of one process were sent. The image that they start with has version 0.
+/// Counts the updates sent to the shards of one process. The image that the shards start with has version 0.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct MetadataVersion(pub u64);
 
@@ -16,7 +16,7 @@ impl MetadataVersion {
     }
 }
 
-/// An image that is durable, and how it differs from that of the version before.
+/// A durable image, and its differences from the image of the previous version.
 #[derive(Clone, Debug)]
 pub struct MetadataUpdate {
     pub version: MetadataVersion,

@@ -6,12 +6,12 @@ use crate::config::HostPort;
 use crate::metadata::MetadataImage;
 use crate::peer::PeerMessage;
 
-/// What the controller wants done, in this order.
+/// A side effect that the controller asks its caller to perform. The caller must perform actions in order.
 pub enum Action {
     Send(HostPort, PeerMessage),
-    /// For `MetadataLog::save`, whose result goes to `Controller::on_saved`. No second one comes before that.
+    /// Call `MetadataLog::save` and pass the result to `Controller::on_saved`. The controller issues no other save until then.
     Save(Save, Arc<MetadataImage>),
-    /// The shards are to follow this image.
+    /// Send this image to the shards.
     Publish(Arc<MetadataImage>),
     Reply(Execution),
 }

@@ -1,10 +1,12 @@
-//! A node's way into a cluster: what the voters of its settings answer, and whether they refuse it.
+//! Decides how a node joins or forms a cluster, based on the answers and refusals of its configured voters.
 //!
-//! An empty node takes no part in Raft. It is sent an image in which it is a member, or it makes the first one: if it is the voter with the
-//! lowest id, and every other one has just answered that it is empty too. So a voter that has lost its disk forms no second cluster.
+//! An empty node (one without a metadata image) does not take part in Raft. It either receives an image that lists it as a member, or
+//! creates the cluster's first image. It creates that image only if it is the voter with the lowest id and all other voters have just
+//! answered that they are empty too. A voter that has lost its disk therefore cannot form a second cluster.
 //!
-//! `controller.quorum.bootstrap.servers` has addresses without ids. The voters are then this node and the controllers that answer at those
-//! addresses; until all of them have answered the node has no voters, and neither forms a cluster nor agrees to one.
+//! `controller.quorum.bootstrap.servers` lists addresses without ids. With that config, the voters are this node and the controllers that
+//! answer at those addresses. Until all of them have answered, this node has no voters, so it neither forms a cluster nor agrees to form
+//! one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -20,30 +22,30 @@ use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
 use crate::peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
-/// How long an answer or a refusal counts, and how long a node that needs nobody waits for one.
+/// How long an answer or a refusal stays valid. A node that could start alone also waits this long for one.
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
 
 pub(super) struct Admission {
     /// In ascending order. Empty until every bootstrap server is identified.
     voters: Vec<NodeId>,
-    /// Empty if the voters are configured. Without this node's own addresses.
+    /// Empty if the voters are configured by id. Excludes this node's own addresses.
     bootstrap_servers: BTreeMap<HostPort, BootstrapServer>,
-    /// Their addresses, without this node's own.
+    /// The addresses of the voters or bootstrap servers, excluding this node's own.
     addresses: Vec<HostPort>,
-    /// Until when others may object; not at all to a node without any setting of a cluster.
+    /// Other nodes have until this time to refuse this node. A node without any cluster config does not wait.
     listens_until: Monotonic,
-    /// A node that has a cluster takes this one for a member.
+    /// A node of an existing cluster has contacted this node as if it were a member.
     is_called: bool,
     empty_voters: BTreeMap<NodeId, (Member, Monotonic)>,
-    /// Of at most `MEMBERS_MAX` nodes.
+    /// The latest refusal from each address. Holds at most `MEMBERS_MAX` entries.
     refusals: BTreeMap<HostPort, Refused>,
 }
 
 #[derive(Default)]
 struct BootstrapServer {
-    /// Of the process that last accepted a connection there.
+    /// The incarnation of the process that last accepted a connection at this address.
     incarnation: Option<u128>,
-    /// The controller that last answered from there.
+    /// The controller that last answered from this address.
     node: Option<NodeId>,
 }
 
@@ -53,14 +55,14 @@ struct Refused {
     last_at: Monotonic,
 }
 
-/// What decides how much a refusal weighs.
+/// The state of this node that decides whether a refusal is fatal.
 #[derive(Clone, Copy)]
 pub(super) struct Standing {
     pub is_starting: bool,
-    /// It is empty, or its own only voter.
+    /// This node is empty, or is the only voter of its cluster.
     pub is_alone: bool,
     pub follows_leader: bool,
-    /// In its image.
+    /// The number of voters in this node's image.
     pub voter_count: usize,
 }
 
@@ -104,7 +106,8 @@ impl Admission {
         &self.addresses
     }
 
-    /// The process of this incarnation has accepted a connection at the address. It may be this node, under another name.
+    /// Records that the process with `incarnation` accepted a connection at `address`. The process may be this node under another host
+    /// name.
     pub fn on_reached(
         &mut self,
         address: &HostPort,
@@ -142,11 +145,11 @@ impl Admission {
         let voters: Option<BTreeSet<NodeId>> =
             named.chain([me.may_vote.then_some(me.node)]).collect();
         self.voters = voters.into_iter().flatten().collect();
-        // Those answers agreed to other voters.
+        // The earlier answers agreed to a different set of voters.
         self.empty_voters.clear();
     }
 
-    /// What an empty node waits for, as a log line.
+    /// Returns a log message that says what this empty node is waiting for.
     pub fn awaited(&self, me: &Identity, now: Monotonic) -> String {
         let list = |items: Vec<String>| items.join(", ");
         let waiting = "waiting for a controller to admit this empty node";
@@ -176,7 +179,7 @@ impl Admission {
         )
     }
 
-    /// What an empty node answers.
+    /// Returns an empty node's answer to a heartbeat.
     pub fn answer(&self, asker: &Identity) -> HeartbeatAnswer {
         HeartbeatAnswer::Empty {
             asker_incarnation: asker.incarnation,
@@ -201,7 +204,8 @@ impl Admission {
         }
     }
 
-    /// An empty node whose settings name no other voter may be the first one of a cluster that has grown since: it asks who calls it.
+    /// Adds the caller to the addresses that this empty node asks for admission, if its config names no other voter. This node may have
+    /// been the first node of a cluster that has grown since.
     pub fn on_called_by_cluster(&mut self, caller: &Identity) {
         if self.voters.len() == 1
             && self.addresses.len() < MEMBERS_MAX
@@ -218,7 +222,7 @@ impl Admission {
         }
     }
 
-    /// The other voters that have not said that they are empty and have the same voters in their settings.
+    /// Returns the other voters that have not recently answered that they are empty and have the same voters configured.
     fn missing(&self, me: &Identity, now: Monotonic) -> Vec<NodeId> {
         let has_answered = |node: &NodeId| {
             self.empty_voters
@@ -232,7 +236,7 @@ impl Admission {
             .collect()
     }
 
-    /// The first image of a new cluster, if this empty node is to make it now.
+    /// Returns the first image of a new cluster, if this empty node should form the cluster now.
     pub fn found(&self, me: &Identity, now: Monotonic) -> Option<Snapshot> {
         let has_asked = self.voters.len() > 1
             || now >= self.listens_until && !self.is_called && self.is_unopposed(now);
@@ -248,13 +252,14 @@ impl Admission {
         .ok()
     }
 
-    /// Whether the nodes of its settings have had the time to refuse it, and do not.
+    /// Whether the configured nodes have had time to refuse this node, and none of them currently refuses it.
     pub fn is_unopposed(&self, now: Monotonic) -> bool {
         self.addresses.is_empty()
             || now >= self.listens_until && self.current_refusals(now).count() == 0
     }
 
-    /// An error if the node is to end. One stray node at a voter's address does not keep the members of a cluster from starting.
+    /// Records a refusal, and returns an error if this node must exit. A single stray node at a voter's address does not prevent the
+    /// members of a cluster from starting.
     pub fn on_refused(
         &mut self,
         by: &HostPort,
@@ -281,7 +286,7 @@ impl Admission {
             },
         );
         let ends = match refusal {
-            // Nodes that disagree on which of the two is the member have the time to catch up.
+            // Nodes may disagree on which of the two processes is the member, so give them time to catch up.
             Refusal::NodeIdInUse { .. } => {
                 now.since(since) > PRESENCE && (standing.is_starting || !standing.is_alone)
             }
@@ -295,7 +300,7 @@ impl Admission {
                     && (standing.is_alone && voter_count > 0
                         || 2 * voter_count > named_count.max(standing.voter_count))
             }
-            // These say nothing against the node.
+            // The other refusals do not mean that this node is at fault.
             _ => false,
         };
         if ends && !standing.follows_leader {
@@ -322,7 +327,7 @@ mod tests {
     use crate::metadata::DirectoryId;
     use crate::model::BrokerEpoch;
 
-    /// An empty node, which listens on the port that is its id.
+    /// An empty node whose port equals its node id.
     struct EmptyNode {
         me: Identity,
         admission: Admission,
@@ -353,7 +358,7 @@ mod tests {
         EmptyNode { me, admission }
     }
 
-    /// Lets the nodes exchange heartbeats for a while; gives each one that would form a cluster, with its voters.
+    /// Runs a few rounds of heartbeats between the nodes. Returns each node that would form a cluster, with its voters.
     fn founders(mut nodes: Vec<EmptyNode>) -> Vec<(i32, Vec<i32>)> {
         let mut now = Monotonic::ZERO;
         for _ in 0..4 {

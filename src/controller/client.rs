@@ -1,4 +1,4 @@
-//! Asking the controller, which lives on another core, and waiting for its answer.
+//! Sends commands from a shard to the controller, which runs on another thread, and waits for the replies.
 
 use std::rc::Rc;
 
@@ -8,24 +8,24 @@ use crate::io::executor;
 use crate::io::mesh::ForeignSendError;
 use crate::io::turns::Turns;
 
-/// What puts a command on its way to the controller's core.
+/// Enqueues a command for the controller's thread.
 type Send = dyn Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>>;
 
-/// One for each shard; cheap to clone.
+/// A handle to the controller. Each shard has its own, and clones are cheap.
 #[derive(Clone)]
 pub struct ControllerClient {
     send: Rc<Send>,
-    /// Where there is no room, who asked first is the first to be let in.
+    /// Makes callers send in FIFO order when the queue is full.
     turns: Rc<Turns>,
 }
 
-/// The controller takes no more commands, or dropped this one: the broker is stopping.
+/// The controller no longer accepts commands, or dropped this command, because the broker is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the controller is stopping")]
 pub struct ControllerGone;
 
 impl ControllerClient {
-    /// How many are on their way is bounded by the connections too: each has at most one admin request in flight.
+    /// The number of connections also bounds the commands in flight, because each connection has at most one admin request in flight.
     pub fn new(
         send: impl Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>> + 'static,
     ) -> Self {
@@ -35,7 +35,7 @@ impl ControllerClient {
         }
     }
 
-    /// Sends the command that `make` makes, once there is room for it, and completes with what its reply was called with.
+    /// Builds a command with `make` and sends it once the queue has room. Returns the value that the controller passes to the reply.
     pub async fn ask<T: std::marker::Send + 'static>(
         &self,
         make: impl FnOnce(Reply<T>) -> ControllerCommand,

@@ -9,10 +9,10 @@ use crate::config::Alteration;
 use crate::metadata::{DirectoryId, Petition, Registration, Topic};
 use crate::model::{BrokerEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition};
 
-/// Takes a result to whoever waits for it, on whatever core that is.
+/// A callback that delivers a result to the requester, on any core.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;
 
-/// What can be asked of the controller. Each list is answered by a list of the same length and order.
+/// A request to the controller. The reply to a list of items has one result per item, in the same order.
 pub enum ControllerCommand {
     CreateTopics {
         topics: Vec<NewTopic>,
@@ -38,16 +38,18 @@ pub enum ControllerCommand {
         partitions: Vec<TopicPartition>,
         reply: Reply<Vec<Result<(), ElectionError>>>,
     },
-    /// What this broker's copies ask for, each partition once. The reply only says that it is time to look again.
+    /// Partition changes that this broker's replicas request, like Kafka's AlterPartition, with at most one per partition. The reply
+    /// carries no result: it only tells the replicas to check the metadata again.
     Petitions {
         petitions: Vec<Petition>,
         reply: Reply<()>,
     },
-    /// A producer id that was never handed out.
+    /// Allocates a producer id that has never been used.
     AllocateProducerId {
         reply: Reply<Result<ProducerId, ProducerIdError>>,
     },
-    /// A broker begins a life, fenced. It comes with the epoch of the life whose ending it tells, and gets a new one.
+    /// Registers a new incarnation of a broker, which starts fenced. `broker` reports how an earlier incarnation ended and carries that
+    /// incarnation's broker epoch. The reply is the new broker epoch.
     Register {
         broker: Box<Registration>,
         reply: Reply<Result<BrokerEpoch, NotStored>>,
@@ -59,7 +61,7 @@ pub enum ControllerCommand {
     },
 }
 
-/// Topics or resources in one command (Kafka's number). One with more is refused: while it is planned Raft stands still.
+/// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected because planning blocks Raft.
 pub(super) const COMMAND_ITEMS_MAX: usize = 10_000;
 
 impl ControllerCommand {
@@ -69,7 +71,7 @@ impl ControllerCommand {
             Self::DeleteTopics { topics, .. } => topics.len(),
             Self::CreatePartitions { topics, .. } => topics.len(),
             Self::AlterConfigs { changes, .. } => changes.len(),
-            // Partitions are quick to plan, and bounded by those of the cluster.
+            // Partitions are cheap to plan, and the cluster's partition count bounds their number.
             Self::ElectLeaders { .. }
             | Self::Petitions { .. }
             | Self::AllocateProducerId { .. }
@@ -78,7 +80,7 @@ impl ControllerCommand {
         }
     }
 
-    /// Answers all of it with `why`, without a look at an image, which may be an old one.
+    /// Fails every item of the command with `why`. Does not validate the items, because the local image may be stale.
     pub(super) fn refuse(self, why: NotStored) -> Execution {
         let count = self.item_count();
         let reply = move |_| match self {
@@ -100,7 +102,7 @@ impl ControllerCommand {
         }
     }
 
-    /// It only asks what would be.
+    /// Whether the command is a dry run.
     pub(super) fn is_validate_only(&self) -> bool {
         matches!(
             self,
@@ -120,35 +122,35 @@ impl ControllerCommand {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Election {
-    /// The leader is asked to hand over to the first replica.
+    /// Asks the leader to transfer leadership to the preferred leader.
     Preferred,
-    /// A partition without a leader gets any replica that serves.
+    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR.
     Unclean,
-    /// The next replica in sync leads at once, in a new epoch.
+    /// Makes the next replica in the ISR the leader immediately, in a new leader epoch.
     Next,
 }
 
-/// What an operator wants of a node. A voter is named with its directory (KIP-853).
+/// A membership change that an operator requests. A voter is identified by its node id and directory id (KIP-853).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberChange {
     AddVoter(DirectoryId),
     RemoveVoter(DirectoryId),
-    /// It is gone for good.
+    /// Removes a node that is permanently gone.
     Unregister,
 }
 
-/// A topic as a client wants it. The name is as it was sent; the controller checks it.
+/// A topic that a client asks to create. The name is as the client sent it, and the controller validates it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewTopic {
     pub name: String,
     pub layout: NewTopicLayout,
-    /// Settings with values, as sent. A null value is refused.
+    /// Config names and values as the client sent them. A null value is rejected.
     pub settings: Vec<(String, Option<String>)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum NewTopicLayout {
-    /// Numbers as sent: -1 stands for the broker's default.
+    /// The counts as the client sent them. A value of -1 selects the broker's default.
     Counts {
         partition_count: i32,
         replication_factor: i16,
@@ -163,22 +165,22 @@ pub enum TopicSelector {
     Id(TopicId),
 }
 
-/// A topic that is to have more partitions.
+/// A request to add partitions to a topic.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NewPartitions {
     pub name: String,
-    /// How many it is to have in all.
+    /// The requested partition count, including the existing partitions.
     pub total_count: i32,
     /// The replicas of each new partition, if the client chose them.
     pub assignments: Option<Vec<Vec<NodeId>>>,
 }
 
-/// Whose settings are changed.
+/// The resource whose configs are changed.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ConfigResource {
     Topic(String),
     Broker(NodeId),
-    /// What holds for every broker that does not say otherwise.
+    /// The cluster-wide defaults, which apply to every broker that does not override them.
     AllBrokers,
 }
 
@@ -191,13 +193,14 @@ pub struct ConfigChange {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SettingsChange {
     Incremental(Vec<Alteration>),
-    /// What is not named here goes back to its default (the older AlterConfigs).
+    /// Replaces all configs, as the legacy AlterConfigs API does. Configs that are not listed revert to their defaults.
     ReplaceAll(Vec<(String, Option<String>)>),
 }
 
-/// What a command led to, beside the controller's new image.
+/// The pending reply to a command that the controller has finished.
 pub struct Execution {
-    /// The reply is to wait until every shard has followed that image, so that a client that was told of a topic finds it everywhere.
+    /// Whether the reply must wait until every shard has applied the controller's new image. A client that is told about a topic then finds
+    /// the topic on every shard.
     pub awaits_shards: bool,
     pub reply: Reply<Followed>,
 }

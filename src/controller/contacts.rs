@@ -1,4 +1,4 @@
-//! Which process speaks for each node id, and when it last did.
+//! Tracks which process currently uses each node id, and when this node last heard from that process.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -10,22 +10,22 @@ use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
 use crate::peer::{Heartbeat, Identity, Refusal};
 
-/// A node that was heard within this time counts as running, and keeps its id against another process.
+/// A process that was heard from within this time counts as running, and keeps its node id if another process claims the id.
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
 
-/// Two processes of one id are heard side by side for so long before the second is refused: the first may just have ended.
+/// Two processes with the same node id must overlap for this long before the second is refused, because the first may have just exited.
 const RIVALRY_MIN: Duration = Duration::from_millis(500);
 
-/// At the limit the one that has been silent longest is forgotten.
+/// At this limit, the contact that has been silent longest is evicted.
 const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
 
-/// An empty node is sent no more than one image in this time.
+/// The minimum interval between two images sent to the same empty node.
 const WELCOME_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub(super) struct Contacts {
     by_node: BTreeMap<NodeId, Contact>,
-    /// The incarnation that this node last reached at each address; of at most `CONTACTS_MAX`.
+    /// The incarnation that this node last reached at each address. Holds at most `CONTACTS_MAX` entries.
     listeners: BTreeMap<HostPort, u128>,
     heartbeat_gap_max: Duration,
 }
@@ -34,11 +34,11 @@ pub(super) struct Contact {
     pub identity: Identity,
     pub known_since: Monotonic,
     pub heard_at: Monotonic,
-    /// The last one, and when it came.
+    /// The latest heartbeat and its arrival time.
     pub heartbeat: Option<(Heartbeat, Monotonic)>,
-    /// Its process has ended.
+    /// The process has exited.
     pub is_gone: bool,
-    /// The incarnation of another process that speaks under its id, and since when.
+    /// The incarnation of another process that claims the same node id, and when that process was first heard.
     rival: Option<(u128, Monotonic)>,
     welcome_at: Monotonic,
 }
@@ -62,7 +62,8 @@ impl Contact {
 }
 
 impl Contacts {
-    /// Whether to listen to a process: not while another one with its id may be running. `nodes` are those of this node's image.
+    /// Records a message from `new` and returns whether to handle the message. A process is ignored, and later refused, while another
+    /// process with its node id may be running. `nodes` comes from this node's image.
     pub fn hear(
         &mut self,
         new: &Identity,
@@ -121,7 +122,7 @@ impl Contacts {
         Ok(true)
     }
 
-    /// A node is its own contact too, and never silent.
+    /// Records this node's own heartbeat. A node is one of its own contacts and never counts as silent.
     pub fn hear_self(&mut self, me: &Identity, heartbeat: Heartbeat, now: Monotonic) {
         let own = self
             .by_node
@@ -146,7 +147,7 @@ impl Contacts {
         }
     }
 
-    /// At this address the process of that incarnation listens, or none: any other is gone.
+    /// Records which incarnation listens at `address`, or that none does. Marks any other process with that address as gone.
     pub fn note_listener(&mut self, address: &HostPort, incarnation: Option<u128>) {
         self.listeners.remove(address);
         if self.listeners.len() >= CONTACTS_MAX {
@@ -161,12 +162,12 @@ impl Contacts {
         }
     }
 
-    /// Whether it is at the address that it names.
+    /// Whether this node has reached `process` at its advertised address.
     pub fn listens(&self, process: &Identity) -> bool {
         self.listeners.get(&process.address) == Some(&process.incarnation)
     }
 
-    /// Whether the node may be sent an image now, which is then taken as done.
+    /// Whether `node` may be sent an image now. If so, records the image as sent.
     pub fn take_welcome(&mut self, node: NodeId, now: Monotonic) -> bool {
         let due = self
             .by_node
@@ -180,7 +181,7 @@ impl Contacts {
         self.by_node.get(&node)
     }
 
-    /// Only if it has the member's directory.
+    /// Returns the contact with the member's node id, but only if the directory id matches too.
     pub fn of_member(&self, member: &Member) -> Option<&Contact> {
         self.get(member.node)
             .filter(|it| it.identity.directory == member.directory)
@@ -190,7 +191,8 @@ impl Contacts {
         self.by_node.values()
     }
 
-    /// Who has this Raft id, and where. What a running node says of itself goes before the image, which may be old or may not know it.
+    /// Returns the node id and address for `raft_id`. What a running node reports about itself takes precedence over the image, which may
+    /// be stale or may not list the node.
     pub fn find<'a>(
         &'a self,
         raft_id: u64,
@@ -213,7 +215,7 @@ impl Contacts {
             .map(|(_, node, address)| (node, address))
     }
 
-    /// The longest time between two heartbeats of one serving broker.
+    /// The longest gap between two consecutive heartbeats of a serving broker.
     pub fn heartbeat_gap_max(&self) -> Duration {
         self.heartbeat_gap_max
     }

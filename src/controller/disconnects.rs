@@ -1,6 +1,7 @@
-//! Brokers to which this node has just lost a connection. If such a broker has died, the controller is about to fence it.
+//! Tracks brokers to which this node has just lost a connection. If such a broker has died, the controller is about to fence it.
 //!
-//! This is a hint for answers to clients, which learn of a death at the same moment. No election and no lease depends on it.
+//! This is only a hint for responses to clients, which notice a broker's death at the same moment. Elections and leases do not depend on
+//! it.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -10,15 +11,15 @@ use crate::io::clock::Monotonic;
 use crate::metadata::Nodes;
 use crate::model::{BrokerEpoch, NodeId};
 
-/// How long after a disconnect an election is expected. This covers the election of a new controller before it.
+/// How soon after a disconnect a partition leader election is expected. Includes the time to elect a new controller first.
 pub const ELECTION_EXPECTED_WITHIN: Duration = Duration::from_millis(750);
 
-/// At most one entry for each broker. The controller and the shards share it; a clone is the same list.
+/// Recent disconnects, at most one per broker. The controller and the shards share the list, and clones refer to the same list.
 #[derive(Clone, Debug, Default)]
 pub struct Disconnects(Arc<Mutex<BTreeMap<NodeId, (BrokerEpoch, Monotonic)>>>);
 
 impl Disconnects {
-    /// For a broker that is unfenced. The other connections to the same process close too, which does not extend the time.
+    /// Records a disconnect from an unfenced broker. The other connections to the same process close too, but do not extend the time.
     pub fn on_disconnected(&self, node: NodeId, epoch: BrokerEpoch, now: Monotonic) {
         let mut all = self.lock();
         let is_new = all.get(&node).is_none_or(|(known, since)| {
@@ -29,7 +30,7 @@ impl Disconnects {
         }
     }
 
-    /// The process has answered a new connection, so it is alive.
+    /// Clears the disconnect. The process has answered on a new connection, so it is alive.
     pub fn on_connected(&self, node: NodeId, epoch: BrokerEpoch) {
         let mut all = self.lock();
         if all.get(&node).is_some_and(|(known, _)| *known == epoch) {

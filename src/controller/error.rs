@@ -9,7 +9,7 @@ use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition};
 use crate::peer::Refusal;
 use std::sync::Arc;
 
-/// Why a node does not start, or does not go on.
+/// A fatal error that prevents a node from starting or makes it exit.
 #[derive(Debug, thiserror::Error)]
 pub enum ControllerError {
     #[error(transparent)]
@@ -40,7 +40,7 @@ pub enum ControllerError {
     OlderCopyOfOnlyVoter,
 }
 
-/// A change was not made, or it is not known to be.
+/// Why a change was not stored, or why its outcome is unknown.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum NotStored {
     #[error("the change could not be stored: {0}")]
@@ -81,7 +81,7 @@ pub enum MemberError {
     NotStored(#[from] NotStored),
 }
 
-/// Why a number of partitions, or the replicas of one, cannot be.
+/// Why a partition count or a replica assignment is invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum LayoutError {
     #[error(

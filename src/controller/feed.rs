@@ -1,11 +1,12 @@
-//! What the shards are told of the metadata, how far each has followed, and whose reply waits for that. Nothing here waits.
+//! Produces metadata updates for the shards, tracks which updates each shard has applied, and holds the replies that wait for them. Nothing
+//! here blocks.
 //!
 //! Rules:
-//! - every shard is sent the same updates, in the order of their versions;
-//! - changes that cannot be sent yet gather into one update, so a shard that is stuck costs no more memory as time passes;
-//! - meanwhile the shards get previews, one at a time, so that no leadership change waits for directories;
-//! - a topic is not made while a shard may still have a deleted topic of that name: their directories have the same paths;
-//! - a reply is given when every shard has applied an image that holds its change, or after `FOLLOW_METADATA_MS`.
+//! - Every shard receives the same updates, in version order.
+//! - Changes that cannot be sent yet are merged into one update, so a stuck shard does not cause memory use to grow.
+//! - Meanwhile the shards receive previews, one at a time, so that leadership changes never wait for directory operations.
+//! - A topic is held back while a shard may still have a deleted topic of the same name, because both use the same directory paths.
+//! - A reply is sent when every shard has applied an image that contains its change, or after `FOLLOW_METADATA_MS`.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -22,19 +23,19 @@ use crate::metadata::{MetadataImage, MetadataRecord, MetadataUpdate, MetadataVer
 use crate::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
 use crate::model::{ShardId, TopicId, TopicName};
 
-/// Replies that wait for the shards. At the limit the oldest one is given as if its time were over.
+/// The maximum number of replies that wait for the shards. At the limit, the oldest reply times out early.
 const WAITING_REPLIES_MAX: usize = 16 * 1024;
 
 pub struct MetadataFeed {
     shard_count: u16,
     /// The controller's image.
     newest: Arc<MetadataImage>,
-    /// The image of `version`, the last update.
+    /// The image in the last update, whose version is `version`.
     sent: Arc<MetadataImage>,
     version: MetadataVersion,
-    /// The source of the last preview.
+    /// The image from which the last preview was made.
     previewed: Arc<MetadataImage>,
-    /// Shards that have not acknowledged the last preview.
+    /// The number of shards that have not acknowledged the last preview.
     preview_missing_count: u16,
     /// Updates that some shard has not applied, oldest first.
     in_flight: VecDeque<InFlight>,
@@ -50,11 +51,11 @@ struct InFlight {
 }
 
 struct WaitingReply {
-    /// The first update that may hold its change.
+    /// The first update that may contain the reply's change.
     first_version: MetadataVersion,
-    /// The first update that surely holds it; `None` until that is sent.
+    /// The first update that is certain to contain the change. `None` until that update is sent.
     version: Option<MetadataVersion>,
-    /// Of the topics made before it, those that are still held back; `None` until the first attempt to send.
+    /// The topics that were created before this reply was queued and are still held back. `None` until the first attempt to send.
     held: Option<Vec<TopicId>>,
     followed: Followed,
     since: Monotonic,
@@ -62,7 +63,7 @@ struct WaitingReply {
 }
 
 impl MetadataFeed {
-    /// For shards that start with `image`.
+    /// Creates a feed for shards that start with `image`.
     pub fn new(image: Arc<MetadataImage>, shard_count: u16) -> Self {
         Self {
             shard_count,
@@ -76,12 +77,12 @@ impl MetadataFeed {
         }
     }
 
-    /// The controller's image is this one now.
+    /// Records `image` as the controller's newest image.
     pub fn offer(&mut self, image: &Arc<MetadataImage>) {
         self.newest = image.clone();
     }
 
-    /// Has `reply` called once every shard has followed what was offered so far.
+    /// Calls `reply` once every shard has applied all images offered so far.
     pub fn reply_when_followed(&mut self, reply: Reply<Followed>, now: Monotonic) {
         let version = self.is_all_sent().then_some(self.version);
         if version.is_some() && self.in_flight.is_empty() {
@@ -100,7 +101,7 @@ impl MetadataFeed {
         });
     }
 
-    /// What is to be sent to every shard now. To be asked after each `offer` and `on_applied`.
+    /// Returns the update to send to every shard now, if any. Call this after each `offer` and `on_applied`.
     pub fn next_update(&mut self, now: Monotonic) -> Option<MetadataUpdate> {
         if self.is_all_sent() || self.in_flight.len() == METADATA_UPDATES_IN_FLIGHT_MAX {
             return None;
@@ -117,10 +118,10 @@ impl MetadataFeed {
             .map(|it| it.id)
             .collect();
         if !held.is_empty() {
-            // Everything else goes ahead, in an image without these topics.
+            // Send all other changes now, in an image without the held topics.
             image = without_topics(&image, held.iter().copied());
             delta = image.delta_since(&self.sent);
-            // A shard's lease depends on the version alone.
+            // Send the update even if only the image version changed, because a shard's lease depends on that version.
             let is_same_version = image.version() == self.sent.version();
             if is_same_version && delta.topics.is_empty() && !delta.broker_settings_changed {
                 self.note_sent_but(&held);
@@ -144,8 +145,8 @@ impl MetadataFeed {
         })
     }
 
-    /// While no more updates may be sent: the newest image without the topics that the shards do not know yet. Every shard takes its roles
-    /// from it and acknowledges it.
+    /// Returns a preview while the limit on in-flight updates is reached. A preview is the newest image without the topics that the shards
+    /// do not know yet. Every shard takes its leader and follower roles from the preview and acknowledges it.
     pub fn next_preview(&mut self) -> Option<Arc<MetadataImage>> {
         let is_blocked =
             self.in_flight.len() == METADATA_UPDATES_IN_FLIGHT_MAX && !self.is_all_sent();
@@ -164,7 +165,8 @@ impl MetadataFeed {
         self.preview_missing_count -= 1;
     }
 
-    /// A shard reports that it has applied `version`, with the topic and the reason of each new partition that it could not open.
+    /// Records that `shard` has applied `version`. `unopened` has the topic and the error of each new partition that the shard failed to
+    /// open.
     pub fn on_applied(
         &mut self,
         shard: ShardId,
@@ -202,7 +204,7 @@ impl MetadataFeed {
         }
     }
 
-    /// Gives the replies whose time is over.
+    /// Sends the replies that have timed out.
     pub fn expire(&mut self, now: Monotonic) {
         let limit = Duration::from_millis(FOLLOW_METADATA_MS);
         while self
@@ -220,7 +222,8 @@ impl MetadataFeed {
         oldest.map_or(Duration::ZERO, |it| now.since(it.sent_at))
     }
 
-    /// All that was offered is sent, but for the `held` topics. A reply does not wait for those that were made after it.
+    /// Records that everything offered has been sent, except the `held` topics. A reply does not wait for topics that were created after
+    /// it.
     fn note_sent_but(&mut self, held: &[TopicId]) {
         let still_held: FxHashSet<_> = held.iter().collect();
         for waiting in self.replies.iter_mut().filter(|it| it.version.is_none()) {

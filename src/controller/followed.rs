@@ -3,18 +3,18 @@ use std::sync::Arc;
 
 use crate::model::TopicId;
 
-/// How long a reply waits for the shards to follow its change before it says that the change was not done in time (REQUEST_TIMED_OUT).
-/// The change is stored by then, and a shard that is late follows it all the same, in its turn.
+/// How long a reply waits for the shards to apply its change before it reports REQUEST_TIMED_OUT. The change is already stored by then, and
+/// a late shard still applies it, in order.
 pub const FOLLOW_METADATA_MS: u64 = 60_000;
 
-/// What became of a stored change at those who host partitions, which is what its client is to be told.
+/// The result of applying a stored change on the shards. It determines the response to the client.
 #[derive(Clone, Debug, Default)]
 pub struct Followed {
     unopened: BTreeMap<TopicId, (usize, Arc<str>)>,
     is_late: bool,
 }
 
-/// Why a stored change is not in effect everywhere. It will be without any more doing of the client's.
+/// Why a stored change is not yet in effect on every shard. The change will take effect without further action by the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotFollowed {
     #[error(
@@ -29,25 +29,25 @@ pub enum NotFollowed {
 }
 
 impl Followed {
-    /// One new partition of a topic could not be opened.
+    /// Records that one new partition of `topic` could not be opened.
     pub fn note_unopened(&mut self, topic: TopicId, why: Arc<str>) {
         let (partition_count, _) = self.unopened.entry(topic).or_insert((0, why));
         *partition_count += 1;
     }
 
-    /// Takes in the partitions that another shard could not open.
+    /// Adds the partitions that another shard could not open.
     pub fn add(&mut self, other: &Self) {
         for (topic, (partition_count, why)) in &other.unopened {
             self.unopened.entry(*topic).or_insert((0, why.clone())).0 += partition_count;
         }
     }
 
-    /// Somebody has not said yet what became of it.
+    /// Records that a shard did not report its result in time.
     pub fn note_late(&mut self) {
         self.is_late = true;
     }
 
-    /// Whether the change of this topic is in effect.
+    /// Checks that the change to `topic` is in effect.
     pub fn check(&self, topic: TopicId) -> Result<(), NotFollowed> {
         if let Some((partition_count, why)) = self.unopened.get(&topic) {
             return Err(NotFollowed::Unopened {

@@ -1,4 +1,4 @@
-//! What a node last heard from the leader, and how old that makes its image.
+//! Keeps the latest report from the Raft leader and uses it to estimate how stale this node's image is.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::peer::LeaderReport;
 
 pub(super) struct LeaderNews {
     report: LeaderReport,
-    /// The oldest version that was reported and is not applied here, and when.
+    /// The oldest reported version that this node has not applied yet, and when it was reported.
     awaited: Option<(ImageVersion, Monotonic)>,
     current_at: Monotonic,
 }

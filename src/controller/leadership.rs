@@ -1,4 +1,5 @@
-//! What the leader appends in its term: first what it has to see to itself (sessions, members), then what nodes propose, in turns.
+//! Decides what the Raft leader appends during its term. The leader's own records (broker sessions, membership) come first. The proposals
+//! of the nodes follow in FIFO order.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,25 +15,26 @@ use crate::metadata::{Member, NodeRecord, Nodes, Registration, Seat};
 use crate::model::NodeId;
 use crate::peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
-/// A broker that is heard, but stores none of the entries that it lacks for so long, is fenced: it would not learn of its new partitions.
+/// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its
+/// new partitions.
 const STUCK_MAX: Duration = Duration::from_secs(10);
 
-/// A member that is silent for longer is not counted on where voters change.
+/// A member that has been silent for longer than this does not count as running when the voter set changes.
 const FOLLOWER_SILENCE_MAX: Duration = Duration::from_millis(500);
 
-/// A member that lacks more entries is made no voter.
+/// A member that lags by more entries than this is not promoted to voter.
 const LAG_ENTRIES_MAX: u64 = 16;
 
 pub(super) struct Leadership {
     me: NodeId,
     term: u64,
     session_timeout: Duration,
-    /// Since when it has listened without a break: no silence counts from before.
+    /// When this leader was elected or last resumed from a pause. Silence before this time does not count against a broker.
     listening_since: Monotonic,
-    /// Of the brokers that lack entries: the last one that each has, and since when.
+    /// For each lagging broker: the index of its last stored entry, and since when that index has not changed.
     behind: BTreeMap<NodeId, (u64, Monotonic)>,
     proposals: Proposals,
-    /// `None` after a pause, which may have been that of all voters.
+    /// `None` after a pause of this process, because all voters may have been paused too.
     witnesses: Option<Witnesses>,
 }
 
@@ -53,7 +55,7 @@ impl Leadership {
         self.term
     }
 
-    /// This process has stood still until now.
+    /// Records that this process was paused until `now`.
     pub fn note_pause(&mut self, now: Monotonic) {
         (self.listening_since, self.witnesses) = (now, None);
     }
@@ -71,7 +73,7 @@ impl Leadership {
         self.proposals.offer(member, proposal);
     }
 
-    /// Appends the next entry, if it is time for one. An error means an image that no honest node makes.
+    /// Appends the next entry if one is due. An error means that the image is invalid in a way that no correct node produces.
     pub fn advance(
         &mut self,
         quorum: &mut Quorum,
@@ -179,7 +181,7 @@ impl Leadership {
         nodes: &Nodes,
         now: Monotonic,
     ) -> bool {
-        // A later life of the broker, which this node has never heard, may hold a lease.
+        // Compare incarnations, because a later incarnation of the broker that this node has never heard from may hold a lease.
         if contact.is_some_and(|it| it.is_gone && it.identity.incarnation == broker.incarnation) {
             return false;
         }
@@ -198,13 +200,13 @@ impl Leadership {
         }
     }
 
-    /// The member that a process is to become, if the image does not describe it.
+    /// Returns the member record to append for `contact`, if the image does not describe that process yet.
     fn admitted(&self, contact: &Contact, nodes: &Nodes, now: Monotonic) -> Option<Member> {
         let new = &contact.identity;
         contact
             .heartbeat
             .filter(|(_, at)| *at >= self.listening_since && contact.is_present(now))?;
-        // A node that runs at the member's address has the time to object.
+        // Give a process that is still running at the member's registered address time to object.
         let has_waited = new.node == self.me
             || contact
                 .heard_at
@@ -217,8 +219,8 @@ impl Leadership {
     }
 }
 
-/// What a process would be in the cluster. A member may come back at another address or with another directory; a process that shares
-/// neither with it is somebody's mistake, also while the member is down.
+/// Returns the member that process `new` would become. A member may return with a new address or a new directory id. A process that differs
+/// in both is treated as a misconfiguration and refused, even while the member is down.
 pub(super) fn seated(new: &Identity, nodes: &Nodes) -> Result<Member, Refusal> {
     let member = new.as_member(match nodes.member(new.node) {
         Some(known) if known.directory == new.directory => known.seat,

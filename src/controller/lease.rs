@@ -1,7 +1,8 @@
-//! Until when no controller takes this broker for silent.
+//! Computes this broker's lease: the time until which no controller will fence the broker for missing heartbeats.
 //!
-//! A lease counts from the sending of a heartbeat that the leader has answered, and a majority of the voters in no later term. So a
-//! leader that was deposed grants none, and the next one can learn from any majority what may have been granted (`witnesses`).
+//! A lease starts at the send time of a heartbeat. The Raft leader must have answered that heartbeat, and a majority of the voters must
+//! have answered it in a term no later than the leader's. A deposed leader therefore cannot grant a lease, and the next leader can learn
+//! from any majority which leases may have been granted (see `witnesses`).
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,19 +13,20 @@ use crate::metadata::{ImageVersion, Nodes};
 use crate::model::NodeId;
 use crate::peer::Heard;
 
-/// The part of a session that a lease lasts; the rest is for clocks that drift.
+/// The length of a lease as a percentage of the session timeout. The remainder allows for clock drift.
 const LEASE_PERCENT: u64 = 90;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Grant {
     pub until: Monotonic,
-    /// It holds for a shard that knows this image: in an older one the broker may lead what it has lost.
+    /// The lease is valid only on a shard that has reached this image version. An older image may show the broker as the leader of
+    /// partitions that it has lost.
     pub version: ImageVersion,
 }
 
 #[derive(Default)]
 pub(super) struct Lease {
-    /// The last answer of each member: its term, and the end of the lease that it allows.
+    /// The latest answer from each member: the member's term, and the lease expiry that the answer allows.
     answers: BTreeMap<NodeId, (u64, Monotonic)>,
     of_leader: (u64, Grant),
     grant: Grant,

@@ -1,4 +1,5 @@
-//! A node that has a cluster: its Raft, its clients' commands and, while it leads, the leader's work.
+//! Runs a node that belongs to a cluster: its Raft instance, its clients' commands and, while the node is the Raft leader, the leader's
+//! work.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,24 +26,24 @@ use crate::peer::{
     Refusal,
 };
 
-/// After the second save in a row has failed Raft rests so long, as if the node were down.
+/// After two or more consecutive failed saves, Raft is suspended for this long, as if the node were down.
 const REST_AFTER_FAILURE: Duration = Duration::from_millis(500);
 
-/// So long a time between two ticks means that this process has stood still, and not that the others were silent.
+/// A gap this long between two ticks means that this process was paused, not that the other nodes were silent.
 const PAUSE_MIN: Duration = Duration::from_millis(400);
 
 pub(super) struct Membership {
     quorum: Quorum,
-    /// The image whose events have been dealt with, and the settings under it.
+    /// The latest image whose events have been handled, and the broker config that results from that image.
     basis: Basis,
     requests: Requests,
     leadership: Option<Leadership>,
     news: LeaderNews,
     lease: Lease,
     ticked_at: Monotonic,
-    /// `Some` from the start of an only voter, or a failed save, to the next one that succeeds.
+    /// Raft is suspended until this time. Set when a sole voter starts or a save fails, and cleared by the next successful save.
     rests_until: Option<Monotonic>,
-    /// The node ends when its new directory id is saved.
+    /// The data directory is an outdated copy. The node exits once its new directory id is saved.
     is_older_copy: bool,
 }
 
@@ -54,7 +55,7 @@ impl Membership {
         now: Monotonic,
     ) -> Result<Self, ControllerError> {
         let quorum = Quorum::new(saved, image.clone(), config.cluster.election_timeout_ms);
-        // Nobody can outvote an only voter, so it listens first whether the cluster has grown past its directory.
+        // A sole voter cannot be outvoted, so it first waits to hear whether the cluster has grown beyond what its data directory records.
         let listens = quorum.is_only_voter() && !config.cluster.is_single;
         Ok(Self {
             quorum,
@@ -132,7 +133,7 @@ impl Membership {
         }
     }
 
-    /// This node's word for a heartbeat that `contacts` have noted.
+    /// Builds this node's acknowledgement of a heartbeat that is already recorded in `contacts`.
     pub fn heard(
         &self,
         from: &Identity,
@@ -217,7 +218,7 @@ impl Membership {
         }
     }
 
-    /// The directory is an older copy, and must not vote as the voter that it was.
+    /// Assigns a new directory id because the data directory is an outdated copy. The node must not vote under its former identity.
     pub fn give_up_directory_id(&mut self) -> Result<(), ControllerError> {
         if self.quorum.is_only_voter() {
             return Err(ControllerError::OlderCopyOfOnlyVoter);
@@ -233,8 +234,8 @@ impl Membership {
         self.quorum.on_saved(snapshot_index)
     }
 
-    /// Raft goes on from what is durable, as after a crash. A node that can never follow the others again ends; one that is the whole cluster
-    /// goes on serving what it has.
+    /// Restarts Raft from the durable state, as after a crash. If the failure is permanent, the node can never follow the other nodes again
+    /// and exits. A single-node cluster continues to serve its current metadata instead.
     pub fn on_save_failed(
         &mut self,
         failure: SaveFailure,
@@ -273,7 +274,7 @@ impl Membership {
         }
     }
 
-    /// Does all that can be done without waiting.
+    /// Does all work that is possible without waiting.
     pub fn advance(
         &mut self,
         me: &Identity,
@@ -385,7 +386,7 @@ impl Membership {
     }
 }
 
-/// A line in the log for each; a single node has nothing to tell.
+/// Logs each change of the controller, a member or a broker. Logs nothing in a single-node cluster.
 fn tell_changes(before: &Nodes, after: &Nodes) {
     if after.members().count() == 1 {
         return;

@@ -1,9 +1,11 @@
-//! The controller: how the nodes of a cluster agree on its metadata. Every node runs one, voter or not; `state` puts it together.
+//! The controller replicates the cluster metadata between nodes. Every node runs one, even a non-voter. `state` connects the parts.
 //!
-//! Owns: the metadata log (`log`), Raft (`quorum`), the rules of changes (`plan`), who is a member, and the sessions of brokers.
-//! Must never know: what a shard does, sockets, Kafka's wire. Nothing here waits but `client`, and only `log` touches a file: `Action` says what is to be done.
-//! Runs on: an executor of its own, which has a core to itself from four cores up.
-//! After a crash: every change that was replied to is on a majority of the voters, and a node starts from no older an image than it showed.
+//! Owns: the metadata log (`log`), Raft (`quorum`), the rules for metadata changes (`plan`), cluster membership and broker sessions.
+//! Must never know: what shards do, sockets, or the Kafka wire protocol. Only `client` waits, and only `log` accesses files. The rest
+//! returns each side effect as an `Action` for the caller to perform.
+//! Runs on: its own executor, which gets a dedicated core if there are four or more cores.
+//! After a crash: every acknowledged change is on a majority of the voters. A node never restarts from an image older than one it has
+//! published.
 
 mod action;
 mod admission;

@@ -1,6 +1,6 @@
-//! What members have proposed to the leader, and whose turn it is.
+//! Queues the changes that members have proposed to the Raft leader, and decides whose turn it is.
 //!
-//! Each entry makes all other proposals stale. Without turns the node that is quickest to plan anew would always be next.
+//! Each appended entry makes all other proposals stale. Without turns, the node that replans fastest would always win.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -11,12 +11,13 @@ use crate::metadata::ImageVersion;
 use crate::model::NodeId;
 use crate::peer::Proposal;
 
-/// How long the others wait for the node whose turn it is to plan anew. One that misses its turn has a slow disk, and gets longer ones.
+/// How long the other nodes wait for the node at the head of the queue to replan. A node that misses its turn is assumed to have a slow
+/// disk and gets longer turns.
 const TURNS_MS: [u64; 3] = [250, 1_000, 3_000];
 
 #[derive(Default)]
 pub(super) struct Proposals {
-    /// The last one of each member, in the order in which they first asked.
+    /// The latest proposal of each member, in the order in which the members joined the queue.
     queue: VecDeque<(NodeId, Proposal)>,
     turn_ends_at: Option<Monotonic>,
     past: BTreeMap<NodeId, PastTurns>,
@@ -24,7 +25,7 @@ pub(super) struct Proposals {
 
 #[derive(Default)]
 struct PastTurns {
-    /// The checksum of the proposal that had the last one. Its node sends it again until it has seen its fate.
+    /// The checksum of the proposal that used the node's last turn. The node resends that proposal until it sees the outcome.
     last: Option<u32>,
     missed_count: usize,
 }
@@ -44,12 +45,12 @@ impl Proposals {
         }
     }
 
-    /// The leader has put an entry of its own first.
+    /// Restarts the timeout of the current turn, because the leader is appending an entry of its own first.
     pub fn restart_turn(&mut self) {
         self.turn_ends_at = None;
     }
 
-    /// The change that is to follow `version`, if it is there.
+    /// Returns the change to append after `version`, if it has arrived.
     pub fn take(&mut self, version: ImageVersion, now: Monotonic) -> Option<(NodeId, Vec<u8>)> {
         loop {
             let (node, proposal) = self.queue.front()?;

@@ -1,12 +1,12 @@
-//! The commands of this node's clients on their way into the log, one after the other.
+//! Takes the commands of this node's clients through the metadata log, one at a time.
 //!
 //! ```text
 //! ask the leader what is committed -> apply that much -> plan on the image, version V -> propose -> see entry V + 1
 //!                                                          ^------------------- it is another change ---------'
 //! ```
 //!
-//! A proposal becomes entry V + 1 or none. So it may be sent again and again, to whoever leads, and is made once; and the node reads its
-//! fate in its own log, also where the leader has died over it.
+//! A proposal either becomes entry V + 1 or is dropped. The node can therefore resend it to any leader, and it is applied at most once. The
+//! node reads the outcome from its own log, even if the leader died while handling the proposal.
 
 use std::collections::VecDeque;
 use std::mem;
@@ -23,21 +23,21 @@ use crate::io::random;
 use crate::metadata::{ImageVersion, MetadataImage, Petition};
 use crate::peer::Proposal;
 
-/// A command that has waited so long, with no other one getting through meanwhile, is answered with REQUEST_TIMED_OUT.
+/// A command fails with REQUEST_TIMED_OUT after waiting this long, unless another command succeeded during that time.
 const PATIENCE: Duration = Duration::from_secs(5);
 
 const RESEND_AFTER: Duration = Duration::from_millis(250);
 
-/// At the limit further commands wait in the lane from the shards.
+/// At this limit, further commands wait in the queue from the shards.
 const QUEUED_MAX: usize = 1024;
 
 #[derive(Default)]
 pub(super) struct Requests {
     planner: Planner,
     queue: VecDeque<(ControllerCommand, Monotonic)>,
-    /// Of the first one.
+    /// The progress of the first command in `queue`.
     step: Step,
-    /// The leader holds a proposal that another change has got ahead of, and keeps its turn for it.
+    /// Another change was appended ahead of this node's proposal. The leader still holds the stale proposal and reserves a turn for it.
     was_overtaken: bool,
     send_at: Monotonic,
     progressed_at: Monotonic,
@@ -81,7 +81,8 @@ impl Requests {
         }
     }
 
-    /// Producers wait for these: they go before all that has not begun, and those of all shards go as one change.
+    /// Queues partition changes ahead of all commands that have not started, because producers wait for them. The requests of all shards
+    /// are merged into one change.
     fn push_petitions(&mut self, mut more: Vec<Petition>, also: Reply<()>, now: Monotonic) {
         let place = usize::from(!matches!(self.step, Step::New));
         if let Some((ControllerCommand::Petitions { petitions, reply }, _)) =
@@ -107,7 +108,7 @@ impl Requests {
         }
     }
 
-    /// Goes as far as it can, and gives what is to be sent to the leader.
+    /// Advances the queued commands as far as possible. Returns the proposal to send to the leader, if any.
     pub fn advance(
         &mut self,
         quorum: &mut Quorum,
@@ -129,7 +130,7 @@ impl Requests {
     ) -> Option<Proposal> {
         loop {
             let (command, since) = self.queue.front()?;
-            // The only voter waits for nothing but its disk.
+            // A sole voter waits only for its own disk, so its commands do not time out.
             if now.since(self.progressed_at.max(*since)) >= PATIENCE && !quorum.is_only_voter() {
                 self.conclude(basis, Err(NotStored::Unconfirmed), now);
                 continue;
@@ -138,7 +139,7 @@ impl Requests {
                 Step::New if self.planner.needs_no_controller(command) => {
                     self.conclude(basis, Ok(basis.image.clone()), now)
                 }
-                // They come of this very image, or of an older one.
+                // Partition changes are derived from this image or an older one, so there is no need to catch up first.
                 Step::New if matches!(command, ControllerCommand::Petitions { .. }) => {
                     self.plan(basis, now)
                 }
@@ -183,7 +184,8 @@ impl Requests {
         }
     }
 
-    /// The only voter could not save. If that was a change, a smaller one may find room; if not, nothing will.
+    /// Handles a failed save on a sole voter. If a change was being saved, only that command fails, because a smaller change may still fit
+    /// on the disk. Otherwise no change will fit, so all queued commands fail.
     pub fn on_not_stored(&mut self, why: &NotStored, basis: &Basis, now: Monotonic) {
         let count = if matches!(self.step, Step::Proposed { .. }) {
             1
@@ -241,7 +243,7 @@ impl Requests {
     }
 }
 
-/// Never 0: these are the bits with a UUID's variant.
+/// Returns a random id. It is never 0, because this half of a UUID contains the variant bits.
 fn new_id() -> u64 {
     random::uuid().as_u64_pair().1
 }

@@ -1,4 +1,4 @@
-//! One node's controller: it is told what has happened and what time it is, and says what is to be done.
+//! The top-level state machine of one node's controller. It takes events and the current time, and returns the actions to perform.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -26,7 +26,7 @@ use crate::peer::{
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 
-/// How often a node that cannot start says what it waits for.
+/// How often a node that cannot finish starting logs what it is waiting for.
 const WAITING_TOLD_EACH: Duration = Duration::from_secs(5);
 
 pub struct Controller {
@@ -37,9 +37,9 @@ pub struct Controller {
     contacts: Contacts,
     heartbeat: Heartbeat,
     heartbeat_at: Monotonic,
-    /// Where another node says that the leader is: it may be none of the voters that this one knows.
+    /// The leader's address as reported by another node. The leader may not be among the voters that this node knows.
     leader_hint: Option<HostPort>,
-    /// Until the node is ready it ends at what it would later sit out.
+    /// True until the node is ready. During startup the node exits on errors that it would tolerate later.
     is_starting: bool,
     waiting_told_at: Monotonic,
     watch: ClusterWatch,
@@ -48,13 +48,13 @@ pub struct Controller {
 
 enum Stage {
     Empty(NodeState),
-    /// Its first image is being saved.
+    /// The node is saving its first image.
     Entering(Save, Arc<MetadataImage>),
     Member(Box<Membership>),
 }
 
 impl Controller {
-    /// From what `MetadataLog::open` found. `config` is what the properties file says.
+    /// Creates the controller from the state that `MetadataLog::open` loaded. `config` holds the configs from the properties file.
     pub fn new(
         config: BrokerConfig,
         saved: &Save,
@@ -105,7 +105,7 @@ impl Controller {
         Some(self.membership()?.view(&self.me, &self.contacts, now))
     }
 
-    /// It is a member as it is, and knows a leader.
+    /// Whether the image lists this node as a member with its current identity, and the node knows a leader.
     pub fn has_joined(&self, now: Monotonic) -> bool {
         self.membership().is_some_and(|it| {
             let is_member = it
@@ -118,12 +118,12 @@ impl Controller {
         })
     }
 
-    /// Whether it takes a command now.
+    /// Whether the controller can accept a command now.
     pub fn has_room(&self) -> bool {
         self.membership().is_some_and(Membership::has_room)
     }
 
-    /// A node that is in no cluster drops it.
+    /// Queues a command. A node that is not in a cluster drops the command.
     pub fn submit(&mut self, command: ControllerCommand, now: Monotonic) {
         if let Stage::Member(membership) = &mut self.stage {
             membership.submit(command, now);
@@ -134,7 +134,7 @@ impl Controller {
         self.me.epoch = Some(epoch);
     }
 
-    /// It is saved, or could not be, when `is_life_settled`.
+    /// Sets the broker's lifecycle state. `is_life_settled` returns true once the save has succeeded or failed.
     pub fn set_life(&mut self, life: Life) {
         if let Stage::Member(membership) = &mut self.stage
             && let Some(epoch) = self.me.epoch
@@ -147,12 +147,12 @@ impl Controller {
         self.quorum().is_none_or(Quorum::is_state_saved)
     }
 
-    /// The shards are ready to lead: the broker asks to be unfenced.
+    /// Asks the active controller to unfence this broker, because its shards are ready to lead.
     pub fn offer_to_serve(&mut self, now: Monotonic) {
         (self.heartbeat.serves_in, self.heartbeat_at) = (self.me.epoch, now);
     }
 
-    /// The broker is about to stop, and asks to be fenced.
+    /// Asks the active controller to fence this broker, because the broker is about to stop.
     pub fn cease_to_serve(&mut self, now: Monotonic) {
         (self.heartbeat.serves_in, self.heartbeat_at) = (None, now);
     }
@@ -161,13 +161,13 @@ impl Controller {
         self.is_starting = false;
     }
 
-    /// Gives the time after which it is to be called again.
+    /// Advances the timers and returns the delay until the next call.
     pub fn tick(&mut self, now: Monotonic) -> Duration {
         let Stage::Member(membership) = &mut self.stage else {
             return TICK;
         };
         membership.tick(now);
-        // A single node has no time-out to watch, and its idle wake-ups are most of what it costs.
+        // A single node has no timeouts to watch, and wake-ups are most of its idle CPU cost.
         if membership.nodes().members().count() == 1 {
             HEARTBEAT_INTERVAL
         } else {
@@ -221,7 +221,7 @@ impl Controller {
         Ok(())
     }
 
-    /// What became of the `Action::Save`.
+    /// Handles the result of an `Action::Save`.
     pub fn on_saved(
         &mut self,
         result: Result<u64, SaveFailure>,
@@ -247,7 +247,8 @@ impl Controller {
         }
     }
 
-    /// To be called after all else. After an error, here or elsewhere, the node is to end.
+    /// Returns the actions to perform. Call this after passing in all events. If this or any other method returns an error, the node must
+    /// exit.
     pub fn advance(&mut self, now: Monotonic) -> Result<Vec<Action>, ControllerError> {
         self.contacts.hear_self(&self.me, self.heartbeat, now);
         match &mut self.stage {
@@ -306,7 +307,7 @@ impl Controller {
         }
         match (message, &mut self.stage) {
             (PeerMessage::Heartbeat(heartbeat), _) => self.on_heartbeat(from, heartbeat, now)?,
-            // An empty node has nothing else to say.
+            // Ignore all other messages from an empty node.
             _ if from.cluster.is_none() => {}
             (
                 PeerMessage::HeartbeatAnswer(
@@ -346,7 +347,7 @@ impl Controller {
                 if quorum.leads() {
                     seated(from, nodes)?;
                 }
-                // Before the first election any node does it.
+                // The leader sends an empty node its first image. While no leader is known, as before the first election, any node does.
                 let welcomes =
                     from.cluster.is_none() && (quorum.leads() || quorum.leader().is_none());
                 if welcomes
@@ -371,7 +372,7 @@ impl Controller {
         Ok(())
     }
 
-    /// Another node has applied more than the only voter has ever written.
+    /// Whether this node is the sole voter and another node has applied entries beyond the end of this node's log.
     fn is_left_behind(&self, by: &Identity, heartbeat: Heartbeat) -> bool {
         by.cluster.is_some()
             && by.node != self.me.node
@@ -415,7 +416,7 @@ impl Controller {
         self.admission.on_refused(by, refusal, standing, now)
     }
 
-    /// An empty node takes an image that has its directory as its first one.
+    /// Adopts `snapshot` as the first image of this empty node, if the image lists this node with its directory id.
     fn enter(&mut self, snapshot: Snapshot) -> Result<(), Refusal> {
         let Stage::Empty(state) = self.stage else {
             return Ok(());
@@ -433,7 +434,7 @@ impl Controller {
         Ok(())
     }
 
-    /// To all voters, so that whoever leads next knows at once who is gone.
+    /// Sends a heartbeat to all voters, so that the next leader knows immediately which nodes are gone.
     fn send_heartbeats(&mut self, now: Monotonic) {
         self.heartbeat_at = now + HEARTBEAT_INTERVAL;
         self.heartbeat.version = self
@@ -478,7 +479,7 @@ impl Controller {
     }
 
     fn tell_of_waiting(&mut self, now: Monotonic) {
-        // Registered, it recovers its logs, which has a display of its own.
+        // A registered broker that does not serve yet is recovering its logs, and recovery reports its own progress.
         if self.me.epoch.is_some() && self.heartbeat.serves_in.is_none() {
             self.waiting_told_at = now;
         }

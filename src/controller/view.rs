@@ -1,4 +1,4 @@
-//! The cluster as one node sees it, for whoever asks on any thread.
+//! Publishes this node's view of the cluster to readers on any thread.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -13,19 +13,19 @@ use crate::peer::{LeaderReport, MemberProgress, RefusalCounts};
 pub struct ClusterView {
     pub node: NodeId,
     pub directory: DirectoryId,
-    /// Raft's term as it is saved, the vote in it, and its leader if this node hears one.
+    /// The saved Raft term. `vote` is this node's vote in that term, and `leader` is that term's leader if this node knows one.
     pub term: u64,
     pub vote: u64,
     pub leader: Option<NodeId>,
     pub image: Arc<MetadataImage>,
-    /// How long ago the leader had nothing that `image` lacks.
+    /// The time since `image` was last known to be up to date with the leader.
     pub image_age: Duration,
-    /// The last one that was heard.
+    /// The latest report from the leader.
     pub report: LeaderReport,
-    /// The longest time between two heartbeats of a broker that has served all the while.
+    /// The longest gap between two consecutive heartbeats of a broker that was serving throughout.
     pub heartbeat_gap_max: Duration,
     pub lease: Grant,
-    /// So many voters' processes have ended that there is no controller anywhere.
+    /// At least half of the voters' processes have exited, so there can be no active controller.
     pub is_deserted: bool,
 }
 
@@ -35,7 +35,7 @@ impl ClusterView {
     }
 }
 
-/// Where the controller leaves its newest view. A clone is the same place.
+/// Holds the controller's latest view. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct ClusterWatch {
     view: Arc<Mutex<Option<Arc<ClusterView>>>>,
@@ -44,7 +44,7 @@ pub struct ClusterWatch {
 }
 
 impl ClusterWatch {
-    /// `None` while the node is in no cluster.
+    /// Returns `None` while the node is not in a cluster.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
         self.view
             .lock()

@@ -1,5 +1,6 @@
-//! When the voters last heard each broker, as they tell a new leader. With it a broker that fell silent together with the leader before
-//! is fenced one session after that, and not one after the election.
+//! Collects the voters' reports to a new leader on when they last heard from each broker. If a broker fell silent together with the
+//! previous leader, the new leader can then fence it one session timeout after its last heartbeat, rather than one timeout after the
+//! election.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,19 +12,20 @@ use crate::model::limits::MEMBERS_MAX;
 
 #[derive(Default)]
 pub(super) struct Witnesses {
-    /// By voter: when it told, and how long each node had been silent then.
+    /// For each voter: when its report arrived, and how long each node had been silent at that time.
     told: BTreeMap<NodeId, (Monotonic, BTreeMap<NodeId, u64>)>,
 }
 
 impl Witnesses {
-    /// `voter` is in the leader's term: it helps no earlier leader to grant a lease any more.
+    /// Records the first report of `voter`. The voter must be in the leader's term, so that it can no longer help an earlier leader grant a
+    /// lease.
     pub fn hear(&mut self, voter: NodeId, silences_ms: &[(NodeId, u64)], now: Monotonic) {
         self.told
             .entry(voter)
             .or_insert_with(|| (now, silences_ms.iter().copied().take(MEMBERS_MAX).collect()));
     }
 
-    /// How old a heartbeat is at the least on which `broker` holds a lease of an earlier leader.
+    /// Returns the minimum age of any heartbeat for which an earlier leader may have granted `broker` a lease.
     pub fn silence_of(&self, broker: NodeId, nodes: &Nodes, now: Monotonic) -> Duration {
         let known_to = |voter| {
             let (at, silences_ms) = self.told.get(&voter)?;

@@ -1,4 +1,4 @@
-//! What an entry or a snapshot holds, little-endian:
+//! Encodes and decodes the payload of a Raft entry or snapshot. The layout is little-endian:
 //!
 //! ```text
 //!  0                1    9
@@ -11,13 +11,13 @@ use crate::metadata::{
 };
 use crate::peer::Snapshot;
 
-/// One entry. A larger change is refused.
+/// The maximum size of one entry. A larger change is rejected.
 pub const CHANGE_BYTES_MAX: usize = 64 * 1024 * 1024;
 
-/// Records that apply whole or not at all.
+/// Records that are applied atomically.
 #[derive(Debug, Default)]
 pub struct Change {
-    /// By which the node that proposed it knows it again; 0 where nobody waits for it.
+    /// Lets the proposing node recognize its change in the log. 0 if no node waits for the change.
     pub id: u64,
     pub records: Vec<MetadataRecord>,
 }
@@ -44,7 +44,7 @@ impl Change {
         .concat()
     }
 
-    /// No bytes are no change.
+    /// Empty input decodes to an empty change.
     pub fn decode(bytes: &[u8]) -> Result<Self, BadChange> {
         let Some((version, rest)) = bytes.split_first() else {
             return Ok(Self::default());
@@ -56,7 +56,8 @@ impl Change {
         })
     }
 
-    /// An entry may change one: then a majority before it and a majority after it share a voter (Ongaro's thesis, 4.1).
+    /// Whether the change modifies a member. An entry may modify at most one member, so that any majority before the entry and any majority
+    /// after it share a voter (Ongaro's thesis, 4.1).
     pub fn changes_members(&self) -> Result<bool, BadChange> {
         let is_of_member = |record: &&MetadataRecord| match record {
             MetadataRecord::Node(it) => {
@@ -72,7 +73,7 @@ impl Change {
     }
 }
 
-/// `term` is that of the image's last entry.
+/// Builds a snapshot of `image`. `term` is the term of the last entry in the image.
 pub fn snapshot_of(image: &MetadataImage, term: u64) -> Snapshot {
     let change = Change {
         id: 0,
@@ -93,7 +94,7 @@ pub fn image_of(snapshot: &Snapshot) -> Result<MetadataImage, BadChange> {
     Ok(image.at_version(ImageVersion(snapshot.index)))
 }
 
-/// The first snapshot of a cluster, of `image` with these voters.
+/// Builds the first snapshot of a cluster from `image` and `voters`.
 pub fn founded(
     image: &MetadataImage,
     voters: impl IntoIterator<Item = Member>,

@@ -7,10 +7,11 @@ use crate::io::{atomic_file, dir, fs};
 use crate::metadata::{ClusterId, DirectoryId};
 use crate::model::{NodeId, TopicName};
 
-/// Where the metadata lies in the data directory. No partition's directory has this name: those end in a number.
+/// The subdirectory of the data directory that holds the metadata. It cannot collide with a partition directory, whose name ends in a
+/// number.
 pub const METADATA_DIRECTORY: &str = "__metadata";
 
-/// Says whose directory it is, as Kafka's file of the same name does.
+/// Identifies the node and cluster that own the data directory, like Kafka's file of the same name.
 pub const META_PROPERTIES: &str = "meta.properties";
 
 #[derive(Debug, thiserror::Error)]
@@ -44,8 +45,8 @@ pub enum DataDirectoryError {
     Log(#[from] MetadataLogError),
 }
 
-/// The directory of the metadata; it is made, with `first` as its log, where the directory holds nothing of ours yet. Never starts empty beside
-/// data: partitions without the metadata that names them are an error.
+/// Returns the metadata directory. If the data directory has no Corelog files yet, creates the metadata directory with `first` as the first
+/// batch of its log. Partitions without metadata are an error, so a node never starts empty next to existing data.
 pub(super) fn format_if_new(data: &Path, first: &[u8]) -> Result<PathBuf, DataDirectoryError> {
     let directory = data.join(METADATA_DIRECTORY);
     let exists = fs::try_exists(&directory).map_err(io_error(&directory, "look for it"))?;
@@ -58,14 +59,14 @@ pub(super) fn format_if_new(data: &Path, first: &[u8]) -> Result<PathBuf, DataDi
         }
         format(data, &directory, first)?;
     }
-    // A start that was killed may have left these names unsynced, and votes are about to depend on them.
+    // An earlier start may have been killed before it synced these directory entries, and Raft votes are about to depend on them.
     for parent in [data, &directory] {
         dir::sync_dir(parent).map_err(io_error(parent, "sync it"))?;
     }
     Ok(directory)
 }
 
-/// Makes the metadata under another name first, so that a crash leaves either all of it or nothing that counts.
+/// Builds the metadata directory under a temporary name and renames it, so that after a crash the directory is either complete or absent.
 fn format(data: &Path, directory: &Path, first: &[u8]) -> Result<(), DataDirectoryError> {
     fs::create_dir_all(data).map_err(io_error(data, "create it"))?;
     let unfinished = data.join("__metadata.new");
@@ -79,7 +80,7 @@ fn format(data: &Path, directory: &Path, first: &[u8]) -> Result<(), DataDirecto
     fs::rename(&unfinished, directory).map_err(io_error(&unfinished, "rename it"))
 }
 
-/// What shows that the directory was a broker's, if anything does.
+/// Returns a path that shows that a broker has used the directory, if there is one.
 fn evidence_of_use(data: &Path) -> Result<Option<PathBuf>, DataDirectoryError> {
     let entries = match fs::read_dir(data) {
         Ok(entries) => entries,
@@ -107,7 +108,7 @@ fn is_partition_name(name: &str) -> bool {
     })
 }
 
-/// Makes `meta.properties` say what the metadata log does, for people and for Kafka's tools.
+/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools.
 pub fn write_meta_properties(
     data: &Path,
     cluster: ClusterId,
@@ -123,7 +124,7 @@ pub fn write_meta_properties(
         return Ok(());
     }
     match atomic_file::replace_through(&path, UNFINISHED_SUFFIX, text.as_bytes()) {
-        // All that a start checks is in the old one.
+        // The old file already has everything that is checked at startup.
         Err(error) if present.is_some() && error.is_disk_full() => {
             tracing::warn!(%error, "the directory id is written at a later start");
             Ok(())
@@ -132,8 +133,8 @@ pub fn write_meta_properties(
     }
 }
 
-/// The metadata itself knows its cluster; `meta.properties` keeps a directory from being started as another node, or put
-/// beside another cluster's. A node that has not joined a cluster yet has none.
+/// Checks `meta.properties` against the node id and against the cluster id in the metadata. This prevents starting a directory as another
+/// node, or combining it with another cluster's metadata. `cluster` is `None` if the node has not joined a cluster yet.
 pub(super) fn check_identity(
     data: &Path,
     node: NodeId,

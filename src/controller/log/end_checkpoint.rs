@@ -1,6 +1,8 @@
-//! The file that says how far the metadata log was promised: without it, a log that lost whole batches at its end would look
-//! like a shorter, healthy log. Two slots, each in a sector of its own and written in turn, so that a torn write leaves the other.
-//! Little endian.
+//! Stores the sequence number of the last acknowledged ("promised") batch of the metadata log. Without this file, a log that lost whole
+//! batches at its end would look like a shorter, healthy log.
+//!
+//! The file has two slots in separate sectors. Writes alternate between the slots, so a torn write leaves the other slot intact. The layout
+//! is little-endian:
 //!
 //! ```text
 //!   0          4          8                16          512        516 ...
@@ -9,7 +11,7 @@
 //!   +----------+----------+----------------+------------+----------+--
 //!   magic      "CLE1"
 //!   crc        CRC-32 (IEEE) of the sequence's eight bytes
-//!   sequence   the last batch that was promised to somebody; it lies in the slot of its parity
+//!   sequence   the last promised batch; even numbers go in the first slot, odd numbers in the second
 //! ```
 
 use std::io;
@@ -40,7 +42,7 @@ impl EndCheckpoint {
         Ok(checkpoint)
     }
 
-    /// The file and the highest number in it; `None` if neither slot is whole.
+    /// Opens the file and returns it with its highest sequence number. The number is `None` if neither slot is valid.
     pub fn open(path: &Path) -> io::Result<(Self, Option<u64>)> {
         let file = File::options().read(true).write(true).open(path)?;
         let mut bytes = [0; FILE_BYTES];

@@ -1,11 +1,12 @@
-//! One step of the metadata log as it lies in a file: a [`NumberedFrame`]. The first one of a directory has the sequence 1.
+//! Encodes and finds the frames of the metadata log. Each batch is stored as one [`NumberedFrame`]. Sequence numbers start at 1 in each
+//! directory.
 
 use crate::io::checksum_frame::{BrokenFrame, NumberedFrame};
 
-/// A frame of this version holds a `Save`. Those of versions 1 and 2, from before Raft, hold records of that layout version.
+/// A frame of this version holds a `Save`. Frames of versions 1 and 2 predate Raft and hold records in the layout of the same version.
 pub(super) const FRAME_VERSION: u8 = 3;
 
-/// Why the bytes at some place are no frame.
+/// Why the bytes at a position are not a valid frame.
 #[derive(Debug, thiserror::Error)]
 pub enum FrameDefect {
     #[error(transparent)]
@@ -23,12 +24,12 @@ pub(super) fn encode(sequence: u64, body: &[u8]) -> Vec<u8> {
     .encode()
 }
 
-/// Where after the start of `bytes` a whole, valid frame with a number of at least `sequence_min` begins, if one does.
+/// Returns the position of the first complete, valid frame after byte 0 whose sequence number is at least `sequence_min`.
 pub(super) fn find_behind(bytes: &[u8], sequence_min: u64) -> Option<usize> {
     let plausible = sequence_min..sequence_min.saturating_add(u64::from(u16::MAX));
     (1..bytes.len()).find(|&position| {
         let candidate = &bytes[position..];
-        // The number is compared first: nearly every position fails there, before a checksum is computed.
+        // Check the sequence number first. That rules out nearly every position without computing a checksum.
         NumberedFrame::claimed_sequence(candidate).is_some_and(|it| plausible.contains(&it))
             && NumberedFrame::decode(candidate).is_ok()
     })

@@ -8,38 +8,39 @@ use crate::io::fs::File;
 use crate::io::planted::Planted;
 use crate::io::{atomic_file, dir, fs};
 
-/// Why the reader of frames cannot use a whole one.
+/// Why the caller cannot use the contents of a valid frame.
 pub type Unusable = Box<dyn std::error::Error + Send + Sync>;
 
-/// Zeros that the metadata log holds ready behind its end, so that topics can still be deleted on a full disk.
+/// The log preallocates this many zero bytes after its end, so that topics can still be deleted on a full disk.
 const METADATA_RESERVE_BYTES: u64 = 256 * 1024;
 
-/// The files of the metadata log: batches of bytes in their order, each there whole or not at all.
+/// The files of the metadata log. They store an ordered sequence of batches, and each batch is written atomically.
 ///
 /// ```text
-///   metadata.snapshot   one frame that stands for all up to batch S (absent at first: S = 0)
-///   metadata.log        frames with the batches behind S, perhaps older ones that the snapshot holds already, then zeros
-///   metadata.end        the last batch that was promised
+///   metadata.snapshot   one frame that covers all batches up to S (initially absent: S = 0)
+///   metadata.log        possibly frames that the snapshot already covers, then the frames after batch S, then zeros
+///   metadata.end        the sequence number of the last promised batch
 /// ```
 ///
-/// A change is promised when its frame is synced and then its number is in `metadata.end`. So at load:
-/// - a bad frame whose number was promised is damage, and an error;
-/// - a bad frame behind the last promise is a write that a crash cut off: it is cut away, unless a whole frame stands behind it,
-///   which no crash leaves;
-/// - a log that ends before the last promise was shortened, and is an error;
-/// - whole frames behind the last promise are kept: their change may have been followed, and nobody was told that it failed.
+/// A batch is "promised" (it may be acknowledged) once its frame is synced and its sequence number is then written to `metadata.end`.
+/// Recovery follows these rules:
+/// - An invalid frame that was promised is corruption, and an error.
+/// - An invalid frame after the last promised batch is a torn write and is truncated. If a valid frame follows it, recovery fails instead,
+///   because a crash cannot cause that.
+/// - A log that ends before the last promised batch has lost data, which is an error.
+/// - Valid frames after the last promised batch are kept. Their changes may have been applied, and no client was told that they failed.
 ///
-/// The zeros are written ahead, so that an append overwrites blocks that are there: its sync then waits for no journal, and small
-/// changes still succeed on a full disk, also after a large one that did not.
+/// The log writes zeros ahead of its end, so that an append overwrites allocated blocks. The append's sync then does not wait for the file
+/// system journal. Small changes also still succeed on a full disk, even after a large change has failed.
 ///
-/// A failed sync is never tried again, for a second one can report success for bytes that are gone: the log is then offline.
+/// A failed sync is never retried, because a second sync can report success for data that was lost. The log goes offline instead.
 pub(super) struct FrameLog {
     directory: PathBuf,
     file: File,
     end: EndCheckpoint,
-    /// Where the next frame goes.
+    /// The position of the next frame.
     length_bytes: u64,
-    /// Up to where there are zeros.
+    /// The end of the preallocated zeros.
     reserved_bytes: u64,
     sequence: u64,
     snapshot_interval_bytes: u64,
@@ -97,10 +98,10 @@ pub enum MetadataLogError {
     Offline { path: PathBuf },
 }
 
-/// The end of the names under which files of the metadata are written before they take their places, of all versions.
+/// The suffix of metadata files while they are being written, before the rename. All Corelog versions use this suffix.
 pub(super) const UNFINISHED_SUFFIX: &str = ".new";
 
-/// No snapshot is longer: its frame's length is a number of 32 bits.
+/// The maximum size of a snapshot file, because a frame's length field has 32 bits.
 const SNAPSHOT_BYTES_MAX: u64 = NumberedFrame::HEAD_BYTES as u64 + u32::MAX as u64;
 
 const LOG: &str = "metadata.log";
@@ -108,7 +109,7 @@ const SNAPSHOT: &str = "metadata.snapshot";
 const END: &str = "metadata.end";
 
 impl FrameLog {
-    /// A log with one batch, in a directory that exists and is empty.
+    /// Creates a log with one batch. `directory` must exist and be empty.
     pub(super) fn create(directory: &Path, body: &[u8]) -> Result<(), MetadataLogError> {
         let path = directory.join(LOG);
         let first = frame::encode(1, body);
@@ -119,7 +120,8 @@ impl FrameLog {
         dir::sync_dir(directory).map_err(io_error(directory, "sync it"))
     }
 
-    /// Gives `take` the snapshot and every frame behind it, cuts off an unfinished write at the end, and refuses what a crash cannot have left.
+    /// Opens the log and passes the snapshot and every later frame to `take`. Truncates a torn write at the end. Fails on any damage that a
+    /// crash cannot explain.
     pub(super) fn open(
         directory: &Path,
         snapshot_interval_bytes: u64,
@@ -158,8 +160,8 @@ impl FrameLog {
         Ok(log)
     }
 
-    /// Returns when the batch is durable and promised. After an error it counts as not done; only if the error was that of a sync
-    /// may it come back after a restart.
+    /// Appends a batch and returns once it is durable and promised. After an error the batch counts as not written. It can reappear after a
+    /// restart only if a sync or the write of `metadata.end` failed.
     pub fn append(&mut self, body: &[u8]) -> Result<(), MetadataLogError> {
         let path = self.path();
         if self.offline {
@@ -168,7 +170,7 @@ impl FrameLog {
         let bytes = frame::encode(self.sequence + 1, body);
         self.reserve(bytes.len() as u64);
         if let Err(source) = self.file.write_all_at(&bytes, self.length_bytes) {
-            // A full disk is no lasting fault: what was written of the frame is taken back, and a smaller change may succeed.
+            // A full disk is not a permanent failure. Erase the partial frame, and a smaller change may still succeed.
             self.offline = self.take_back().is_err();
             return Err(io_error(&path, "append to it")(source));
         }
@@ -187,9 +189,9 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Puts zeros in the place of what was written of a frame that is not promised. The blocks that were there stay: on a full disk a small
-    /// change, such as a deletion that frees space, has no others. Where even that finds no room, as on a file system that copies what is
-    /// written over, they go with it. A crash in between leaves an unfinished write.
+    /// Overwrites a partial, unpromised frame with zeros. The preallocated blocks are kept, because on a full disk they are the only space
+    /// for a small change, such as a deletion that frees space. If even the overwrite fails, as it can on a full copy-on-write file system,
+    /// the blocks are truncated along with the frame. A crash during this function leaves a torn write.
     fn take_back(&mut self) -> io::Result<()> {
         let zeros = vec![0; (self.reserved_bytes - self.length_bytes) as usize];
         if self.file.write_all_at(&zeros, self.length_bytes).is_err() {
@@ -198,8 +200,8 @@ impl FrameLog {
         self.file.set_len(self.reserved_bytes)
     }
 
-    /// Puts a snapshot in the place of a log that grew too long. A failure loses nothing: the log goes on growing, and the next
-    /// attempt comes when it has grown by as much again.
+    /// Replaces the log with a snapshot if the log has grown too long. A failure loses nothing: the log keeps growing, and the next attempt
+    /// follows after another `snapshot_interval_bytes`.
     pub fn compact_if_long(&mut self, snapshot: impl FnOnce() -> Vec<u8>) {
         if self.offline || self.length_bytes < self.snapshot_at_bytes {
             return;
@@ -213,7 +215,8 @@ impl FrameLog {
         }
     }
 
-    /// The order matters: the snapshot is durable under its name before the log loses what the snapshot holds.
+    /// Writes the snapshot and empties the log. The order matters: the snapshot must be durable under its final name before the log is
+    /// truncated.
     fn compact(&mut self, body: &[u8]) -> Result<(), MetadataLogError> {
         let snapshot_path = self.directory.join(SNAPSHOT);
         let bytes = frame::encode(self.sequence, body);
@@ -221,14 +224,14 @@ impl FrameLog {
             .map_err(io_error(&snapshot_path, "replace it"))?;
         let path = self.path();
         if let Err(source) = self.file.set_len(0) {
-            // It may have been emptied all the same: what is appended at the old end would then stand behind a hole.
+            // The file may have been truncated despite the error. An append at the old end would then leave a hole.
             let size_bytes = self.file.metadata().map(|metadata| metadata.size_bytes());
             let is_whole = size_bytes.is_ok_and(|size_bytes| size_bytes >= self.reserved_bytes);
             self.offline = !is_whole && !Planted::MetadataBehindHole.is_here();
             return Err(io_error(&path, "empty it")(source));
         }
         (self.length_bytes, self.reserved_bytes) = (0, 0);
-        // Of the blocks that have just become free.
+        // Preallocate from the blocks that the truncation has just freed.
         self.reserve(0);
         if let Err(source) = self.file.sync_data() {
             self.offline = true;
@@ -237,9 +240,9 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Cuts off what a crash left of an unfinished write, and promises what the replay found. The frames that were not promised are
-    /// `unpromised`: they are written once more, since of a write whose sync has failed the kernel remembers nothing, and the next sync
-    /// would report success for bytes that are in its cache alone.
+    /// Finishes recovery: erases a torn write and promises all replayed frames. `unpromised` holds the frames that were not promised
+    /// before. They are written again, because the kernel forgets that pages are dirty after a failed sync. The next sync would otherwise
+    /// report success for bytes that are only in the page cache.
     fn settle(
         &mut self,
         is_unfinished: bool,
@@ -270,8 +273,8 @@ impl FrameLog {
         Ok(())
     }
 
-    /// Writes zeros ahead, where those that are there would not last for a frame of this size. On a full disk there are fewer of
-    /// them, or none, and nothing else is wrong.
+    /// Preallocates more zeros if a frame of `frame_bytes` would leave too few. On a full disk the log gets fewer zeros or none, which is
+    /// not an error.
     fn reserve(&mut self, frame_bytes: u64) {
         if self.length_bytes + frame_bytes + METADATA_RESERVE_BYTES / 2 <= self.reserved_bytes {
             return;
@@ -295,7 +298,7 @@ impl FrameLog {
 struct Replayed {
     sequence: u64,
     length_bytes: u64,
-    /// Where the frames begin that were never promised.
+    /// The position of the first frame that was never promised.
     unpromised_from: usize,
 }
 
@@ -314,7 +317,7 @@ fn replay(
         let rest = &bytes[position..];
         let next = match decode_in_order(rest, previous, snapshot_sequence) {
             Ok(next) => next,
-            // The power went while the log was emptied: the snapshot has all that was promised, and these are remains.
+            // Power was lost while the log was being emptied. The snapshot has every promised batch, and these bytes are leftovers.
             Err(_)
                 if promised <= snapshot_sequence
                     && previous.is_some_and(|it| it < snapshot_sequence) =>
@@ -359,7 +362,7 @@ fn replay(
     })
 }
 
-/// The next frame, which must have the number behind the previous one; the first may be any that the snapshot reaches up to.
+/// Decodes the next frame, whose sequence number must follow `previous`. The first frame may have any number up to `snapshot_sequence + 1`.
 fn decode_in_order(
     bytes: &[u8],
     previous: Option<u64>,
@@ -381,7 +384,8 @@ fn decode_in_order(
     }
 }
 
-/// Whether a bad frame is the zeros ahead, or can be what a crash left of the last write. `number` is the frame that belongs there.
+/// Checks that an invalid frame is either preallocated zeros or a torn last write. `number` is the sequence number expected at this
+/// position.
 fn check_unfinished(
     path: &Path,
     bytes: &[u8],
@@ -390,7 +394,7 @@ fn check_unfinished(
     promised: u64,
     defect: FrameDefect,
 ) -> Result<(), MetadataLogError> {
-    // A log of zeros is one that a snapshot took the place of; whether it is the latest, the promise tells.
+    // A log with only zeros was replaced by a snapshot. The caller checks against `promised` that the snapshot is the latest.
     if is_zero(bytes) && (number > promised || position == 0) {
         return Ok(());
     }
@@ -433,7 +437,7 @@ fn open_end(directory: &Path) -> Result<(EndCheckpoint, u64), MetadataLogError> 
     Ok((end, promised))
 }
 
-/// The last batch that it stands for.
+/// Passes the snapshot to `take` and returns the sequence number of the last batch that it covers, or 0 if there is no snapshot.
 fn load_snapshot(
     directory: &Path,
     take: impl FnOnce(NumberedFrame<'_>) -> Result<(), Unusable>,

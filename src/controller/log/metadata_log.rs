@@ -1,4 +1,4 @@
-//! Raft's log, hard state and snapshot as one durable value.
+//! Stores Raft's log, hard state and snapshot as one durable value.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -19,16 +19,16 @@ pub struct MetadataLog {
     saved: Save,
 }
 
-/// A save counts as not made.
+/// A failed save. The caller must treat the save as not written.
 pub struct SaveFailure {
     pub error: Arc<MetadataLogError>,
-    /// None will succeed before a restart.
+    /// No save will succeed until the node restarts.
     pub is_lasting: bool,
-    /// What is durable.
+    /// The state that is durable.
     pub saved: Box<Save>,
 }
 
-/// What the frames of a directory come to.
+/// The state accumulated by replaying the frames of a directory.
 #[derive(Default)]
 struct Replay {
     before_raft: Vec<MetadataRecord>,
@@ -36,8 +36,8 @@ struct Replay {
 }
 
 impl MetadataLog {
-    /// Opens the log of the data directory, or makes an empty one in a new directory. With it comes its image, if the node is in a cluster.
-    /// The directory of a single broker from before Raft becomes that of a cluster's only voter.
+    /// Opens the metadata log in the data directory, or creates an empty log if the directory is new. Also returns the image if the node is
+    /// in a cluster. A single-broker directory that predates Raft is converted to that of a cluster's only voter.
     pub fn open(
         config: &BrokerConfig,
     ) -> Result<(Self, Option<MetadataImage>), DataDirectoryError> {
@@ -80,7 +80,8 @@ impl MetadataLog {
         &self.saved
     }
 
-    /// Returns when it is synced, with the index of the snapshot. Where the log has grown long, `applied` becomes the snapshot.
+    /// Appends and syncs `save`, then returns the index of the stored snapshot. If the log has grown too long, `applied` becomes the new
+    /// snapshot.
     pub fn save(&mut self, save: Save, applied: &MetadataImage) -> Result<u64, SaveFailure> {
         let Self { file, saved } = self;
         if let Err(error) = file.append(&archive::encode(&save)) {
@@ -150,7 +151,7 @@ fn as_only_voter(
         may_vote: true,
         seat: Seat::Voter,
     };
-    // How it ended is not known; no boot has this id.
+    // How the previous run ended is unknown. No real boot has this id, so the node assumes a power loss.
     let state = NodeState {
         life: Life::Running { boot_id: u128::MAX },
         ..state
@@ -182,7 +183,7 @@ mod tests {
         MetadataRecord::ProducerIdsAllocated { next_producer_id }
     }
 
-    /// A directory whose only frame has this version, and records as a broker from before Raft wrote them.
+    /// Creates a directory with a single frame of `version`. The frame holds records as a broker wrote them before Raft.
     fn directory_of(version: u8) -> (tempfile::TempDir, BrokerConfig) {
         let data = tempfile::tempdir().unwrap();
         let mut config = BrokerConfig::default();
@@ -289,7 +290,7 @@ mod tests {
         assert!(refusal(&config).contains("feature level 99"));
     }
 
-    /// Data directories in use hold these bytes.
+    /// Existing data directories contain this layout, so it must not change.
     #[test]
     fn the_archived_layout_is_pinned() {
         let state = NodeState {

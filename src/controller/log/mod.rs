@@ -1,8 +1,10 @@
-//! What Raft keeps on a node's disk, in `__metadata/`.
+//! Stores Raft's state on a node's disk, in `__metadata/`.
 //!
-//! Owns: the files (`frame_log`), what their frames hold (`save`, `change`), and whose directory it is (`data_directory`). The files only grow:
-//! an entry that Raft takes back is superseded by a later frame. Must never know: when a vote is given or an entry committed.
-//! Runs on: a thread that may block. After a crash: every save that returned is there; one that did not is there whole or not at all.
+//! Owns: the files (`frame_log`), the contents of their frames (`save`, `change`), and the identity of the data directory
+//! (`data_directory`). The log is append-only: when Raft truncates an entry, a later frame supersedes the entry.
+//! Must never know: when a vote is granted or an entry is committed.
+//! Runs on: a thread that may block.
+//! After a crash: every save that returned successfully is on disk. Any other save is either complete or absent.
 
 mod change;
 mod data_directory;

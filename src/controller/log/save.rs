@@ -1,35 +1,37 @@
-//! What one frame of the metadata log holds. The archived layout is the file format: a change needs a new `frame::FRAME_VERSION`.
+//! Defines the contents of one frame of the metadata log. The archived layout is the file format, so changing it requires a new
+//! `frame::FRAME_VERSION`.
 
 use super::change::{BadChange, Change, image_of};
 use crate::metadata::{DirectoryId, Ending, ImageVersion, MetadataImage};
 use crate::model::{BrokerEpoch, NodeId};
 use crate::peer::{Entry, Snapshot};
 
-/// What is made durable in one step; and, with all steps absorbed, all that is durable.
+/// The state that is made durable in one atomic write. A `Save` that has absorbed all writes represents the whole durable state.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Save {
     pub state: NodeState,
-    /// It takes the place of everything before. A node without one is in no cluster.
+    /// Replaces all earlier snapshots and entries. A node that has no snapshot is not in a cluster.
     pub snapshot: Option<Snapshot>,
-    /// They take the place of all entries from the first one's index on.
+    /// These replace all existing entries from the index of the first one onwards.
     pub entries: Vec<Entry>,
 }
 
-/// Raft's hard state, with whose it is: a directory id never outlives its votes.
+/// Raft's hard state and the identity of its owner. They are stored together so that a directory id never outlives its votes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct NodeState {
     pub node: NodeId,
     pub directory: DirectoryId,
     pub life: Life,
-    /// The registration that `life` is about; 0 before the first.
+    /// The broker epoch that `life` refers to. 0 before the first registration.
     pub epoch: BrokerEpoch,
     pub term: u64,
-    /// A Raft id, or 0.
+    /// The Raft id that this node voted for, or 0.
     pub vote: u64,
     pub commit: u64,
 }
 
-/// What the broker last did to its partitions. It changes only when the cluster has been told how the life before ended.
+/// The broker's lifecycle state, which records what it last did to its partitions. The state is overwritten only after the cluster has been
+/// told how the previous incarnation ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Life {
     Unused,
@@ -37,7 +39,7 @@ pub enum Life {
         boot_id: u128,
     },
     Stopped,
-    /// A recovery may have cut what was confirmed, and the cluster has not been told yet.
+    /// Log recovery may have truncated acknowledged records, and the cluster has not been told yet.
     Recovering,
 }
 
@@ -49,7 +51,7 @@ pub struct Gap {
 }
 
 impl Life {
-    /// As a process sees it that starts in this boot of the machine.
+    /// Returns how the previous incarnation ended, as seen by a process that starts in the machine boot `boot_id`.
     pub fn ending(self, boot_id: u128) -> Ending {
         match self {
             Self::Unused => Ending::NewDirectory,
@@ -78,7 +80,7 @@ impl Save {
         }
     }
 
-    /// An empty node becomes a member.
+    /// Builds the save that makes an empty node a member.
     pub fn of_first_snapshot(state: NodeState, snapshot: Snapshot) -> Self {
         Self {
             state: NodeState {
@@ -114,7 +116,7 @@ impl Save {
             .ok_or(Gap { index, last_index })
     }
 
-    /// Of all that is known to be committed.
+    /// Builds the image from the snapshot and all entries that are known to be committed.
     pub(super) fn image(&self) -> Result<Option<MetadataImage>, BadChange> {
         let Some(snapshot) = &self.snapshot else {
             return Ok(None);

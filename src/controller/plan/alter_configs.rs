@@ -6,7 +6,7 @@ use crate::controller::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::controller::error::AlterConfigError;
 use crate::metadata::{MetadataImage, MetadataRecord};
 
-/// The record that makes each change (`None` where nothing changes), or why it cannot be made.
+/// Returns the record or the error for each change. The record is `None` if the change has no effect.
 pub(super) fn plan(
     image: &MetadataImage,
     config: &BrokerConfig,
@@ -84,7 +84,7 @@ fn plan_change(
     }
 }
 
-/// What is set after the change; `None` if that is what was set before.
+/// Returns the overrides after the change, or `None` if they equal `before`.
 fn changed(
     image: &MetadataImage,
     scope: AlterScope,

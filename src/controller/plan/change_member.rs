@@ -4,7 +4,8 @@ use crate::controller::error::MemberError;
 use crate::metadata::{Member, MetadataRecord, NodeRecord, Seat};
 use crate::model::NodeId;
 
-/// The record that makes the change. None is made after which the voters that run would be no majority: nothing could take it back.
+/// Returns the record for a membership change. Rejects a change that would leave the running voters without a majority, because that change
+/// could never be undone.
 pub(super) fn plan(
     basis: &Basis,
     node: NodeId,

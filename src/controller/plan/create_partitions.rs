@@ -9,7 +9,7 @@ use crate::model::NodeId;
 use crate::model::internal_topic::is_internal;
 use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
 
-/// The record that gives each topic its new partitions, or why it cannot be.
+/// Returns, for each topic, the record that adds its partitions or an error.
 pub(super) fn plan(
     image: &MetadataImage,
 

@@ -11,7 +11,7 @@ use crate::model::internal_topic::{CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC};
 use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
 use crate::model::{NodeId, PartitionIndex, TopicId, TopicName};
 
-/// The record that creates each topic, or why it cannot be.
+/// Returns, for each topic, the record that creates it or an error.
 pub(super) fn plan(
     image: &MetadataImage,
     config: &BrokerConfig,
@@ -63,8 +63,7 @@ pub(super) fn plan(
     topics.iter().map(&mut plan_one).collect()
 }
 
-/// A topic id as Kafka draws them: random, and not beginning with `-` where it is written in base64, which a command line would
-/// take for an option.
+/// Generates a random topic id as Kafka does. Its base64 form never starts with `-`, which a command line would parse as an option.
 fn random_topic_id() -> TopicId {
     const DASH: u128 = 62;
     loop {
@@ -75,12 +74,12 @@ fn random_topic_id() -> TopicId {
     }
 }
 
-/// Names with '.' or '_' in them, by what they are with '_' alone: Kafka's tools make the names of their metrics that way, so two topics may
-/// not have the same one.
+/// Topic names that contain '.' or '_', keyed by the name with each '.' replaced by '_'. Kafka derives metric names that way, so two topics
+/// must not have the same key.
 struct DottedNames(BTreeMap<String, String>);
 
 impl DottedNames {
-    /// Those of the topics that are there; none where no wanted name could collide with them.
+    /// Collects the names of the existing topics. Collects nothing if no name in `wanted` can collide.
     fn of(image: &MetadataImage, wanted: &[NewTopic]) -> Self {
         let mut names = Self(BTreeMap::new());
         if wanted.iter().any(|topic| has_dots(&topic.name)) {
@@ -97,7 +96,7 @@ impl DottedNames {
         }
     }
 
-    /// The other name that this one cannot be told from.
+    /// Returns the known name that collides with `name`, if any.
     fn collision(&self, name: &str) -> Option<&String> {
         match has_dots(name) {
             true => self.0.get(&without_dots(name)),
@@ -156,7 +155,7 @@ fn assigned_layout(
     let mut by_index: Vec<Option<PartitionRecord>> = vec![None; assigned.len()];
     for (index, replicas) in assigned {
         let record = placement.assigned(replicas, assigned[0].1.len())?;
-        // An index past the end means that a lower one is missing or stands twice; the gap is the clearer answer.
+        // An index past the end means that a lower index is missing. Skip it here, because the gap reported below is the clearer error.
         let Ok(position) = usize::try_from(index.0) else {
             return Err(LayoutError::AssignmentIndex(index.0));
         };

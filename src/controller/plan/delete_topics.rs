@@ -8,7 +8,7 @@ use crate::metadata::{MetadataImage, Topic};
 use crate::model::TopicId;
 use crate::model::internal_topic::is_internal;
 
-/// The topic that each selector means and that will go, or why not.
+/// Returns, for each selector, the topic to delete or an error.
 pub(super) fn plan(
     image: &MetadataImage,
     config: &BrokerConfig,

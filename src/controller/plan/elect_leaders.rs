@@ -3,7 +3,7 @@ use crate::controller::error::ElectionError;
 use crate::metadata::{MetadataImage, Partition};
 use crate::model::TopicPartition;
 
-/// What the partition becomes.
+/// Returns the state of the partition after the election.
 pub(super) fn plan(
     image: &MetadataImage,
     election: Election,

@@ -1,4 +1,4 @@
-//! For tests: one broker whose plans are in effect as soon as they are made.
+//! A test helper that acts as a single broker whose planned changes take effect immediately.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Registration};
 pub struct LonePlanner {
     planner: Planner,
     basis: Basis,
-    /// What becomes of changes instead.
+    /// If set, every change fails with this error.
     pub failure: Option<NotStored>,
 }
 
@@ -35,7 +35,7 @@ impl LonePlanner {
         }
     }
 
-    /// Keeps only what a snapshot holds.
+    /// Simulates a restart by keeping only the state that a snapshot holds.
     pub fn restart(&mut self) {
         self.planner = Planner::default();
         self.follow(Arc::new(

@@ -1,7 +1,9 @@
-//! What a command comes to on one image: records, and what its client is told.
+//! Validates a command against one metadata image and turns it into metadata records and a reply.
 //!
-//! Owns: the rules of creating, deleting and configuring topics, of placing partitions, of changing voters; this node's block of producer ids.
-//! Must never know: how records come to be committed. Runs on: the controller's executor of the node that was asked.
+//! Owns: the rules for creating, deleting and configuring topics, placing partitions and changing voters, and this node's block of producer
+//! ids.
+//! Must never know: how records get committed.
+//! Runs on: the controller's executor on the node that received the command.
 //! After a crash: nothing here survives.
 
 mod alter_configs;

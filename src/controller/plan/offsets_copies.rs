@@ -1,12 +1,12 @@
-//! The topic of committed offsets gets more copies as the cluster gets more brokers.
+//! Raises the replication factor of `__consumer_offsets` as brokers join the cluster.
 
 use super::placement::Placement;
 use super::planner::Basis;
 use crate::metadata::MetadataRecord;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 
-/// One more copy for each partition that lacks some and has all others in sync. Where the new copy raises `min.insync.replicas`, commits are
-/// refused until it has caught up.
+/// Adds one replica to each partition that has too few replicas and has all of them in the ISR. If the new replica raises the effective
+/// `min.insync.replicas`, offset commits are rejected until that replica has caught up.
 pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
     let serving_count = image.nodes().brokers().filter(|it| !it.is_fenced).count();
     let wanted_count = serving_count.min(config.replication.offsets_factor(serving_count) as usize);
@@ -39,7 +39,8 @@ mod tests {
     use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Partition, Registration};
     use crate::model::NodeId;
 
-    /// How many copies a partition has after one look, which had `replicas` of which the first `in_sync_count` were in sync.
+    /// Returns the replica count after one call of `add_offsets_copies`. The partition starts with `replicas`, and the first
+    /// `in_sync_count` of them are in the ISR.
     fn copies_after(
         replicas: &[i32],
         in_sync_count: usize,

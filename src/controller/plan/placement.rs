@@ -1,8 +1,8 @@
-//! Which brokers get new partitions.
+//! Assigns the replicas of new partitions to brokers.
 //!
-//! A partition is led by the broker that leads the fewest of its topic; among those by one whose rack does, then by the one that leads the
-//! fewest of all. Its further replicas go to other racks where there are any. The second replica takes over
-//! when the leader is lost, so that of one leader goes round the others.
+//! The leader is the broker that leads the fewest partitions of the topic. Ties go to the broker whose rack leads the fewest partitions of
+//! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
+//! replica takes over when the leader fails, so the second replicas of one leader's partitions are spread over the other brokers.
 
 use std::collections::BTreeMap;
 
@@ -13,17 +13,17 @@ use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 
 #[derive(Clone)]
 pub(super) struct Placement {
-    /// In the order of their ids.
+    /// Sorted by node id.
     brokers: Vec<Load>,
     partition_count: usize,
-    /// How many partitions have these as their first and second replica.
+    /// The number of partitions for each pair of first and second replica.
     successions: BTreeMap<(NodeId, NodeId), usize>,
 }
 
 #[derive(Clone, Copy)]
 struct Load {
     node: NodeId,
-    /// The position of the first broker of its rack.
+    /// Identifies the rack by the index of its first broker in `brokers`.
     rack: usize,
     is_fenced: bool,
     leader_count: usize,
@@ -54,14 +54,15 @@ impl Placement {
         placement
     }
 
-    /// These will be there too.
+    /// Adds planned partitions to the load counts.
     pub fn count(&mut self, partitions: &[PartitionRecord]) {
         for partition in partitions {
             self.count_one(partition.replicas.iter().copied().map(NodeId));
         }
     }
 
-    /// Whether so many partitions more fit, before anything is made of them. Every broker holds the image of all.
+    /// Checks, before any of them is built, that `more` partitions fit within the cluster's limit. The limit exists because every broker
+    /// holds the metadata of all partitions.
     pub fn check_room(&self, more: usize) -> Result<(), LayoutError> {
         if self.partition_count + more > PARTITIONS_PER_CLUSTER_MAX {
             return Err(LayoutError::TooManyPartitions);
@@ -69,7 +70,7 @@ impl Placement {
         Ok(())
     }
 
-    /// `count` more partitions for a topic that has `present`.
+    /// Places `count` new partitions for a topic whose existing partitions are `present`.
     pub fn spread(
         &self,
         present: &[Partition],
@@ -114,7 +115,7 @@ impl Placement {
         (0..count).map(place_one).collect()
     }
 
-    /// A new partition with these replicas, if they can be. Those that are not fenced are in sync, and the first of them leads.
+    /// Validates `replicas` and builds a new partition from them. The unfenced replicas form the ISR, and the first of those is the leader.
     pub fn assigned(
         &self,
         replicas: &[NodeId],
@@ -142,7 +143,7 @@ impl Placement {
         }
     }
 
-    /// A broker that serves, for one more replica beside these.
+    /// Picks an unfenced broker for one more replica of a partition that has `replicas`.
     pub fn add_follower(&mut self, replicas: &[NodeId]) -> Option<NodeId> {
         let racks: Vec<_> = self
             .brokers
@@ -210,7 +211,7 @@ mod tests {
     use super::*;
     use crate::metadata::{ClusterId, NodeRecord, Registration};
 
-    /// Brokers 0 to 5; 0 and 1 share a rack, and so on.
+    /// Brokers 0 to 5 in three racks: 0 and 1 share a rack, and so on.
     fn six_brokers() -> Placement {
         let broker = |id| Registration::example(NodeId(id), Some(format!("rack-{}", id / 2)));
         let records: Vec<_> = (0..6)
@@ -287,7 +288,7 @@ mod tests {
             .iter()
             .map(|it| (it.leader_count, it.replica_count))
             .collect();
-        // That may cost a broker one copy more or less than its share.
+        // Spreading the second replicas may leave a broker with one replica more or less than its share.
         assert!(
             counts.iter().all(|it| matches!(it, (4, 11..=13))),
             "{counts:?}"

@@ -1,4 +1,5 @@
-//! A command is planned as often as other changes get ahead of it, and concluded once.
+//! Turns commands into records (`plan`) and builds their replies (`conclude`). A command is replanned each time another change is committed
+//! ahead of it, but is concluded only once.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -17,35 +18,35 @@ use crate::metadata::{
 };
 use crate::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
 
-/// Producer ids that a broker sets aside with one change (Kafka's number). A restart leaves the rest unused.
+/// The number of producer ids that a broker reserves with one change, as in Kafka. A restart discards the rest of the block.
 const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;
 
-/// All that a plan depends on.
+/// All inputs of a plan other than the command.
 #[derive(Clone)]
 pub struct Basis {
     pub image: Arc<MetadataImage>,
     pub config: Arc<BrokerConfig>,
-    /// The members that the leader hears and that are not far behind.
+    /// The members that the leader has heard from recently and that are nearly caught up.
     pub following: Vec<NodeId>,
 }
 
-/// The image with the planned records in it.
+/// The image with the planned records applied, or the reason why they were not stored.
 type Outcome = Result<Arc<MetadataImage>, NotStored>;
 
 #[derive(Default)]
 pub struct Planner {
-    /// Set aside and not yet handed out.
+    /// Producer ids that are reserved but not yet assigned.
     producer_ids: Range<i64>,
 }
 
 impl Planner {
-    /// Whether it can be concluded as it is, on any image.
+    /// Whether the command can be concluded locally, on any image, without a metadata change.
     pub fn needs_no_controller(&self, command: &ControllerCommand) -> bool {
         matches!(command, ControllerCommand::AllocateProducerId { .. })
             && !self.producer_ids.is_empty()
     }
 
-    /// The records for all of the command that can be done.
+    /// Returns the records for the valid items of the command.
     pub fn plan(command: &ControllerCommand, basis: &Basis) -> Vec<MetadataRecord> {
         let Basis { image, config, .. } = basis;
         match command {
@@ -79,7 +80,7 @@ impl Planner {
                 feasible(partitions.iter().map(elect)).flatten().collect()
             }
             ControllerCommand::Petitions { petitions, .. } => {
-                // Two for one partition would both be planned on what it was before.
+                // Grant at most one request per partition, because a second would be planned on the state before the first.
                 let mut granted = BTreeSet::new();
                 let grant = |it: &Petition| {
                     let after = it.grant(image.partition(it.partition)?, image.nodes())?;
@@ -103,7 +104,7 @@ impl Planner {
         }
     }
 
-    /// The reply to a command that was last planned on `basis`.
+    /// Builds the reply to a command that was last planned on `basis`.
     pub fn conclude(
         &mut self,
         command: ControllerCommand,
@@ -222,7 +223,7 @@ fn registered(image: &MetadataImage, broker: &Registration) -> Registration {
         if before.directory != broker.directory || before.served_epoch > told_of {
             broker.ending = Ending::NewDirectory;
         } else if before.epoch != told_of {
-            // Nothing came of that registration, so that what it told still holds.
+            // The broker never used the previous registration, so the ending reported in that registration still applies.
             broker.ending = broker.ending.max(before.ending);
         }
         if Planted::BrokerEpochReused.is_here() {
@@ -260,7 +261,7 @@ fn with<T: Send + 'static>(result: T, reply: Reply<T>) -> Reply<Followed> {
     Box::new(move |_| reply(result))
 }
 
-/// Replies with the results, less those that are stored but not in effect on this broker.
+/// Replies with the results. A change that is stored but not in effect on this broker is reported as an error.
 fn when_in_effect<E: From<NotFollowed> + Send + 'static>(
     results: Vec<Result<Arc<Topic>, E>>,
     reply: Reply<Vec<Result<Arc<Topic>, E>>>,

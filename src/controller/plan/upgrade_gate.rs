@@ -1,10 +1,10 @@
-//! Configs that must wait for the end of a rolling upgrade. A broker of an earlier release does not open a topic that has one of them,
-//! and does not start while such a topic exists.
+//! Rejects configs that must wait for the end of a rolling upgrade. A broker of an earlier release cannot open a topic that has such a
+//! config, and does not start while such a topic exists.
 
 use crate::config::{ConfigError, Overrides};
 use crate::metadata::Nodes;
 
-/// Each with the only value that earlier releases support.
+/// The gated configs, each with the only value that earlier releases support.
 const GATED: [(&str, &str); 6] = [
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
@@ -14,7 +14,7 @@ const GATED: [(&str, &str); 6] = [
     ("segment.jitter.ms", "0"),
 ];
 
-/// Whether every registered broker supports these topic or broker configs. Fenced brokers count, since they may return.
+/// Checks that every registered broker supports these topic or broker configs. Fenced brokers count, since they may return.
 pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigError> {
     let Some(old) = nodes
         .brokers()

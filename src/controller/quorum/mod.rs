@@ -1,8 +1,9 @@
-//! Raft, by the crate `raft`: the only place that knows it.
+//! Runs Raft with the `raft` crate. No other module uses that crate.
 //!
-//! Owns: elections, the entries in memory, the order of saving, sending and applying, and the image that committed entries make.
-//! Must never know: what a change means beyond who is a member; addresses; files. Runs on: the controller's executor; nothing here waits.
-//! After a crash: nothing here survives; it is made anew from what `log` has saved.
+//! Owns: elections, the in-memory entries, the order of saving, sending and applying, and the image built from committed entries.
+//! Must never know: addresses, files, or the meaning of a change beyond its effect on membership.
+//! Runs on: the controller's executor. Nothing here blocks.
+//! After a crash: nothing here survives. The state is rebuilt from what `log` has saved.
 
 mod raft_node;
 mod snapshot_transfers;

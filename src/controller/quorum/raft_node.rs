@@ -1,9 +1,9 @@
-//! One node's Raft.
+//! Drives one node's Raft instance.
 //!
 //! Rules:
-//! - a vote or an append is answered when it is saved; one save is under way at a time, and what comes meanwhile gathers for the next one;
-//! - heartbeats and their answers pass a save, so that a disk that is busy with data costs no election;
-//! - an entry is applied when it is saved *as committed*, so that a node never starts from an older image than its shards have acted on;
+//! - A vote or an append is answered only after it is saved. One save is in flight at a time, and later changes are batched into the next.
+//! - Heartbeats and their responses do not wait for a save, so a disk that is busy with partition data does not cause an election.
+//! - An entry is applied only after it is saved *as committed*, so a node never restarts from an image older than one its shards acted on.
 //! - Raft's voters and learners are always those of the applied image.
 
 use std::mem;
@@ -26,28 +26,29 @@ use crate::peer::{RaftMessage, Refusal, Snapshot};
 pub const TICK: Duration = Duration::from_millis(50);
 const HEARTBEAT_TICKS: usize = 2;
 
-/// When a save takes longer, heartbeats wait for it too: a leader whose disk hangs is replaced.
+/// If a save takes more ticks than this, heartbeats wait for the save too, so that a leader with a hung disk is replaced.
 const SAVE_TICKS_MAX: u64 = 60;
 
-/// Entries in one message, save that one is sent whole; and such messages that a follower has not answered.
+/// The limit on entry bytes in one append message. A single larger entry is still sent whole. `APPENDS_IN_FLIGHT_MAX` limits the
+/// unacknowledged append messages per follower.
 const APPEND_BYTES_MAX: u64 = 256 * 1024;
 const APPENDS_IN_FLIGHT_MAX: usize = 8;
 
-/// Messages that wait for a save, and questions for the commit index that wait for a majority. Further ones are dropped.
+/// The limit on messages that wait for a save, and on ReadIndex requests that wait for a majority. Any further ones are dropped.
 const WAITING_MAX: usize = 1024;
 
 pub enum QuorumEvent {
     Send(RaftMessage),
-    /// With the id of the change that made it; `None` if a snapshot did.
+    /// A new image, with the id of the change that produced it. The id is `None` if the image came from a snapshot.
     Applied(Arc<MetadataImage>, Option<u64>),
-    /// All that was committed when the question with this id was asked is in that version.
+    /// The answer to `ask_committed`. `version` includes every entry that was committed when `question` was asked.
     Committed {
         question: u64,
         version: ImageVersion,
     },
-    /// The leader knows that this node has stored entries which it has not.
+    /// This node's log lacks entries that the node has acknowledged to the leader.
     RolledBack,
-    /// The leader has another entry than one that is committed here.
+    /// The leader's entry at `index` differs from the entry that this node has committed.
     Diverged {
         index: u64,
     },
@@ -59,18 +60,19 @@ pub struct Quorum {
     wanted: NodeState,
     saving: Option<AfterSave>,
     tick_count: u64,
-    /// The crate draws its own from a source that no seed reaches.
+    /// The randomized election timeout. It is chosen here because the crate's own random source cannot be seeded.
     election_ticks: usize,
-    /// The leader is known to be gone: no time-out is waited for.
+    /// Set when the leader is known to be gone. The node campaigns at this tick instead of waiting for the election timeout.
     campaign_at_tick: Option<u64>,
-    /// Its campaigns since it last knew a leader. Each waits longer for the votes, which slow disks may be saving.
+    /// The number of campaigns since this node last knew a leader. Each campaign waits longer for votes, because the voters may be saving
+    /// them to slow disks.
     campaign_count: u64,
     awaits_votes_until_tick: u64,
     snapshots: SnapshotTransfers,
     events: Vec<QuorumEvent>,
 }
 
-/// What waits for a save.
+/// The work that is deferred until the in-flight save completes.
 struct AfterSave {
     number: u64,
     since_tick: u64,
@@ -81,7 +83,7 @@ struct AfterSave {
 }
 
 impl Quorum {
-    /// `image` is of the snapshot of `saved`, or of one of its committed entries.
+    /// `image` must be the state at the snapshot of `saved`, or at one of its committed entries.
     pub fn new(saved: &Save, image: Arc<MetadataImage>, election_timeout_ms: u64) -> Self {
         let config = raft::Config {
             id: saved.state.directory.raft_id(),
@@ -124,12 +126,12 @@ impl Quorum {
         &self.saved
     }
 
-    /// For what is the node's own in it; it goes with the next save.
+    /// Lets the caller change the fields that Raft does not own (`life`, `epoch`, `directory`). The next save persists them.
     pub fn state_mut(&mut self) -> &mut NodeState {
         &mut self.wanted
     }
 
-    /// Whether all that was set through `state_mut` is durable.
+    /// Whether all changes made through `state_mut` are durable.
     pub fn is_state_saved(&self) -> bool {
         let own = |it: &NodeState| (it.life, it.epoch, it.directory);
         own(&self.saved) == own(&self.wanted)
@@ -145,7 +147,7 @@ impl Quorum {
         self.leader() == Some(self.node.raft.id)
     }
 
-    /// It leads, and its whole log is applied: the next entry is the one right after the image.
+    /// Whether this node is the leader and has applied its whole log, so that the next entry directly follows the image.
     pub fn may_append(&self) -> bool {
         self.leads() && self.last_index() == self.image().version().0
     }
@@ -158,7 +160,7 @@ impl Quorum {
         self.node.raft.promotable() && self.node.raft.prs().is_singleton()
     }
 
-    /// At the leader: the last entry that a member has stored.
+    /// Returns the index of the last entry that `member` has stored. Only meaningful on the leader.
     pub fn matched(&self, member: DirectoryId) -> u64 {
         self.node
             .raft
@@ -167,7 +169,7 @@ impl Quorum {
             .map_or(0, |it| it.matched)
     }
 
-    /// Panics unless it `may_append`.
+    /// Appends an encoded change. Panics unless `may_append` is true.
     pub fn append(&mut self, bytes: Vec<u8>) -> Result<(), BadChange> {
         assert!(self.may_append(), "one change at a time");
         let change = Change::decode(&bytes)?;
@@ -180,11 +182,13 @@ impl Quorum {
         Ok(())
     }
 
-    /// Asks for a `QuorumEvent::Committed`, which may never come. False if there is nobody to ask.
+    /// Sends a ReadIndex request. The answer is a `QuorumEvent::Committed`, which may never arrive. Returns false if no leader is known or
+    /// no entry of the current term is committed yet.
     pub fn ask_committed(&mut self, question: u64) -> bool {
         let can_ask = self.leader().is_some() && self.node.raft.commit_to_current_term();
         if can_ask {
-            // The crate would take a late answer to an earlier attempt for one to this.
+            // Give each attempt a unique context. Otherwise the crate would mistake a late response to an earlier attempt for a response to
+            // this one.
             let attempt = random::uuid().as_u128() << 64;
             self.node
                 .read_index((attempt | u128::from(question)).to_le_bytes().to_vec());
@@ -212,13 +216,13 @@ impl Quorum {
             MessageType::MsgAppendResponse if message.index > last_index => {}
             MessageType::MsgReadIndex
                 if !self.leads() || raft.pending_read_count() >= WAITING_MAX => {}
-            // The error is for an answer from a node that is no member any more.
+            // Ignore the error, which means that the response came from a node that is no longer a member.
             _ => drop(self.node.step(message)),
         }
         Ok(())
     }
 
-    /// The leader's process has ended. The voters campaign one after the other, in the order of their ids.
+    /// Handles the exit of the leader's process. The voters campaign one after another, in node id order.
     pub fn forget_leader(&mut self) {
         let raft = &self.node.raft;
         let voters = self
@@ -238,7 +242,7 @@ impl Quorum {
     pub fn tick(&mut self) {
         self.tick_count += 1;
         self.snapshots.tick(&mut self.node);
-        // The crate lets only a node campaign whose log is saved.
+        // The crate allows a node to campaign only when its log is saved.
         if self.node.raft.state != StateRole::Leader
             && (self.saving.is_some() || self.node.has_ready())
         {
@@ -268,7 +272,7 @@ impl Quorum {
         raft.tick();
     }
 
-    /// Does all that needs no save, and gives the next one; `on_saved` is to follow it.
+    /// Does all work that needs no save, and returns the next save, if any. The caller must call `on_saved` once that save is durable.
     pub fn advance(&mut self) -> Result<Option<Save>, ControllerError> {
         while self.saving.is_none() {
             if self.node.has_ready() || self.wanted != self.saved {
@@ -287,7 +291,7 @@ impl Quorum {
         Ok(None)
     }
 
-    /// The save is durable, and the log's snapshot reaches at least up to `snapshot_index`.
+    /// Continues after the in-flight save has become durable. The stored snapshot covers at least the entries up to `snapshot_index`.
     pub fn on_saved(&mut self, snapshot_index: u64) -> Result<(), ControllerError> {
         let after = self.saving.take().expect("a save is under way");
         if after.state.term != self.saved.term {
@@ -325,7 +329,7 @@ impl Quorum {
         mem::take(&mut self.events)
     }
 
-    /// The first committed entry that the leader has with another term.
+    /// Returns the index of the first locally committed entry that has a different term in the leader's `append`.
     fn contradicted_by(&self, append: &Message) -> Option<u64> {
         let log = &self.node.raft.raft_log;
         if append.msg_type != MessageType::MsgAppend || append.term < self.node.raft.term {
@@ -344,7 +348,7 @@ impl Quorum {
     fn begin_save(&mut self) -> Save {
         let mut ready = self.node.ready();
         let raft = &self.node.raft;
-        // What the only voter has saved is committed, which spares it the second save.
+        // An entry is committed as soon as the sole voter saves it. Recording that now avoids a second save.
         let commit = match self.is_only_voter() && raft.state == StateRole::Leader {
             true => raft.raft_log.last_index(),
             false => raft.raft_log.committed,
@@ -369,7 +373,7 @@ impl Quorum {
                 version: ImageVersion(answer.index),
             });
         }
-        // A leader's followers may save its entries while it does (Ongaro's thesis, 10.2.1).
+        // Followers may save the leader's entries in parallel with the leader (Ongaro's thesis, 10.2.1).
         let mut messages = ready.take_messages();
         if state.term == self.saved.term {
             self.send(mem::take(&mut messages));
@@ -432,7 +436,7 @@ impl Quorum {
     fn follow(&mut self, image: MetadataImage, change: Option<u64>) {
         let image = Arc::new(image);
         self.node.mut_store().set_image(image.clone());
-        // A snapshot that has come meanwhile has brought later members.
+        // If a snapshot has arrived in the meantime, Raft already has the snapshot's newer membership.
         if self.node.snap().is_none() {
             self.follow_members(&image);
             self.node.advance_apply_to(image.version().0);

@@ -1,8 +1,8 @@
-//! The snapshots that a leader has sent and that their followers have not acknowledged.
+//! Tracks the snapshots that a leader has sent and that its followers have not acknowledged.
 //!
-//! The peer network does not report delivery, but it keeps messages in order. So a snapshot that stays unacknowledged is not sent again:
-//! the leader probes with an append that continues it. A follower that has received the snapshot by then accepts the append, however long
-//! the transfer took. A follower that rejects the append has lost the snapshot, and Raft sends another.
+//! The peer network does not report delivery, but it keeps messages in order. The leader therefore does not resend an unacknowledged
+//! snapshot. Instead it probes with an append that continues from the snapshot. A follower that has received the snapshot accepts the
+//! append, however long the transfer took. A follower that rejects the append has lost the snapshot, and Raft sends another.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ const RETAIN_TICKS_MAX: u64 = 6_000;
 
 #[derive(Default)]
 pub(super) struct SnapshotTransfers {
-    /// By the follower's Raft id.
+    /// Keyed by the follower's Raft id.
     unacknowledged: BTreeMap<u64, Transfer>,
 }
 
@@ -40,7 +40,7 @@ impl SnapshotTransfers {
         }
     }
 
-    /// Raft sends a follower no entries until it learns what became of the follower's snapshot.
+    /// Reports a dropped snapshot to Raft. Raft sends a follower no entries until it learns the outcome of the follower's snapshot.
     pub fn on_dropped(node: &mut RawNode<Store>, message: &Message) {
         if message.msg_type == MessageType::MsgSnapshot {
             node.report_snapshot(message.to, SnapshotStatus::Failure);

@@ -1,4 +1,5 @@
-//! The log as Raft reads it: in memory, with what is being saved. A snapshot is made of the image when somebody needs one.
+//! Implements Raft's `Storage` as an in-memory log, which includes the entries that are still being saved. Snapshots are built from the
+//! image on demand.
 
 use std::sync::Arc;
 
@@ -10,15 +11,15 @@ use crate::controller::log::{Save, snapshot_of};
 use crate::metadata::MetadataImage;
 use crate::peer;
 
-/// Entries that stay although a snapshot holds them, so that a node that is hardly behind needs none.
+/// The number of entries that are kept although the snapshot covers them, so that a slightly lagging follower needs no snapshot.
 const KEPT_ENTRY_COUNT: u64 = 16;
 
 pub(super) struct Store {
     at_start: HardState,
-    /// Index and term of the entry before the first one.
+    /// The index and term of the entry before the first one in `entries`.
     base: (u64, u64),
     entries: Vec<Entry>,
-    /// Of all that is applied.
+    /// The image with all applied entries.
     image: Arc<MetadataImage>,
 }
 
@@ -51,7 +52,7 @@ impl Store {
             .extend(save.entries.iter().cloned().map(wire::to_raft_entry));
     }
 
-    /// The snapshot on the disk reaches up to `index`.
+    /// Drops the entries up to `index`, which the snapshot on disk covers, except for the last `KEPT_ENTRY_COUNT` of them.
     pub fn compact(&mut self, index: u64) {
         let count = index.saturating_sub(KEPT_ENTRY_COUNT + self.base.0) as usize;
         if let Some(last) = self.entries.drain(..count).next_back() {
@@ -67,7 +68,7 @@ impl Store {
         self.image = image;
     }
 
-    /// `None` while a newer one is being saved.
+    /// Builds a snapshot of the applied image. Returns `None` while a newer snapshot is being saved.
     pub fn snapshot_of_image(&self) -> Option<peer::Snapshot> {
         Some(snapshot_of(
             &self.image,

@@ -1,5 +1,5 @@
-//! Between the types of the crate `raft` and those that are sent and stored. The crate panics at what no Raft node would say, so that is
-//! refused here.
+//! Converts between the types of the `raft` crate and the types that Corelog sends and stores. The crate panics on messages that no correct
+//! Raft node would send, so this module rejects such messages first.
 
 use bytes::Bytes;
 use raft::eraftpb::{self, ConfState, EntryType, Message, MessageType};
@@ -8,7 +8,7 @@ use crate::controller::log::{Change, image_of};
 use crate::metadata::{Member, MetadataImage, Seat};
 use crate::peer::{Entry, RaftKind, RaftMessage, Refusal, Snapshot};
 
-/// No term or index gets so far, and none below it overflows.
+/// An upper bound that no real term or index reaches. Arithmetic on smaller values does not overflow.
 const NUMBER_MAX: u64 = 1 << 62;
 
 pub(super) fn members_of(image: &MetadataImage) -> ConfState {
@@ -17,7 +17,7 @@ pub(super) fn members_of(image: &MetadataImage) -> ConfState {
     ConfState::from((image.nodes().voters().map(id), learners.map(id)))
 }
 
-/// A change stands in `context`: where the members change, the crate takes `data` for its own.
+/// The change is stored in `context`, because the crate uses `data` itself in membership change entries.
 pub(super) fn to_raft_entry(entry: Entry) -> eraftpb::Entry {
     let entry_type = if entry.changes_members {
         EntryType::EntryConfChange
@@ -62,7 +62,7 @@ pub(super) fn from_raft_snapshot(snapshot: &eraftpb::Snapshot) -> Snapshot {
     }
 }
 
-/// The image of a snapshot that a peer has sent.
+/// Validates a snapshot received from a peer and returns its image.
 pub fn check_snapshot(snapshot: &Snapshot) -> Result<MetadataImage, Refusal> {
     require(
         [snapshot.index, snapshot.term]

@@ -8,7 +8,7 @@ struct TestLog {
 }
 
 impl TestLog {
-    /// A log with the cluster's forming and `topic_count` topics, one batch each.
+    /// Creates a log with one initial batch, which stands for the cluster's creation, and one batch for each of `topic_count` topics.
     fn with_topics(topic_count: u128) -> Self {
         let directory = tempfile::tempdir().unwrap();
         FrameLog::create(directory.path(), &topic(0)).unwrap();
@@ -18,7 +18,7 @@ impl TestLog {
         log
     }
 
-    /// With the bodies of all batches, one after the other, which is also what stands for them in a snapshot.
+    /// Opens the log and also returns the concatenated bodies of all batches. The tests use the same bytes as the snapshot body.
     fn open(&self) -> Result<(FrameLog, Vec<u8>), MetadataLogError> {
         let mut all = Vec::new();
         let log = FrameLog::open(self.directory.path(), 500, |frame| {
@@ -36,7 +36,7 @@ impl TestLog {
         self.directory.path().join(name)
     }
 
-    /// The frames of the log, without the zeros behind them.
+    /// The frames of the log, without the trailing zeros.
     fn bytes(&self) -> Vec<u8> {
         let mut bytes = fs::read(self.path(LOG)).unwrap();
         let mut end = 0;
@@ -55,7 +55,7 @@ impl TestLog {
         fs::write(self.path(LOG), bytes).unwrap();
     }
 
-    /// Where each frame begins, and the end.
+    /// The start position of each frame, followed by the end position of the last frame.
     fn frame_positions(&self) -> Vec<usize> {
         let bytes = self.bytes();
         let mut positions = vec![0];
@@ -71,7 +71,7 @@ impl TestLog {
         positions
     }
 
-    /// A frame as a crash leaves it: written, or partly written, and never promised.
+    /// Encodes a frame that a test writes fully or partly without promising it, as a crash would.
     fn unpromised_frame(&self, sequence: u64, id: u128) -> Vec<u8> {
         frame::encode(sequence, &topic(id))
     }

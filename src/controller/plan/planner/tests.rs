@@ -11,7 +11,7 @@ use crate::model::{NodeId, PartitionIndex, TopicId};
 
 struct TestController {
     controller: LonePlanner,
-    /// What becomes of the next change at the shards.
+    /// The result that the shards report for the next change.
     followed: Option<Followed>,
 }
 
@@ -33,7 +33,7 @@ impl TestController {
         self
     }
 
-    /// Executes what `command` makes of a reply; gives the reply's value and the update.
+    /// Builds a command by passing a reply callback to `command`, and executes it. Returns the reply's value and the metadata update.
     fn run<T: Send + 'static>(
         &mut self,
         command: impl FnOnce(Reply<T>) -> ControllerCommand,
@@ -526,7 +526,7 @@ fn a_stored_topic_whose_partitions_are_not_open_is_no_success_and_stays() {
         created[0],
         Err(CreateTopicError::NotFollowed(NotFollowed::Late))
     ));
-    // Why nothing was stored says more.
+    // The validation error takes precedence over the timeout.
     assert!(matches!(created[1], Err(CreateTopicError::Exists(_))));
     let again = controller.create(vec![topic("b", 1)]);
     assert!(matches!(again[0], Err(CreateTopicError::Exists(_))));

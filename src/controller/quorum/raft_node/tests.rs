@@ -10,11 +10,11 @@ use crate::peer::RaftKind;
 const LEADER: DirectoryId = DirectoryId(1);
 const LEARNER: DirectoryId = DirectoryId(2);
 
-/// The only voter, and a learner that is too far behind for the leader's log.
+/// A sole voter, and a learner that is too far behind to catch up from the leader's log.
 struct Pair {
     leader: Quorum,
     learner: Quorum,
-    /// Ordered, like a connection; each with the tick before which it does not arrive.
+    /// Messages in flight, ordered as on a connection. Each has the earliest tick at which it may arrive.
     to_learner: VecDeque<(u64, RaftMessage)>,
     snapshot_ticks: u64,
     snapshots_to_lose: usize,
@@ -39,7 +39,7 @@ fn start(directory: DirectoryId) -> Quorum {
     Quorum::new(&Save::of_first_snapshot(state, snapshot), image, 1_000)
 }
 
-/// Completes every save at once, each with a snapshot of the applied image, and returns the messages to send.
+/// Completes every save immediately, each with a snapshot of the applied image, and returns the messages to send.
 fn settle(quorum: &mut Quorum) -> Vec<RaftMessage> {
     while quorum.saving.is_some() || quorum.advance().unwrap().is_some() {
         quorum.on_saved(quorum.image().version().0).unwrap();
@@ -76,7 +76,7 @@ impl Pair {
             .unwrap();
     }
 
-    /// The metadata changes at every tick.
+    /// Runs for `ticks` ticks, with a metadata change at every tick.
     fn run(&mut self, ticks: u64) {
         for _ in 0..ticks {
             self.leader.tick();

@@ -185,6 +185,8 @@ struct Given {
     metadata_log_dir: Option<Entry>,
     /// `controller.quorum.auto.join.enable`, unless it is false.
     auto_join: Option<Entry>,
+    /// They share one warning: an image may set dozens, and the rate limit of the log would hide most separate lines.
+    ignored_variables: Vec<String>,
     without_effect: Vec<String>,
     warnings: Vec<String>,
     problems: Vec<Problem>,
@@ -277,9 +279,7 @@ impl Given {
             Place::Variable(variable)
                 if !known_names().any(|known| is_misspelling(&name, known)) =>
             {
-                self.warnings.push(format!(
-                    "the environment variable {variable} is ignored: there is no config {name}"
-                ));
+                self.ignored_variables.push(variable.clone());
             }
             _ => {
                 let error = ConfigError::unknown(&name, known_names());
@@ -296,6 +296,12 @@ impl Given {
     }
 
     fn finish(mut self, sources: &Sources<'_>) -> Result<Loaded, LoadError> {
+        if !self.ignored_variables.is_empty() {
+            self.warnings.push(format!(
+                "these environment variables name no config and are ignored: {}",
+                self.ignored_variables.join(", ")
+            ));
+        }
         self.derive_listeners_as_images_do();
         self.check_replaced();
         self.place_metadata_log(sources.data.is_some());

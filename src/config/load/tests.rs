@@ -257,6 +257,14 @@ fn an_unknown_variable_is_refused_only_if_it_is_a_misspelt_config() {
 }
 
 #[test]
+fn all_ignored_variables_share_one_warning() {
+    let environment = [("KAFKA_CLIENT_USERS", "a"), ("KAFKA_TLS_TYPE", "JKS")];
+    let loaded = of_environment("", &environment, "node.id=1").unwrap();
+    assert_eq!(loaded.warnings.len(), 1, "{loaded:?}");
+    assert!(loaded.warnings[0].ends_with("KAFKA_CLIENT_USERS, KAFKA_TLS_TYPE"));
+}
+
+#[test]
 fn auto_join_is_refused_where_the_node_would_not_become_a_voter() {
     let of_servers = |servers| {
         of_file(&format!(

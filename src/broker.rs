@@ -6,6 +6,7 @@
 //! Runs on: the thread that starts the broker.
 //! After a crash: the next startup finds the data directory as `storage` and `controller` left it.
 
+mod bootstrap_name;
 mod controller_executor;
 pub mod core_plan;
 pub mod descriptor_budget;
@@ -34,6 +35,7 @@ use crate::io::page_toucher;
 use crate::metrics::MetricsRegistry;
 use crate::server::per_ip::UnresolvedOverride;
 
+use bootstrap_name::SharedBootstrapName;
 use core_plan::CorePlan;
 use descriptor_budget::{DescriptorBudget, TooFewDescriptors};
 use memory_budget::{MemoryBudget, TooLittleMemory};
@@ -56,6 +58,8 @@ pub enum StartError {
     Listen(#[from] NetError),
     #[error("peer.listener (or the controller listener): {0}")]
     PeerListener(NetError),
+    #[error(transparent)]
+    BootstrapName(#[from] SharedBootstrapName),
     #[error(transparent)]
     ConnectionLimits(#[from] UnresolvedOverride),
     #[error(

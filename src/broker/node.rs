@@ -114,6 +114,9 @@ impl JoiningNode {
     pub fn start(mut parts: NodeParts) -> Result<Self, StartError> {
         let (log, image) = MetadataLog::open(&parts.config).map_err(ControllerError::from)?;
         let (state, boot_id) = (log.saved().state, boot::id());
+        if image.is_none() {
+            super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
+        }
         let connections_per_ip = ConnectionsPerIp::new(&parts.config.connections_per_ip_overrides)?;
         let bound = bind_all(&parts)?;
         let listener = bind_peer_listener(&mut parts, image.as_ref())?;

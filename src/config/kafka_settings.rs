@@ -119,7 +119,8 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     // Client configs that are often pasted into a broker's file, where Kafka ignores them too.
     (
         NoEffect,
-        "auto.offset.reset bootstrap.servers fetch.message.max.bytes max.partition.fetch.bytes max.request.size sasl.mechanism",
+        "auto.offset.reset bootstrap.servers fetch.message.max.bytes max.partition.fetch.bytes max.request.size metadata.broker.list
+         metadata.max.age.ms sasl.mechanism transaction.timeout.ms",
     ),
     // The rest acts only together with something that is refused above or is not advertised to clients.
     // Quotas, throttles, metrics reporters, config providers and the authorizer:
@@ -174,6 +175,8 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          remote.log.manager.task.retry.jitter remote.log.manager.thread.pool.size remote.log.metadata.custom.metadata.max.bytes
          remote.log.metadata.manager.class.name remote.log.metadata.manager.class.path remote.log.metadata.manager.impl.prefix
          remote.log.metadata.manager.listener.name remote.log.reader.max.pending.tasks remote.log.reader.threads
+         remote.log.index.file.cache.ttl.ms remote.log.metadata.topic.num.partitions remote.log.metadata.topic.replication.factor
+         remote.log.metadata.topic.retention.ms
          remote.log.storage.manager.class.name remote.log.storage.manager.class.path remote.log.storage.manager.impl.prefix",
     ),
     // Transactions:
@@ -211,7 +214,10 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          share.coordinator.state.topic.compression.codec share.coordinator.state.topic.min.isr
          share.coordinator.state.topic.num.partitions share.coordinator.state.topic.prune.interval.ms
          share.coordinator.state.topic.replication.factor share.coordinator.state.topic.segment.bytes share.coordinator.threads
-         share.coordinator.write.timeout.ms share.fetch.purgatory.purge.interval.requests",
+         share.coordinator.write.timeout.ms share.fetch.purgatory.purge.interval.requests share.fetch.max.fetch.records
+         group.share.dlq.manager.class.name group.share.initialize.retry.interval.ms group.streams.acceptable.recovery.lag
+         group.streams.max.warmup.replicas group.streams.min.task.offset.interval.ms group.streams.num.warmup.replicas
+         group.streams.task.offset.interval.ms",
     ),
     // Configs of vendors and plugins, which Apache Kafka ignores too.
     (
@@ -280,6 +286,17 @@ mod tests {
                 assert!(seen.insert(name), "{name} is listed twice");
                 assert_eq!(kafka_setting(name), Some(*meaning), "{name}");
             }
+        }
+    }
+
+    #[test]
+    fn internal_and_client_configs_that_earlier_releases_accepted_are_known() {
+        for name in [
+            "group.streams.num.warmup.replicas",
+            "remote.log.index.file.cache.ttl.ms",
+            "metadata.max.age.ms",
+        ] {
+            assert_eq!(kafka_setting(name), Some(NoEffect), "{name}");
         }
     }
 

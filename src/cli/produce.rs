@@ -225,7 +225,7 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
                 Err(error) if error.code() != Some(ErrorCode::TOPIC_ALREADY_EXISTS) => {
                     Err(error.into())
                 }
-                _ => Ok(cluster.topic(name)?),
+                _ => Ok(cluster.created_topic(name)?),
             }
         }
         found => Ok(found?),

@@ -196,6 +196,25 @@ impl Cluster {
         self.until_ready(|cluster| cluster.topic_now(name))
     }
 
+    /// Like `topic`, for a topic that was just created: the broker that is asked may learn of it later than the controller.
+    pub fn created_topic(&mut self, name: &str) -> Result<TopicMetadata, ClientError> {
+        let deadline = Instant::now() + self.options.response_timeout;
+        let is_unknown =
+            |error: &ClientError| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+        self.step(|cluster| {
+            loop {
+                match cluster.topic(name) {
+                    Err(error) if is_unknown(&error) && Instant::now() < deadline => {
+                        if !cluster.wait.back_off(&error, RETRY_INTERVAL) {
+                            return Err(error);
+                        }
+                    }
+                    found => return found,
+                }
+            }
+        })
+    }
+
     fn topic_now(&mut self, name: &str) -> Result<TopicMetadata, ClientError> {
         let names = [name.to_owned()];
         let mut metadata = self.metadata(Topics::Named(&names))?;

@@ -3,9 +3,14 @@ use std::net::TcpListener;
 use std::thread;
 
 use kafka_protocol::messages::api_versions_response::ApiVersion;
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponsePartition, MetadataResponseTopic,
+};
 use kafka_protocol::messages::{ApiVersionsResponse, MetadataRequest, MetadataResponse};
 
 use super::*;
+use crate::client::cluster::Cluster;
+use crate::client::metadata::topic_name;
 
 const OPTIONS: ClientOptions = ClientOptions {
     client_id: "test",
@@ -176,4 +181,26 @@ fn an_answer_to_another_request_or_with_bytes_behind_it_is_no_answer() {
         answer(&mut stream, correlation_id, &[&body[..], b"more"].concat());
     });
     assert!(error.to_string().contains("4 bytes follow"), "{error}");
+}
+
+#[test]
+fn a_created_topic_is_awaited_at_a_broker_that_does_not_know_it_yet() {
+    let address = peer(|mut stream| {
+        greet(&mut stream, 4, 4);
+        for error in [ErrorCode::UNKNOWN_TOPIC_OR_PARTITION, ErrorCode(0)] {
+            let correlation_id = request(&mut stream);
+            let topic = MetadataResponseTopic::default()
+                .with_name(Some(topic_name("t")))
+                .with_error_code(error.0)
+                .with_partitions(vec![MetadataResponsePartition::default()]);
+            let mut body = BytesMut::new();
+            MetadataResponse::default()
+                .with_topics(vec![topic])
+                .encode(&mut body, 4)
+                .unwrap();
+            answer(&mut stream, correlation_id, &body);
+        }
+    });
+    let mut cluster = Cluster::connect(&[address], OPTIONS).unwrap();
+    assert_eq!(cluster.created_topic("t").unwrap().partitions.len(), 1);
 }

@@ -1,6 +1,6 @@
 //! A deterministic simulation of time, tasks, disks and networks for several nodes, on one thread and from one seed.
 //!
-//! All code in `io` that interacts with the operating system first calls [`context::here`]. Inside a [`World`] the simulation handles the
+//! All code in `io` that interacts with the operating system first calls `context::here`. Inside a [`World`] the simulation handles the
 //! operation, and elsewhere the kernel does. The seed alone determines the run: the order of tasks, the length of every wait, which
 //! operations fail and what survives a power loss.
 //!

@@ -1,9 +1,7 @@
 """What brokers serve without a controller majority, and what their answers say then."""
 
 import base64
-import os
 import pathlib
-import signal
 import struct
 import time
 

@@ -131,7 +131,7 @@ pub struct VersusArgs {
     /// Run this before each turn with the cluster's name behind it, for instance to stop one broker and start the other
     #[arg(long, value_name = "COMMAND")]
     pub switch: Option<PathBuf>,
-    /// Where all reports go: a directory that is new, or empty [default: results/<date>-versus]
+    /// Where all reports go: a directory that is new, or empty [default: results/DATE-versus]
     #[arg(long)]
     pub out: Option<PathBuf>,
     /// The workload and the flags of 'corelog-perf run'; with a set, flags that every case gets
@@ -377,7 +377,7 @@ pub struct RunArgs {
     #[arg(help_heading = REPORT, long)]
     pub json: Option<PathBuf>,
     /// Write report.html, report.json, report.txt and the raw histograms into this directory, which is new, or empty
-    /// [default, without --json: results/<date>-<workload>]
+    /// [default, without --json: results/DATE-WORKLOAD]
     #[arg(help_heading = REPORT, long)]
     pub out: Option<PathBuf>,
 }

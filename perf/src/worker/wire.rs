@@ -1,6 +1,6 @@
 //! Frames between a coordinator and a worker: four bytes of length, big endian, then one message as JSON.
 //!
-//! Both sides send [`Alive`] every second, so that silence means that the other side is gone.
+//! Both sides send `Alive` every second, so that silence means that the other side is gone.
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, TcpStream};

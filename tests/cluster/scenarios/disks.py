@@ -70,9 +70,10 @@ def leaders(cluster, topic):
     return [(state.leader, state.epoch) for state in states(cluster.clients[2], topic)]
 
 
-def send(cluster, topic, size_bytes):
+def send(cluster, topic, size_bytes, *configs):
     """Whether all was acknowledged."""
-    options = ["-X", "message.timeout.ms=8000", "-X", "sticky.partitioning.linger.ms=0"]
+    configs = ["message.timeout.ms=8000", "sticky.partitioning.linger.ms=0", *configs]
+    options = [word for config in configs for word in ("-X", config)]
     lines = (b"x" * 9_999 + b"\n") * (size_bytes // 10_000)
     command = ["kcat", "-Pq", "-b", cluster.bootstrap, "-t", topic, *options]
     return subprocess.run(command, input=lines, capture_output=True, timeout=120, check=False).returncode == 0
@@ -125,9 +126,11 @@ def brokers_on_one_disk_fill_it_with_records_and_stop_at_the_mark(binary, folder
     with on_small_disks(binary, folder, is_shared=True) as (cluster, disks):
         corelog(cluster, 1, "topic", "create", "fills", "--partitions", 6)
         empty, total = disks[1].used_and_total_bytes()
-        assert not send(cluster, "fills", DISK_BYTES // 2)
+        # Followers still write what their leaders accepted below the mark. With one small request in flight per broker that is under
+        # 1 MB, whatever the timing. With kcat's defaults it can be more than the 9 MB that this disk has above the mark.
+        assert not send(cluster, "fills", DISK_BYTES // 2, "max.in.flight=1", "batch.size=100000", "message.timeout.ms=20000")
         used, _ = disks[1].used_and_total_bytes()
-        assert 0.93 < used / total < 0.995, f"{used} of {total} bytes are used"
+        assert 0.93 < used / total < 0.99, f"{used} of {total} bytes are used"
         count = len(run("kcat", "-Cqe", "-b", cluster.bootstrap, "-t", "fills", "-f", "x"))
         assert 3 * count * 10_000 > 0.9 * (used - empty), f"{count} records occupy {used - empty} bytes"
 

@@ -3,6 +3,8 @@
 
 #[path = "architecture/one_world.rs"]
 mod one_world;
+#[path = "architecture/perf_layers.rs"]
+mod perf_layers;
 #[path = "architecture/rules.rs"]
 mod rules;
 #[path = "architecture/scanner.rs"]
@@ -159,7 +161,9 @@ fn the_map_gives_the_reading_order_and_stays_a_map() {
         map.lines().count() < 200,
         "ARCHITECTURE.md is a map, not a book: fewer than 200 lines"
     );
-    let folders = fs::read_dir(root().join("src")).expect("src can be read");
+    let folders = ["src", "perf/src"]
+        .into_iter()
+        .flat_map(|folder| fs::read_dir(root().join(folder)).expect("src can be read"));
     for path in folders
         .map(|entry| entry.expect("src can be read").path())
         .filter(|path| path.is_dir())

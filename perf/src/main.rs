@@ -2,55 +2,16 @@
 
 #![deny(unsafe_code)]
 
-mod audit; // proof that no record was lost
-mod baseline; // disk, loopback and memory without a broker
-mod bootstrap; // where the cluster is
-mod broker_metrics; // what a broker tells of itself
-mod checksum; // CRC-32C of bytes that mostly stay
-mod cli; // flags
-mod client; // the Kafka protocol, as far as a load needs it
-mod clock; // one time for all threads
-mod columns; // text as wide as the terminal
-mod commits; // offsets that groups commit
-mod compare; // runs side by side
-mod compression; // gzip, snappy, lz4, zstd
-mod compressor; // one producer's codec
-mod consumer; // tail, replay, reading back
-mod cpu; // /proc: who used how much
-mod crew; // the threads of a load step
-mod driver; // which cluster, and how its clients are set
-mod histogram; // latencies
-mod interrupt; // Ctrl-C
-mod keys; // record keys, and their partitions
-mod live; // counters while it runs
-mod load_stage; // steady, building a backlog, draining it
-mod null_broker; // a broker that keeps nothing
-mod offer; // rates, ramps, and what a search must hold
-mod outage; // when acks stopped
-mod page; // the frame of HTML pages
-mod payload; // what records are filled with
-mod plan; // flags, driver and workload together
-mod producer; // paced sending
-mod progress; // what the terminal shows
-mod provenance; // where a report comes from
-mod quantity; // 1MB, 200MB/s, 20s
-mod ramp; // rates that still rise
-mod record; // what each record carries
-mod replay_from; // earliest, an offset, a time
-mod report; // JSON, text, raw histograms
-mod rerun; // a run from its report
-mod run; // the order of a run
-mod schedule; // when each record is due
-mod search; // the highest rate that holds
-mod series; // several runs in turn
-mod settings_file; // YAML whose keys are all known
-mod sizing; // how many brokers a load needs
-mod spelling; // what a misspelt name meant
-mod text_file; // UTF-8, UTF-16 and Latin-1
-mod timeline; // second by second
-mod unit_costs; // what a byte, a request, a partition cost
-mod worker; // load from other machines
-mod workload; // built-in loads, and those from files
+mod baseline;
+mod cli;
+mod commands;
+mod input;
+mod kafka;
+mod load;
+mod output;
+mod probe;
+mod results;
+mod setup;
 
 use std::io::{ErrorKind, Write};
 use std::process::ExitCode;
@@ -59,21 +20,21 @@ use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
 
 use crate::baseline::BaselinePlan;
-use crate::cli::{
-    BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, RerunArgs, RunArgs, ShowArgs,
-    VersusArgs, WorkerArgs,
-};
-use crate::columns::Columns;
-use crate::commits::CommitsArgs;
-use crate::compare::Comparison;
-use crate::interrupt::Interrupt;
-use crate::null_broker::NullBroker;
-use crate::progress::Progress;
-use crate::report::{AuditOutcome, BaselineLines};
-use crate::series::Series;
-use crate::sizing::SizeArgs;
-use crate::unit_costs::UnitCostsArgs;
-use crate::worker::Worker;
+use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs, WorkerArgs};
+use crate::commands::commits::{self, CommitsArgs};
+use crate::commands::rerun::{self, RerunArgs};
+use crate::commands::run;
+use crate::commands::series::{self, Series, VersusArgs};
+use crate::commands::sizing::{self, SizeArgs};
+use crate::commands::unit_costs::{self, UnitCostsArgs};
+use crate::commands::worker::Worker;
+use crate::input::interrupt::Interrupt;
+use crate::kafka::null_broker::NullBroker;
+use crate::output::columns::Columns;
+use crate::output::progress::Progress;
+use crate::results::compare::{self, Comparison};
+use crate::results::report::{self, AuditOutcome, BaselineLines};
+use crate::setup::run_flags::RunArgs;
 
 /// It was measured, and is not as it must be: records are lost, doubled, reordered or changed, or a bound was exceeded.
 const EXIT_NOT_GOOD: u8 = 3;

@@ -257,7 +257,7 @@ mod planted {
             "src/admin/http.rs",
             "src/client/connection.rs",
             "src/main.rs",
-            "perf/src/run.rs",
+            "perf/src/main.rs",
             "tests/cli.rs",
             "src/controller/state/tests.rs",
             "src/group/tests/sweep.rs",

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::one_world::one_world;
+use super::perf_layers::perf_layers;
 use super::scanner::{Token, named_paths, root_modules, tokens};
 
 /// Which modules stand on which layer. A module imports itself and strictly lower layers.
@@ -125,6 +126,7 @@ pub fn check(source: Source<'_>) -> Vec<Violation> {
         shard_folders,
         main_only_calls_cli,
         perf_imports,
+        perf_layers,
         glommio_only_in_io,
         files_through_io,
         one_world,
@@ -443,12 +445,12 @@ mod planted {
         );
         assert!(reasons("src/main.rs", "fn main() { corelog::cli::main() }").is_empty());
         assert_found(
-            "perf/src/run.rs",
+            "perf/src/main.rs",
             "use corelog::{record, storage::Log};",
             "perf imports corelog::storage",
         );
         let fine = "use corelog::protocol::x; use super::super::y; use super::z;";
-        assert!(reasons("perf/src/run.rs", fine).is_empty());
+        assert!(reasons("perf/src/main.rs", fine).is_empty());
     }
 
     #[test]

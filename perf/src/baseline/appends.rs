@@ -14,7 +14,7 @@ use serde::Serialize;
 use super::disk::DiskError;
 use super::ring::AlignedBuffer;
 use super::scratch_file::ScratchFile;
-use crate::histogram::{LatencyHistogram, LatencySummary};
+use crate::probe::histogram::{LatencyHistogram, LatencySummary};
 
 const APPEND_BYTES: usize = 16 * 1024;
 const APPENDS_PER_S: u64 = 1000;

@@ -11,8 +11,8 @@ use serde::Serialize;
 use super::appends::PacedAppends;
 use super::ring::{AlignedBuffer, Direction, transfer};
 use super::scratch_file::ScratchFile;
-use crate::histogram::{LatencyHistogram, LatencySummary};
-use crate::quantity::Bytes;
+use crate::input::quantity::Bytes;
+use crate::probe::histogram::{LatencyHistogram, LatencySummary};
 
 const BLOCK_BYTES: [usize; 3] = [256 * 1024, 512 * 1024, 1024 * 1024];
 const DEPTHS: [usize; 3] = [1, 4, 16];

@@ -21,7 +21,7 @@ use self::disk::{DiskBaseline, DiskError};
 use self::memory::MemoryBaseline;
 use self::network::NetworkBaseline;
 use self::null_load::{NullLoad, NullLoadBaseline};
-use crate::quantity::Bytes;
+use crate::input::quantity::Bytes;
 
 #[derive(Clone, Copy)]
 pub struct BaselinePlan<'a> {

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use crate::cpu::this_process_cpu_seconds;
+use crate::probe::cpu::this_process_cpu_seconds;
 
 const SEND_BYTES: usize = 1024 * 1024;
 const STREAM_COUNTS: [usize; 2] = [1, 2];

@@ -4,18 +4,18 @@ use std::time::{Duration, Instant};
 
 use serde::Serialize;
 
-use crate::client::cluster::{BrokerAddress, Topic};
-use crate::client::error::ClientError;
-use crate::clock::Clock;
-use crate::cpu::this_process_cpu_seconds;
-use crate::crew::{Crew, CrewNews, LoadOrder, ProducerOrder};
-use crate::null_broker::{NullBroker, NullBrokerError};
-use crate::payload::PayloadPool;
-use crate::plan::LoadPlan;
-use crate::producer::Window;
-use crate::producer::batch::ProducerIdentity;
-use crate::record::{ProducerNumber, RunId};
-use crate::schedule::Schedule;
+use crate::kafka::client::cluster::{BrokerAddress, Topic};
+use crate::kafka::client::error::ClientError;
+use crate::kafka::null_broker::{NullBroker, NullBrokerError};
+use crate::load::crew::{Crew, CrewNews, LoadOrder, ProducerOrder};
+use crate::load::payload::PayloadPool;
+use crate::load::producer::Window;
+use crate::load::producer::batch::ProducerIdentity;
+use crate::load::record::{ProducerNumber, RunId};
+use crate::load::schedule::Schedule;
+use crate::probe::clock::Clock;
+use crate::probe::cpu::this_process_cpu_seconds;
+use crate::setup::plan::LoadPlan;
 
 /// From the last connection to the first record.
 const START_DELAY: Duration = Duration::from_millis(10);

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use io_uring::{IoUring, opcode, types};
 
 use super::disk::DiskError;
-use crate::histogram::LatencyHistogram;
+use crate::probe::histogram::LatencyHistogram;
 
 /// What O_DIRECT wants of addresses, lengths and positions.
 pub const PAGE_BYTES: usize = 4096;

@@ -1,0 +1,9 @@
+//! The subcommands that run load or read its reports.
+
+pub mod commits;
+pub mod rerun;
+pub mod run;
+pub mod series;
+pub mod sizing;
+pub mod unit_costs;
+pub mod worker;

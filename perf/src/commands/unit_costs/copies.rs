@@ -1,0 +1,181 @@
+//! What replication costs. What a topic of three copies costs more than one of one, both as the cluster places them, is c_send and c_follow
+//! together. To part them one broker leads all partitions, alone and then with two followers; these are busier than a cluster's brokers
+//! at that rate, and pay less for a byte, so only the proportion is taken.
+
+use super::copy_cost::CopyCost;
+use super::cost::{ByteCheck, Check, Costs, Part};
+use super::error::UnitCostsError;
+use super::flags::UnitCostsArgs;
+use super::quiet::Quiet;
+use super::report::ReplicationCosts;
+use super::stretch::{self, Shape, Stretch};
+use crate::input::interrupt::Interrupt;
+use crate::kafka::client::cluster::Cluster;
+use crate::results::report::Report;
+
+const COPIES: u16 = 3;
+const FOLLOWERS: f64 = COPIES as f64 - 1.0;
+
+pub struct Copies<'a> {
+    /// With the leader as the bootstrap, which makes it the first broker of each report.
+    flags: UnitCostsArgs,
+    interrupt: &'a Interrupt,
+    quiet: &'a Quiet<'a>,
+    cluster: Cluster,
+    brokers: Vec<i32>,
+    stretches: Vec<Stretch>,
+}
+
+/// Of one run, for each GB of payload.
+struct Used {
+    first_cpu_s: f64,
+    others_cpu_s: f64,
+    written_gb: f64,
+    between_brokers_gb: f64,
+    framed_gb: f64,
+}
+
+impl<'a> Copies<'a> {
+    /// None: there are too few brokers, or only one is watched.
+    pub fn of(
+        flags: &UnitCostsArgs,
+        interrupt: &'a Interrupt,
+        quiet: &'a Quiet<'a>,
+    ) -> Result<Option<Self>, UnitCostsError> {
+        let cluster = Cluster::connect(&flags.bootstrap)?;
+        let (brokers, addresses): (Vec<_>, Vec<_>) = cluster.brokers()?.into_iter().unzip();
+        let is_possible = brokers.len() >= COPIES.into() && flags.broker_pid.is_none();
+        Ok(is_possible.then(|| Self {
+            flags: UnitCostsArgs {
+                bootstrap: addresses[0].0.clone(),
+                ..flags.clone()
+            },
+            interrupt,
+            quiet,
+            cluster,
+            brokers,
+            stretches: Vec::new(),
+        }))
+    }
+
+    /// Three runs for each of `fitted`, from large batches to small ones, and one of `mixed`. `known`: what a load without copies costs.
+    pub fn measure(
+        mut self,
+        fitted: &[Shape],
+        mixed: &Shape,
+        known: &Costs,
+    ) -> Result<(ReplicationCosts, Vec<Stretch>), UnitCostsError> {
+        let costs = fitted
+            .iter()
+            .map(|it| self.cost_of(it, known))
+            .collect::<Result<Vec<_>, _>>()?;
+        let cost = CopyCost::at(&costs, mixed.batch_bytes).expect("several sizes are measured");
+        let (used, stretch) = self.run_spread(mixed)?;
+        let mut parts = known.parts(&stretch.load());
+        let copied_gb_per_s = FOLLOWERS * stretch.load().produced_gb_per_s;
+        parts.extend(
+            [
+                ("sent to followers", cost.send_cpu_s_per_gb),
+                ("followed", cost.follow_cpu_s_per_gb),
+            ]
+            .map(|(what, cpu_s)| Part {
+                what,
+                cores: copied_gb_per_s * cpu_s,
+            }),
+        );
+        let replication = ReplicationCosts {
+            brokers: self.brokers.len(),
+            costs,
+            check: Check::of_parts(parts, stretch.broker_cores),
+            byte_checks: [
+                ByteCheck::of(
+                    "written",
+                    f64::from(COPIES) * cost.written_per_byte,
+                    used.written_gb,
+                ),
+                ByteCheck::of(
+                    "between brokers",
+                    FOLLOWERS * cost.wire_per_byte,
+                    used.between_brokers_gb,
+                ),
+            ],
+        };
+        Ok((replication, self.stretches))
+    }
+
+    fn cost_of(&mut self, shape: &Shape, known: &Costs) -> Result<CopyCost, UnitCostsError> {
+        let (alone, followed) = (
+            self.run_led_by_one(shape, 1)?,
+            self.run_led_by_one(shape, COPIES)?,
+        );
+        let send = (followed.first_cpu_s - alone.first_cpu_s).max(0.0);
+        let follow = (followed.others_cpu_s - alone.others_cpu_s).max(f64::MIN_POSITIVE);
+        let (spread, stretch) = self.run_spread(shape)?;
+        let more_cores = (stretch.broker_cores - known.cores(&stretch.load())).max(0.0);
+        let both = more_cores / stretch.load().produced_gb_per_s / FOLLOWERS;
+        Ok(CopyCost {
+            batch_bytes: shape.batch_bytes,
+            send_cpu_s_per_gb: both * (send / (send + follow)),
+            follow_cpu_s_per_gb: both * (follow / (send + follow)),
+            written_per_byte: spread.written_gb / f64::from(COPIES),
+            wire_per_byte: spread.between_brokers_gb / FOLLOWERS,
+            framed_per_byte: spread.framed_gb,
+        })
+    }
+
+    fn run_spread(&mut self, shape: &Shape) -> Result<(Used, Stretch), UnitCostsError> {
+        self.quiet.wait()?;
+        let used = self.run(&Shape {
+            name: format!("{}, {COPIES} copies", shape.name),
+            copies: COPIES,
+            ..shape.clone()
+        })?;
+        Ok((used, self.stretches.last().expect("it has run").clone()))
+    }
+
+    fn run_led_by_one(&mut self, shape: &Shape, copies: u16) -> Result<Used, UnitCostsError> {
+        self.quiet.wait()?;
+        let topic = format!("corelog-perf-copies-{:08x}", rand::random::<u32>());
+        self.cluster
+            .create_topic_on(&topic, shape.partitions, &self.brokers[..copies.into()])?;
+        let used = self.run(&Shape {
+            name: format!("{}, one leader, {} followers", shape.name, copies - 1),
+            topic: Some(topic.clone()),
+            copies,
+            ..shape.clone()
+        });
+        let deleted = self.cluster.delete_topic(&topic);
+        used.and_then(|used| Ok(deleted.map(|()| used)?))
+    }
+
+    fn run(&mut self, shape: &Shape) -> Result<Used, UnitCostsError> {
+        let (stretch, report) = stretch::run(&self.flags, shape, self.interrupt)?;
+        self.stretches.push(stretch);
+        Used::of(&report, self.brokers.len()).ok_or(UnitCostsError::NoCpu)
+    }
+}
+
+impl Used {
+    /// None unless all brokers are processes of this machine.
+    fn of(report: &Report, broker_count: usize) -> Option<Self> {
+        let step = report
+            .steps
+            .first()
+            .filter(|it| it.cpu.brokers.len() == broker_count)?;
+        let (cpu, network) = (&step.cpu, &step.network);
+        let first_cpu_s = cpu.brokers[0].used.as_ref()?.cpu_s / cpu.payload_gb;
+        let of_clients = network.client_sent_bytes + network.client_received_bytes;
+        let between_bytes = network
+            .interface
+            .as_ref()?
+            .sent_bytes
+            .saturating_sub(of_clients);
+        Some(Self {
+            first_cpu_s,
+            others_cpu_s: cpu.broker_cpu_s_per_gb? - first_cpu_s,
+            written_gb: step.write_amplification?,
+            between_brokers_gb: between_bytes as f64 / 1e9 / cpu.payload_gb,
+            framed_gb: step.wire_mb_per_s / step.sent_mb_per_s,
+        })
+    }
+}

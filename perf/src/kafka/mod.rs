@@ -1,0 +1,7 @@
+//! The Kafka protocol: checksums, codecs, a minimal client, and a broker that discards all records.
+
+pub mod checksum;
+pub mod client;
+pub mod compression;
+pub mod compressor;
+pub mod null_broker;

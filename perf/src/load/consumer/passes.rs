@@ -1,0 +1,215 @@
+//! A consumer that reads from a place in the log to its end, then again from there, beside whatever else goes on. It looks at no
+//! more than batch headers, and whose records they are does not matter to it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::thread::sleep;
+
+use serde::{Deserialize, Serialize};
+
+use super::reader::{Position, ReadPlan, Reader};
+use super::retries::{RETRY_DELAY, RetryStreak};
+use crate::input::replay_from::ReplayFrom;
+use crate::kafka::client::batches::whole_batches;
+use crate::kafka::client::cluster::{BrokerAddress, Topic};
+use crate::kafka::client::error::ClientError;
+use crate::kafka::client::failure::Failure;
+use crate::kafka::client::fetch::FetchLimits;
+use crate::kafka::client::offsets::OffsetAt;
+use crate::load::live::Live;
+use crate::probe::clock::Clock;
+
+/// What one thread reads over and over from one broker.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct PassesPlan {
+    pub topic: String,
+    pub leader: BrokerAddress,
+    /// Who can be asked where a leader has gone.
+    pub brokers: Vec<BrokerAddress>,
+    pub partitions: Vec<usize>,
+    #[serde(with = "crate::input::replay_from::as_written")]
+    pub from: ReplayFrom,
+    /// One pass is enough.
+    pub once: bool,
+    pub limits: FetchLimits,
+}
+
+impl PassesPlan {
+    /// One for each broker that leads a part of the topic: together they are one consumer, which reads all of it.
+    pub fn of(
+        topic: &Arc<Topic>,
+        from: ReplayFrom,
+        once: bool,
+        limits: FetchLimits,
+    ) -> impl Iterator<Item = Self> {
+        let by_leader = topic.partitions_by_leader().into_iter();
+        by_leader.map(move |(leader, partitions)| Self {
+            topic: topic.name.clone(),
+            leader: leader.clone(),
+            brokers: topic.brokers.clone(),
+            partitions,
+            from,
+            once,
+            limits,
+        })
+    }
+
+    /// One plan for each broker that leads some of its partitions now.
+    fn as_led_now(&self) -> Vec<Self> {
+        let leaders =
+            Topic::look_up(&self.topic, &self.brokers).map_or(Vec::new(), |topic| topic.leaders);
+        let mut by_leader: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for &partition in &self.partitions {
+            let leader = leaders.get(partition).unwrap_or(&self.leader);
+            by_leader.entry(leader.clone()).or_default().push(partition);
+        }
+        let plan = |(leader, partitions)| Self {
+            leader,
+            partitions,
+            ..self.clone()
+        };
+        by_leader.into_iter().map(plan).collect()
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct PassesResult {
+    /// Times that it came to the end of the log, which is where the log ended when the pass began.
+    pub passes: u64,
+    pub fetches: u64,
+    /// Failed fetches and connections by what went wrong.
+    pub errors: BTreeMap<String, u64>,
+}
+
+#[derive(PartialEq)]
+enum Pass {
+    ToTheEnd,
+    /// Nothing lies between the beginning and the end.
+    Nothing,
+    Ended,
+}
+
+/// Reads until `done`. After an error the pass begins anew, at the brokers that lead the partitions then, one after the other.
+pub fn passes(plan: &PassesPlan, clock: Clock, live: &Live, done: &AtomicBool) -> PassesResult {
+    let mut result = PassesResult::default();
+    let mut parts = vec![(plan.clone(), None)];
+    let mut streak = RetryStreak::default();
+    let is_ended = || done.load(Relaxed) || live.is_stopped();
+    while !is_ended() {
+        let fetches_before = result.fetches;
+        let passed = parts
+            .iter_mut()
+            .try_fold(Pass::Nothing, |so_far, (part, reader)| {
+                let passed = pass(reader, part, clock, live, &is_ended, &mut result)?;
+                Ok::<_, ClientError>(if so_far == Pass::Ended || passed == Pass::Nothing {
+                    so_far
+                } else {
+                    passed
+                })
+            });
+        if passed.is_ok() || result.fetches > fetches_before {
+            streak.end();
+        }
+        match passed {
+            Ok(Pass::ToTheEnd) => {
+                result.passes += 1;
+                if plan.once {
+                    break;
+                }
+            }
+            Ok(Pass::Nothing) => sleep(RETRY_DELAY),
+            Ok(Pass::Ended) => break,
+            Err(error) => {
+                if streak.absorbs(&error) {
+                    live.consumer_retried(Failure::from(&error));
+                } else {
+                    *result.errors.entry(error.to_string()).or_default() += 1;
+                }
+                sleep(RETRY_DELAY);
+                parts = plan
+                    .as_led_now()
+                    .into_iter()
+                    .map(|part| (part, None))
+                    .collect();
+            }
+        }
+    }
+    result
+}
+
+fn pass(
+    reader: &mut Option<Reader>,
+    plan: &PassesPlan,
+    clock: Clock,
+    live: &Live,
+    is_ended: &impl Fn() -> bool,
+    result: &mut PassesResult,
+) -> Result<Pass, ClientError> {
+    let reader = match reader {
+        Some(reader) => reader,
+        None => reader.insert(Reader::open(ReadPlan {
+            topic: plan.topic.clone(),
+            leader: plan.leader.clone(),
+            brokers: Vec::new(),
+            positions: Vec::new(),
+            limits: plan.limits,
+        })?),
+    };
+    let positions = positions(reader, plan, clock)?;
+    if positions.is_empty() {
+        return Ok(Pass::Nothing);
+    }
+    reader.rewind(positions);
+    loop {
+        let (mut records, mut bytes) = (0, 0);
+        let more = reader.step(|fetched| {
+            bytes += fetched.records.len() as u64;
+            records += whole_batches(fetched.records)
+                .map(|batch| batch.record_count.max(0) as u64)
+                .sum::<u64>();
+        })?;
+        Live::add(&live.replayed_records, records);
+        Live::add(&live.replayed_bytes, bytes);
+        result.fetches += u64::from(more);
+        if !more {
+            return Ok(Pass::ToTheEnd);
+        }
+        if is_ended() {
+            return Ok(Pass::Ended);
+        }
+    }
+}
+
+/// Where a pass begins and ends; partitions with nothing in between are left out.
+fn positions(
+    reader: &mut Reader,
+    plan: &PassesPlan,
+    clock: Clock,
+) -> Result<Vec<Position>, ClientError> {
+    let ends = reader.offsets(&plan.partitions, OffsetAt::Latest)?;
+    let at = match plan.from {
+        ReplayFrom::Earliest | ReplayFrom::Offset(_) => OffsetAt::Earliest,
+        ReplayFrom::Time(time) => OffsetAt::UnixMs(time.as_millisecond()),
+        ReplayFrom::Ago(ago) => {
+            let now_ms = clock.unix_ns(clock.now_ns()) / 1_000_000;
+            OffsetAt::UnixMs(now_ms.saturating_sub_unsigned(ago.as_millis() as u64))
+        }
+    };
+    let starts = reader.offsets(&plan.partitions, at)?;
+    let between = |(partition, start): (usize, Option<i64>)| {
+        let end_offset = ends.get(&partition).copied().flatten()?;
+        // No record is as young as that: nothing is to be read.
+        let start = start?;
+        let next_offset = match plan.from {
+            ReplayFrom::Offset(offset) => start.max(offset),
+            _ => start,
+        };
+        (next_offset < end_offset).then_some(Position {
+            partition,
+            next_offset,
+            end_offset,
+        })
+    };
+    Ok(starts.into_iter().filter_map(between).collect())
+}

@@ -1,0 +1,168 @@
+//! A consumer that keeps up with the producers and takes the time from a record's intended sending to its arrival.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+use std::thread::{self, sleep};
+use std::time::Duration;
+
+use super::reader::{Fetched, ReadPlan, Reader};
+use super::retries::{RETRY_DELAY, RetryStreak};
+use crate::kafka::client::batches::whole_batches;
+use crate::kafka::client::error::ClientError;
+use crate::kafka::client::failure::Failure;
+use crate::load::live::Live;
+use crate::load::load_stage::LoadStage;
+use crate::load::producer::Window;
+use crate::load::record::{RunId, Stamp};
+use crate::probe::clock::Clock;
+use crate::probe::histogram::LatencyHistogram;
+
+/// How often a consumer that pauses looks whether it may go on.
+const PAUSE_TICK: Duration = Duration::from_millis(10);
+
+/// What all consumers of a load step have in common.
+#[derive(Clone)]
+pub struct Following {
+    pub run: RunId,
+    pub message_bytes: u64,
+    pub clock: Clock,
+    pub live: Arc<Live>,
+    /// Set when the load begins; consumers may be there before.
+    pub begun: Arc<OnceLock<Begun>>,
+}
+
+/// When the load began, and what of it is measured, on the crew's clock.
+#[derive(Clone, Copy, Debug)]
+pub struct Begun {
+    pub start_ns: u64,
+    pub window: Window,
+}
+
+/// Whoever has to know which offsets a consumer was handed.
+pub trait Handover: Sync {
+    /// Of what is to be handed out from `first` on, the first that no consumer of the subscription had before.
+    fn first_new(&self, partition: usize, first: i64) -> i64;
+    fn handed(&self, partition: usize, offsets: Range<i64>);
+}
+
+/// A consumer that has its partitions alone, for as long as it is there.
+pub struct Assigned;
+
+impl Handover for Assigned {
+    fn first_new(&self, _partition: usize, first: i64) -> i64 {
+        first
+    }
+
+    fn handed(&self, _partition: usize, _offsets: Range<i64>) {}
+}
+
+pub struct TailResult {
+    pub end_to_end: LatencyHistogram,
+    /// Failed fetches and connections by what went wrong.
+    pub errors: BTreeMap<String, u64>,
+}
+
+/// Reads until `is_over`. A broker that goes away is asked again until it is back or another one leads; partitions that part get a thread for
+/// each leader. While a backlog is built it has no connection, so that none goes idle for too long.
+pub fn tail(
+    mut plan: ReadPlan,
+    following: &Following,
+    handover: &impl Handover,
+    is_over: &(impl Fn() -> bool + Sync),
+) -> TailResult {
+    let live = &following.live;
+    let mut result = TailResult::new();
+    let mut streak = RetryStreak::default();
+    while !is_over() {
+        if live.stage() == LoadStage::Building {
+            sleep(PAUSE_TICK);
+            continue;
+        }
+        let read = Reader::open(plan.clone()).and_then(|mut reader| {
+            let mut step = Ok(true);
+            while step.is_ok() && !is_over() && live.stage() != LoadStage::Building {
+                step = reader.step(|fetched| result.take(fetched, following, handover));
+                if step.is_ok() {
+                    streak.end();
+                }
+                live.moved(reader.take_traffic());
+                Live::add(&live.fetches, u64::from(step.is_ok()));
+            }
+            plan.positions = reader.positions().to_vec();
+            step
+        });
+        let Err(error) = read else { continue };
+        result.back_off(&error, &mut streak, live);
+        match <[_; 1]>::try_from(plan.as_led_now()) {
+            Ok([only]) => plan = only,
+            Err(parts) => thread::scope(|scope| {
+                let read = |part| scope.spawn(|| tail(part, following, handover, is_over));
+                for reader in parts.into_iter().map(read).collect::<Vec<_>>() {
+                    result.merge(reader.join().expect("no reader panics"));
+                }
+            }),
+        }
+    }
+    result
+}
+
+impl TailResult {
+    pub fn new() -> Self {
+        Self {
+            end_to_end: LatencyHistogram::new(),
+            errors: BTreeMap::new(),
+        }
+    }
+
+    fn take(&mut self, fetched: Fetched, following: &Following, handover: &impl Handover) {
+        let Following {
+            run,
+            message_bytes,
+            clock,
+            live,
+            begun,
+        } = following;
+        let now_unix_ns = clock.unix_ns(clock.now_ns());
+        let is_measured = |intended_unix_ns| {
+            let at_ns = clock.at_ns(intended_unix_ns);
+            begun.get().is_some_and(|it| it.window.contains(at_ns))
+        };
+        let first_new = handover.first_new(fetched.partition, fetched.offsets.start);
+        let mut records = 0;
+        for batch in whole_batches(fetched.records) {
+            let _ = batch.records(|offset, value| match Stamp::decode(value) {
+                Ok(stamp) if stamp.run == *run && offset >= first_new => {
+                    records += 1;
+                    if is_measured(stamp.intended_unix_ns) {
+                        let latency_ns = (now_unix_ns - stamp.intended_unix_ns).max(0);
+                        self.end_to_end.record_ns(latency_ns as u64);
+                    }
+                }
+                _ => {}
+            });
+        }
+        handover.handed(fetched.partition, fetched.offsets);
+        Live::add(&live.consumed_records, records);
+        Live::add(&live.consumed_bytes, records * message_bytes);
+    }
+
+    /// Of the same consumer at another time, or from another broker.
+    pub fn merge(&mut self, other: Self) {
+        self.end_to_end.merge(&other.end_to_end);
+        for (error, count) in other.errors {
+            *self.errors.entry(error).or_default() += count;
+        }
+    }
+
+    /// Counts the error as a retry or as a failure, and sleeps before the next attempt.
+    pub fn back_off(&mut self, error: &ClientError, streak: &mut RetryStreak, live: &Live) {
+        if streak.absorbs(error) {
+            live.consumer_retried(Failure::from(error));
+        } else {
+            live.consumer_failed(Failure::from(error));
+            *self.errors.entry(error.to_string()).or_default() += 1;
+        }
+        sleep(RETRY_DELAY);
+    }
+}

@@ -1,0 +1,13 @@
+//! Load generation: records, schedules, producers, consumers, the audit, and the threads that run them.
+
+pub mod audit;
+pub mod consumer;
+pub mod crew;
+pub mod keys;
+pub mod live;
+pub mod load_stage;
+pub mod payload;
+pub mod producer;
+pub mod record;
+pub mod schedule;
+pub mod timeline;

@@ -1,0 +1,43 @@
+//! When a producer gives up on a request, and which failed batches it sends again.
+
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use serde::{Deserialize, Serialize};
+
+use crate::kafka::client::failure::Failure;
+
+/// The default of `request.timeout.ms` in Kafka's Java client.
+pub const REQUEST_TIMEOUT_DEFAULT: Duration = Duration::from_secs(30);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RetryPolicy {
+    pub retries: Retries,
+    /// The producer closes a connection whose oldest request is unanswered for so long. None: it waits until the step ends.
+    pub request_timeout: Option<Duration>,
+}
+
+/// What a producer without idempotence sends again. An idempotent producer always behaves as `Retriable`.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Retries {
+    Never,
+    /// Batches that were sent to a former leader.
+    #[default]
+    LeaderChanges,
+    /// Every retriable error and every lost connection, like Kafka's Java client.
+    Retriable,
+}
+
+impl Retries {
+    pub fn covers(self, failure: Failure) -> bool {
+        match (self, failure) {
+            (Self::Retriable, Failure::ConnectionLost) => true,
+            (Self::Retriable, Failure::Code(code)) => code.is_retriable(),
+            (Self::LeaderChanges, Failure::Code(code)) => matches!(
+                ResponseError::try_from_code(code.0),
+                Some(ResponseError::NotLeaderOrFollower | ResponseError::LeaderNotAvailable)
+            ),
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! How a producer sends records without keys: full batches to the partitions in turn.
+
+use super::span::BatchSpan;
+use super::{Next, Path, Producer};
+use crate::load::schedule::Due;
+
+/// What the schedule and the brokers allow at an instant.
+enum Turn {
+    /// A batch, due since then, to this broker.
+    Now { broker: usize, since_ns: u64 },
+    /// Nothing yet.
+    Not(Next),
+}
+
+impl Producer {
+    /// Starts one request, if a batch is due and finds room. Answers are looked at between any two.
+    pub(super) fn send_due(&mut self, now_ns: u64) -> Next {
+        if self.live.is_stopped() {
+            return Next::NothingToSend;
+        }
+        match self.turn(now_ns) {
+            Turn::Now { broker, since_ns } => {
+                let spans = self.take_due(broker, now_ns);
+                self.start_request(broker, spans, since_ns, now_ns);
+            }
+            Turn::Not(next) => return next,
+        }
+        match self.turn(now_ns) {
+            Turn::Now { .. } => Next::At(now_ns),
+            Turn::Not(next) => next,
+        }
+    }
+
+    fn turn(&self, now_ns: u64) -> Turn {
+        let is_ready = |broker: usize| self.paths[broker].is_ready(self.plan.in_flight_max);
+        match self.due(now_ns) {
+            Due::Never => Turn::Not(Next::NothingToSend),
+            Due::At(at_ns) => Turn::Not(Next::At(at_ns)),
+            Due::Now { since_ns, .. } => match self.routes.next_broker(is_ready) {
+                Some(broker) => Turn::Now { broker, since_ns },
+                None => Turn::Not(Next::WhenSocketStirs),
+            },
+        }
+    }
+
+    fn due(&self, now_ns: u64) -> Due {
+        self.plan.schedule.due(
+            self.next_record,
+            self.encoder.record_count_max(),
+            self.plan.linger,
+            now_ns,
+        )
+    }
+
+    /// A batch for each of the broker's partitions in turn, as long as they are due and fit one request.
+    fn take_due(&mut self, broker: usize, now_ns: u64) -> Vec<BatchSpan> {
+        let batches_max = match &self.paths[broker] {
+            Path::Up { link, .. } => link.batches_per_request_max(),
+            Path::Down { .. } => 0,
+        };
+        let mut spans = Vec::new();
+        while spans.len() < batches_max.min(self.routes.led_count(broker))
+            && let Due::Now { record_count, .. } = self.due(now_ns)
+        {
+            let partition = self.routes.take_partition(broker);
+            spans.push(BatchSpan {
+                partition,
+                first_sequence: self.outcomes.ledger.send(partition, record_count),
+                record_count,
+                first_record: self.next_record,
+                built_ns: now_ns,
+                keyed: None,
+            });
+            self.next_record += u64::from(record_count);
+        }
+
+        spans
+    }
+}

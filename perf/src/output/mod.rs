@@ -1,0 +1,5 @@
+//! Building blocks for what the user sees: text tables, HTML pages, charts and the progress bar.
+
+pub mod columns;
+pub mod page;
+pub mod progress;

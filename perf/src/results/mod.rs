@@ -1,0 +1,7 @@
+//! What a run found: outages, the report in each format, the rate search and comparisons.
+
+pub mod compare;
+pub mod outage;
+pub mod ramp;
+pub mod report;
+pub mod search;

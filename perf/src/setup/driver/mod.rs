@@ -1,0 +1,336 @@
+//! A driver: which cluster a load is put on and how its clients are set, in the OpenMessaging Benchmark's form for
+//! Kafka.
+//!
+//! Owns: the names that a driver file may use. Must never know: the load.
+
+mod catalogue;
+mod properties;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
+use std::time::Duration;
+
+use self::properties::Properties;
+use crate::input::settings_file::{FileError, SettingsFile};
+use crate::kafka::compression::Compression;
+use crate::load::consumer::group::Assignor;
+use crate::load::producer::frame::Acks;
+
+const KEYS: &[&str] = &[
+    "name",
+    "driverClass",
+    "replicationFactor",
+    "reset",
+    "topicConfig",
+    "commonConfig",
+    "producerConfig",
+    "consumerConfig",
+    // Added by forks of the benchmark.
+    "batchSize",
+    "maxConcurrentTransactions",
+    "skipCreateTopic",
+    "sync",
+    "useTransactions",
+];
+
+/// Switches of forks that the load follows only when they are off, and what they ask for.
+const SWITCHES_OFF: [(&str, &str); 3] = [
+    (
+        "useTransactions",
+        "corelog-perf does not support transactions",
+    ),
+    (
+        "sync",
+        "corelog-perf never waits for an ack before the next record is due",
+    ),
+    (
+        "skipCreateTopic",
+        "remove it and name the existing topic with --topic",
+    ),
+];
+
+/// The default of `retries`.
+pub const RETRIES_UNLIMITED: u64 = i32::MAX as u64;
+
+/// What a driver file sets; None where it leaves the default.
+#[derive(Clone, Debug, Default)]
+pub struct Driver {
+    pub name: Option<String>,
+    /// One address or several, separated by commas.
+    pub bootstrap: Option<String>,
+    pub replication_factor: Option<u16>,
+    /// Handed to the broker as they are: it knows which it has.
+    pub topic_config: BTreeMap<String, String>,
+    pub producer: ProducerConfig,
+    pub consumer: ConsumerConfig,
+    /// Properties that are accepted although the load does not apply them.
+    pub not_applied: BTreeSet<String>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ProducerConfig {
+    pub acks: Option<Acks>,
+    pub linger: Option<Duration>,
+    pub batch_bytes: Option<u64>,
+    pub request_bytes: Option<u64>,
+    pub in_flight_max: Option<u64>,
+    pub idempotence: Option<bool>,
+    pub compression: Option<Compression>,
+    pub retries: Option<u64>,
+    pub request_timeout: Option<Duration>,
+}
+
+#[derive(Clone, Debug, Default)]
+pub struct ConsumerConfig {
+    pub fetch_bytes_max: Option<u64>,
+    pub partition_fetch_bytes_max: Option<u64>,
+    pub fetch_bytes_min: Option<u64>,
+    pub fetch_wait_ms_max: Option<u64>,
+    pub request_timeout: Option<Duration>,
+    pub group: GroupConfig,
+}
+
+/// What concerns only the members of consumer groups.
+#[derive(Clone, Debug, Default)]
+pub struct GroupConfig {
+    pub assignor: Option<Assignor>,
+    pub session_timeout: Option<Duration>,
+    pub heartbeat_interval: Option<Duration>,
+    /// Kafka's consumers give their `max.poll.interval.ms` as the time that the others wait for one that is to join again.
+    pub rebalance_timeout: Option<Duration>,
+    /// False: the consumer commits by itself after each fetch, as the OpenMessaging Benchmark's do.
+    pub auto_commit: Option<bool>,
+    pub auto_commit_interval: Option<Duration>,
+}
+
+impl Driver {
+    pub fn read(path: &Path) -> Result<Self, FileError> {
+        Self::of(SettingsFile::read_any_keys(path)?)
+    }
+
+    fn of(file: SettingsFile) -> Result<Self, FileError> {
+        // First, because the file of another system has other keys too.
+        check_class(&file)?;
+        let file = file.with_keys(KEYS)?;
+        for (key, reason) in SWITCHES_OFF {
+            if file.switch(key)? == Some(true) {
+                return Err(not_supported(&file, key, format!("is true; {reason}")));
+            }
+        }
+        // Every run has a topic of its own and deletes it, so nothing is left to be reset.
+        file.switch("reset")?;
+        let replication_factor = file.count("replicationFactor")?;
+        let mut common = file.properties("commonConfig")?;
+        let mut producer = Properties::new(
+            file.file(),
+            "producerConfig",
+            catalogue::PRODUCER,
+            &common,
+            file.properties("producerConfig")?,
+        );
+        let bootstrap = producer
+            .text("bootstrap.servers")?
+            .map(|servers| substituted(&servers));
+        common.remove("bootstrap.servers");
+        let mut consumer = Properties::new(
+            file.file(),
+            "consumerConfig",
+            catalogue::CONSUMER,
+            &common,
+            file.properties("consumerConfig")?,
+        );
+        let mut driver = Self {
+            not_applied: BTreeSet::new(),
+            name: file.text("name")?,
+            bootstrap,
+            replication_factor: replication_factor
+                .map(|factor| u16::try_from(factor).unwrap_or(u16::MAX)),
+            topic_config: file.properties("topicConfig")?,
+            producer: ProducerConfig {
+                acks: producer.acks()?,
+                linger: producer.milliseconds("linger.ms")?,
+                batch_bytes: producer.whole("batch.size")?,
+                request_bytes: producer.whole("max.request.size")?,
+                in_flight_max: producer.whole("max.in.flight.requests.per.connection")?,
+                idempotence: producer.switch("enable.idempotence")?,
+                compression: producer.compression()?,
+                retries: producer.whole("retries")?,
+                request_timeout: producer.milliseconds("request.timeout.ms")?,
+            },
+            consumer: ConsumerConfig {
+                fetch_bytes_max: consumer.whole("fetch.max.bytes")?,
+                partition_fetch_bytes_max: consumer.whole("max.partition.fetch.bytes")?,
+                fetch_bytes_min: consumer.whole("fetch.min.bytes")?,
+                fetch_wait_ms_max: consumer.whole("fetch.max.wait.ms")?,
+                request_timeout: consumer.milliseconds("request.timeout.ms")?,
+                group: GroupConfig {
+                    assignor: consumer.assignor()?,
+                    session_timeout: consumer.milliseconds("session.timeout.ms")?,
+                    heartbeat_interval: consumer.milliseconds("heartbeat.interval.ms")?,
+                    rebalance_timeout: consumer.milliseconds("max.poll.interval.ms")?,
+                    auto_commit: consumer.switch("enable.auto.commit")?,
+                    auto_commit_interval: consumer.milliseconds("auto.commit.interval.ms")?,
+                },
+            },
+        };
+        driver.not_applied.extend(producer.finish(&consumer)?);
+        driver.not_applied.extend(consumer.finish(&producer)?);
+        // The load retries without limit or not at all.
+        if let Some(1..RETRIES_UNLIMITED) = driver.producer.retries {
+            driver.not_applied.insert("the limit of retries".to_owned());
+        }
+        if file.count("batchSize")?.is_some_and(|records| records > 1) {
+            driver.not_applied.insert("batchSize".to_owned());
+        }
+        Ok(driver)
+    }
+}
+
+/// The drivers for Kafka and for Redpanda both use Kafka's Java client.
+fn check_class(file: &SettingsFile) -> Result<(), FileError> {
+    let Some(class) = file.text("driverClass")? else {
+        return Ok(());
+    };
+    let lowercase = class.to_lowercase();
+    let reason = if !lowercase.contains("kafka") && !lowercase.contains("redpanda") {
+        "corelog-perf speaks Kafka's protocol only"
+    } else if lowercase.contains(".tx.") {
+        "corelog-perf does not support transactions"
+    } else {
+        return Ok(());
+    };
+    Err(not_supported(
+        file,
+        "driverClass",
+        format!("is {class}; {reason}"),
+    ))
+}
+
+fn not_supported(file: &SettingsFile, key: &str, reason: String) -> FileError {
+    FileError::NotSupported {
+        file: file.file().to_owned(),
+        key: key.to_owned(),
+        reason,
+    }
+}
+
+/// Some forks write `${NAME:-DEFAULT}`: the environment variable, or the default if it is not set.
+fn substituted(value: &str) -> String {
+    let reference = value
+        .strip_prefix("${")
+        .and_then(|rest| rest.strip_suffix('}'));
+    let Some(reference) = reference else {
+        return value.to_owned();
+    };
+    let (name, default) = reference.split_once(":-").unwrap_or((reference, value));
+    std::env::var(name).unwrap_or_else(|_| default.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn driver(text: &str) -> Result<Driver, FileError> {
+        Driver::of(SettingsFile::parse_any_keys("kafka.yaml".to_owned(), text)?)
+    }
+
+    const KAFKA: &str = "
+name: Kafka
+driverClass: io.openmessaging.benchmark.driver.kafka.KafkaBenchmarkDriver
+replicationFactor: 3
+reset: true
+topicConfig: |
+  min.insync.replicas=2
+commonConfig: |
+  bootstrap.servers=one:9092,two:9092
+  default.api.timeout.ms=600000
+producerConfig: |
+  acks=all
+  linger.ms=1
+  batch.size=1048576
+  retries=2147483647
+consumerConfig: |
+  auto.offset.reset=earliest
+  enable.auto.commit=false
+  max.partition.fetch.bytes=10485760
+";
+
+    #[test]
+    fn a_driver_file_of_the_openmessaging_benchmark_is_read_whole() {
+        let driver = driver(KAFKA).unwrap();
+        assert_eq!(driver.bootstrap.as_deref(), Some("one:9092,two:9092"));
+        assert_eq!(driver.replication_factor, Some(3));
+        assert_eq!(driver.topic_config["min.insync.replicas"], "2");
+        assert_eq!(driver.producer.acks, Some(Acks::All));
+        assert_eq!(driver.producer.linger, Some(Duration::from_millis(1)));
+        assert_eq!(driver.producer.batch_bytes, Some(1_048_576));
+        assert_eq!(driver.producer.in_flight_max, None);
+        assert_eq!(driver.consumer.partition_fetch_bytes_max, Some(10_485_760));
+    }
+
+    #[test]
+    fn an_unknown_property_is_refused_with_its_block_and_the_nearest_known_one() {
+        let message = |text| driver(text).unwrap_err().to_string();
+        assert_eq!(
+            message("producerConfig: 'lingr.ms=1'"),
+            "kafka.yaml: 'producerConfig: lingr.ms' is not known, did you mean 'linger.ms'?"
+        );
+        assert_eq!(
+            message("consumerConfig: 'linger.ms=1'"),
+            "kafka.yaml: 'consumerConfig: linger.ms' is not known"
+        );
+    }
+
+    #[test]
+    fn a_known_property_that_would_be_ignored_is_refused() {
+        for text in [
+            "producerConfig: 'transactional.id=a'",
+            "consumerConfig: 'group.instance.id=a'",
+            "useTransactions: true",
+            "driverClass: a.redpanda.tx.RedpandaBenchmarkDriver\nrequestsPerTransaction: 2",
+            "consumerConfig: 'group.protocol=consumer'",
+            "commonConfig: 'security.protocol=SSL'",
+        ] {
+            assert!(
+                matches!(driver(text), Err(FileError::NotSupported { .. })),
+                "{text}"
+            );
+        }
+    }
+
+    #[test]
+    fn what_concerns_groups_is_read_by_kafkas_names() {
+        let text = "consumerConfig:\n  partition.assignment.strategy: \
+                    org.apache.kafka.clients.consumer.RoundRobinAssignor\n  heartbeat.interval.ms: 500\n  \
+                    enable.auto.commit: true\n  auto.commit.interval.ms: 1000\n";
+        let group = driver(text).unwrap().consumer.group;
+        assert_eq!(group.assignor, Some(Assignor::RoundRobin));
+        assert_eq!(group.heartbeat_interval, Some(Duration::from_millis(500)));
+        assert_eq!(group.auto_commit, Some(true));
+        assert_eq!(group.auto_commit_interval, Some(Duration::from_secs(1)));
+        let sticky = "consumerConfig: 'partition.assignment.strategy=CooperativeStickyAssignor'";
+        assert!(driver(sticky).unwrap_err().to_string().contains("range"));
+    }
+
+    #[test]
+    fn a_driver_for_redpanda_is_one_for_the_java_client() {
+        let text = "driverClass: a.redpanda.swarm.RedpandaBenchmarkDriver\ntopicConfig: |\ncommonConfig: |\n  \
+                    bootstrap.servers=${CORELOG_TEST_UNSET:-one:1}\n  request.timeout.ms=7000\n  linger.ms=3\n  \
+                    send.buffer.bytes=1\nconsumerConfig: group.id=any\n";
+        let driver = driver(text).unwrap();
+        assert_eq!(driver.bootstrap.as_deref(), Some("one:1"));
+        let timeouts = [
+            driver.producer.request_timeout,
+            driver.consumer.request_timeout,
+        ];
+        assert_eq!(timeouts, [Some(Duration::from_secs(7)); 2]);
+        assert_eq!(driver.producer.linger, Some(Duration::from_millis(3)));
+        assert_eq!(Vec::from_iter(driver.not_applied), ["send.buffer.bytes"]);
+    }
+
+    #[test]
+    fn a_driver_of_another_system_is_refused() {
+        let text = "driverClass: io.openmessaging.benchmark.driver.pulsar.PulsarBenchmarkDriver";
+        assert!(driver(text).unwrap_err().to_string().contains("Pulsar"));
+    }
+}

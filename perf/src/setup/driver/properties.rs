@@ -1,0 +1,173 @@
+//! Kafka's client properties, as far as a load can follow them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use super::catalogue::{self, COMMON, Catalogue, Treatment};
+use crate::input::settings_file::FileError;
+use crate::input::spelling::nearest;
+use crate::kafka::compression::Compression;
+use crate::load::consumer::group::Assignor;
+use crate::load::producer::frame::Acks;
+
+/// One of a driver file's blocks of properties, of which each is taken once.
+pub struct Properties<'a> {
+    file: &'a str,
+    block: &'static str,
+    catalogue: Catalogue,
+    entries: BTreeMap<String, String>,
+    /// The names that come from commonConfig alone.
+    inherited: Vec<String>,
+    taken: Vec<&'static str>,
+}
+
+impl<'a> Properties<'a> {
+    /// `common` lies below `own`, as the commonConfig does below the producerConfig.
+    pub fn new(
+        file: &'a str,
+        block: &'static str,
+        catalogue: Catalogue,
+        common: &BTreeMap<String, String>,
+        own: BTreeMap<String, String>,
+    ) -> Self {
+        let inherited = common
+            .keys()
+            .filter(|name| !own.contains_key(*name))
+            .cloned()
+            .collect();
+        let mut entries = common.clone();
+        entries.extend(own);
+        Self {
+            file,
+            block,
+            catalogue,
+            entries,
+            inherited,
+            taken: Vec::new(),
+        }
+    }
+
+    fn take<T>(
+        &mut self,
+        name: &'static str,
+        expected: &'static str,
+        read: impl FnOnce(&str) -> Option<T>,
+    ) -> Result<Option<T>, FileError> {
+        self.taken.push(name);
+        let Some(value) = self.entries.remove(name) else {
+            return Ok(None);
+        };
+        read(&value).map(Some).ok_or_else(|| FileError::Value {
+            file: self.file.to_owned(),
+            key: self.key(name),
+            expected,
+            got: value,
+        })
+    }
+
+    pub fn text(&mut self, name: &'static str) -> Result<Option<String>, FileError> {
+        self.take(name, "a text", |value| Some(value.to_owned()))
+    }
+
+    pub fn whole(&mut self, name: &'static str) -> Result<Option<u64>, FileError> {
+        self.take(name, "a whole number", |value| value.parse().ok())
+    }
+
+    pub fn switch(&mut self, name: &'static str) -> Result<Option<bool>, FileError> {
+        self.take(name, "true or false", |value| {
+            value.to_lowercase().parse().ok()
+        })
+    }
+
+    pub fn milliseconds(&mut self, name: &'static str) -> Result<Option<Duration>, FileError> {
+        Ok(self.whole(name)?.map(Duration::from_millis))
+    }
+
+    /// By its name in the protocol, or by Kafka's class. Of a list the first applies, as in a group whose members all have that list.
+    pub fn assignor(&mut self) -> Result<Option<Assignor>, FileError> {
+        let expected = "range or roundrobin (RangeAssignor, RoundRobinAssignor)";
+        self.take(
+            "partition.assignment.strategy",
+            expected,
+            |value| match value.split(',').next()?.trim().rsplit('.').next()? {
+                "range" | "RangeAssignor" => Some(Assignor::Range),
+                "roundrobin" | "RoundRobinAssignor" => Some(Assignor::RoundRobin),
+                _ => None,
+            },
+        )
+    }
+
+    pub fn acks(&mut self) -> Result<Option<Acks>, FileError> {
+        self.take("acks", "0, 1, all or -1", |value| {
+            match value.to_lowercase().as_str() {
+                "0" => Some(Acks::None),
+                "1" => Some(Acks::Leader),
+                "all" | "-1" => Some(Acks::All),
+                _ => None,
+            }
+        })
+    }
+
+    pub fn compression(&mut self) -> Result<Option<Compression>, FileError> {
+        self.take("compression.type", Compression::NAMES, Compression::named)
+    }
+
+    fn key(&self, name: &str) -> String {
+        let is_inherited = self.inherited.iter().any(|inherited| inherited == name);
+        let block = if is_inherited {
+            "commonConfig"
+        } else {
+            self.block
+        };
+        format!("{block}: {name}")
+    }
+
+    fn knows(&self, name: &str) -> bool {
+        self.taken.contains(&name) || catalogue::treatment(self.catalogue, name).is_some()
+    }
+
+    /// Accounts for the properties that were not taken, and returns those that are accepted but not applied. commonConfig may hold
+    /// properties that only the `other` client has.
+    pub fn finish(&self, other: &Self) -> Result<Vec<String>, FileError> {
+        let mut not_applied = Vec::new();
+        for (name, value) in &self.entries {
+            let key = self.key(name);
+            match catalogue::treatment(self.catalogue, name) {
+                Some(Treatment::NoEffect) => {}
+                Some(Treatment::NotApplied) => not_applied.push(name.clone()),
+                Some(Treatment::Only(values))
+                    if values
+                        .iter()
+                        .any(|allowed| allowed.eq_ignore_ascii_case(value)) => {}
+                Some(Treatment::Only(values)) => {
+                    let values = values.join(" or ");
+                    let reason = format!("is '{value}'; corelog-perf supports {values} only");
+                    return Err(self.not_supported(key, reason));
+                }
+                Some(Treatment::NotSupported) => {
+                    let reason =
+                        "is a Kafka property that corelog-perf does not support".to_owned();
+                    return Err(self.not_supported(key, reason));
+                }
+                None if self.inherited.contains(name) && other.knows(name) => {}
+                None => {
+                    let listed = COMMON.iter().chain(self.catalogue).map(|(name, _)| *name);
+                    return Err(FileError::UnknownKey {
+                        file: self.file.to_owned(),
+                        suggestion: nearest(name, self.taken.iter().copied().chain(listed)),
+                        key,
+                    });
+                }
+            }
+        }
+        Ok(not_applied)
+    }
+
+    fn not_supported(&self, key: String, reason: String) -> FileError {
+        FileError::NotSupported {
+            file: self.file.to_owned(),
+            key,
+            reason,
+        }
+    }
+}

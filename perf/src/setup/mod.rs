@@ -1,0 +1,7 @@
+//! What to run: rates, workloads, driver files and flags, merged into one validated plan.
+
+pub mod driver;
+pub mod offer;
+pub mod plan;
+pub mod run_flags;
+pub mod workload;

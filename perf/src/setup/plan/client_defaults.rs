@@ -1,0 +1,52 @@
+//! What a client property is if neither a flag nor the driver file sets it.
+
+use std::time::Duration;
+
+use crate::load::producer::frame::Acks;
+use crate::load::producer::retry::{REQUEST_TIMEOUT_DEFAULT, Retries};
+
+pub(super) struct ClientDefaults {
+    pub acks: Acks,
+    /// Applies only if the other properties allow idempotence.
+    pub idempotence: bool,
+    pub retries: Retries,
+    pub request_timeout: Option<Duration>,
+    /// None: the workload's.
+    pub batch_bytes: Option<u64>,
+    pub request_bytes: u64,
+    pub fetch_bytes: u64,
+    /// None: as much as the whole fetch.
+    pub partition_fetch_bytes: Option<u64>,
+    pub fetch_wait_ms: u64,
+    pub rebalance_timeout: Duration,
+}
+
+impl ClientDefaults {
+    /// Without a driver file. Published results rely on these values.
+    pub const OWN: Self = Self {
+        acks: Acks::Leader,
+        idempotence: false,
+        retries: Retries::LeaderChanges,
+        request_timeout: None,
+        batch_bytes: None,
+        request_bytes: 1_000_000,
+        fetch_bytes: 16 * 1024 * 1024,
+        partition_fetch_bytes: None,
+        fetch_wait_ms: 100,
+        rebalance_timeout: Duration::from_secs(60),
+    };
+
+    /// With a driver file, which was written for Kafka's Java client: the defaults of version 4.
+    pub const JAVA: Self = Self {
+        acks: Acks::All,
+        idempotence: true,
+        retries: Retries::Retriable,
+        request_timeout: Some(REQUEST_TIMEOUT_DEFAULT),
+        batch_bytes: Some(16_384),
+        request_bytes: 1024 * 1024,
+        fetch_bytes: 50 * 1024 * 1024,
+        partition_fetch_bytes: Some(1024 * 1024),
+        fetch_wait_ms: 500,
+        rebalance_timeout: Duration::from_secs(300),
+    };
+}

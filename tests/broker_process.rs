@@ -247,7 +247,7 @@ fn a_kill_is_told_in_one_line_however_many_partitions_there_are() {
         .collect();
     assert_eq!(warned.len(), 1, "{told}");
     assert!(warned[0].contains("logs_read_whole=6"), "{}", warned[0]);
-    assert!(!told.contains("groups loaded"), "{told}");
+    assert!(!told.contains("loaded groups"), "{told}");
 }
 
 #[test]

@@ -386,7 +386,7 @@ fn by_owner(
         tracing::error!(
             partitions = recovered.unopened.len(),
             reason = %first.why,
-            "partitions could not be opened: they answer KAFKA_STORAGE_ERROR and are tried again"
+            "cannot open partitions; retrying, and returning KAFKA_STORAGE_ERROR for them meanwhile"
         );
     }
     for partition in recovered.unopened {

@@ -35,7 +35,7 @@ pub struct AnswerSender<T>(Arc<Slot<T>>);
 
 /// A future of the value.
 #[derive(Debug)]
-#[must_use = "nobody waits for the value otherwise"]
+#[must_use = "dropping the receiver discards the value"]
 pub struct Answer<T>(Arc<Slot<T>>);
 
 pub fn answer<T>() -> (AnswerSender<T>, Answer<T>) {

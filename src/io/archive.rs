@@ -11,7 +11,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 pub fn encode(
     value: &impl for<'a> Serialize<HighSerializer<AlignedVec, ArenaHandle<'a>, Error>>,
 ) -> AlignedVec {
-    rkyv::to_bytes::<Error>(value).expect("what is archived is bounded")
+    rkyv::to_bytes::<Error>(value).expect("archived values have a bounded size")
 }
 
 /// The bytes may stand at any address and hold anything: they are checked before they are read.

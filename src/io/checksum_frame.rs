@@ -21,9 +21,9 @@ const HEAD_BYTES: usize = 16;
 /// Why a file is not one that we wrote, whole.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameDamage {
-    #[error("{size_bytes} bytes are too few")]
+    #[error("it is too short ({size_bytes} bytes)")]
     TooShort { size_bytes: usize },
-    #[error("it starts with other bytes than ours")]
+    #[error("it has the wrong magic bytes")]
     Magic,
     #[error("it has format version {found}; this program reads version {expected}")]
     Version { found: u32, expected: u32 },
@@ -32,9 +32,9 @@ pub enum FrameDamage {
         declared_bytes: usize,
         actual_bytes: usize,
     },
-    #[error("its checksum does not fit")]
+    #[error("its checksum does not match")]
     Checksum,
-    #[error("its body does not decode")]
+    #[error("its body cannot be decoded")]
     Body,
 }
 
@@ -106,7 +106,7 @@ pub struct NumberedFrame<'a> {
 pub enum BrokenFrame {
     #[error("it needs {needed} bytes, and {present} are there")]
     Short { needed: usize, present: usize },
-    #[error("its checksum is {stored:08x} but its bytes make {computed:08x}")]
+    #[error("its stored checksum is {stored:08x} but the computed one is {computed:08x}")]
     Checksum { stored: u32, computed: u32 },
 }
 

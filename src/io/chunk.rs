@@ -65,7 +65,7 @@ impl ChunkPool {
     pub fn take(&self, capacity_bytes: usize) -> OpenChunk {
         assert!(
             capacity_bytes <= CHUNK_BYTES_MAX,
-            "a chunk of {capacity_bytes} bytes was asked for"
+            "invalid chunk capacity of {capacity_bytes} bytes"
         );
         OpenChunk {
             lease: self.0.take(capacity_bytes),
@@ -113,7 +113,7 @@ impl OpenChunk {
     pub fn append(&mut self, bytes: &[u8]) {
         assert!(
             bytes.len() <= self.remaining(),
-            "{} bytes into {} that remain",
+            "cannot append {} bytes when {} remain",
             bytes.len(),
             self.remaining()
         );
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "that remain")]
+    #[should_panic(expected = "cannot append")]
     fn appending_past_the_capacity_panics() {
         ChunkPool::new(0)
             .take(CHUNK_BYTES_MIN)

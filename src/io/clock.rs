@@ -124,7 +124,7 @@ impl Clock {
     fn hands(&self) -> &Hands {
         match &self.0 {
             Source::Manual(hands) => hands,
-            Source::System { .. } => panic!("the system's clock cannot be moved"),
+            Source::System { .. } => panic!("the system clock cannot be moved"),
         }
     }
 }

@@ -19,7 +19,7 @@ pub fn sync_dir(directory: &Path) -> Result<(), FileError> {
 /// whoever made it may have died before its name was synced.
 pub fn create_dir_all(directory: &Path) -> Result<(), FileError> {
     let above = parent_of(directory);
-    let is_there = || fs::try_is_dir(directory).map_err(FileError::of("look at", directory));
+    let is_there = || fs::try_is_dir(directory).map_err(FileError::of("stat", directory));
     if !is_there()? {
         // A path ends at its root, or where the process works.
         if above != directory {

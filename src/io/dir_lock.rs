@@ -41,7 +41,8 @@ pub enum DirLockError {
         owner_pid: Option<u32>,
     },
     #[error(
-        "'{}' was in use by the process {owner_pid}, which has ended, but not all of its writes have in {waited_ms} ms",
+        "'{}' was in use by process {owner_pid}, which has exited, but its writes were still in \
+         flight after {waited_ms} ms",
         directory.display()
     )]
     WritesOutstanding {
@@ -57,7 +58,7 @@ pub enum DirLockError {
 
 fn describe(owner_pid: Option<u32>) -> String {
     match owner_pid {
-        Some(pid) => format!("the process {pid}"),
+        Some(pid) => format!("process {pid}"),
         None => "another process".to_owned(),
     }
 }
@@ -246,7 +247,7 @@ mod tests {
         let error = DirLock::acquire(directory.path()).expect_err("the second lock");
         let message = error.to_string();
         assert!(
-            message.contains(&format!("the process {}", process::id())),
+            message.contains(&format!("process {}", process::id())),
             "{message}"
         );
         assert!(

@@ -20,7 +20,7 @@ struct Slot<T> {
 pub struct OneshotSender<T>(Rc<Slot<T>>);
 
 /// A future of the value.
-#[must_use = "nobody waits for the value otherwise"]
+#[must_use = "dropping the receiver discards the value"]
 pub struct OneshotReceiver<T>(Rc<Slot<T>>);
 
 pub fn oneshot<T>() -> (OneshotSender<T>, OneshotReceiver<T>) {

@@ -41,8 +41,8 @@ impl fmt::Display for Shortage {
         f.write_str(match self {
             Self::Space => "space",
             Self::Descriptors => "file descriptors",
-            Self::Memory => "memory of the kernel",
-            Self::Busy => "a moment",
+            Self::Memory => "kernel memory",
+            Self::Busy => "a busy resource",
         })
     }
 }

@@ -22,7 +22,7 @@ pub fn start(ahead_bytes_max: usize) {
             .name("page-toucher".to_owned())
             .spawn(|| while touch_next() {});
         if let Err(error) = started {
-            tracing::warn!(%error, "cannot start the thread that touches memory in advance");
+            tracing::warn!(%error, "cannot start the thread that pre-faults memory");
         }
     });
 }

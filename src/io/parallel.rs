@@ -47,7 +47,10 @@ where
         let mut all = Vec::new();
         let mut failed = None;
         for thread in threads {
-            match thread.join().expect("a panic of the work is the caller's") {
+            match thread
+                .join()
+                .expect("a worker's panic propagates to the caller")
+            {
                 Ok(done) => all.extend(done),
                 Err(error) => failed = failed.or(Some(error)),
             }

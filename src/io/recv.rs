@@ -98,7 +98,7 @@ impl RecvBuf {
     pub fn advance(&mut self, received_bytes: usize) {
         assert!(
             received_bytes <= self.capacity() - self.len_bytes,
-            "{received_bytes} bytes more than there is room for"
+            "received {received_bytes} bytes, more than the buffer has room for"
         );
         self.len_bytes += received_bytes;
     }

@@ -19,7 +19,7 @@ struct Queue {
 }
 
 /// The proof that nobody else has a turn, until it is dropped.
-#[must_use = "the turn is over when it is dropped"]
+#[must_use = "the lock is released when this guard is dropped"]
 pub struct Turn(Rc<Queue>);
 
 impl Turns {
@@ -40,11 +40,14 @@ impl Turns {
     /// From this call on nobody gets a turn any more, whoever waits included. The future is the last one, which comes when the present one
     /// is over. To be called once.
     pub fn close(&self) -> impl Future<Output = Turn> + use<'_> {
-        assert!(!self.0.is_closed.replace(true), "turns are closed once");
+        assert!(
+            !self.0.is_closed.replace(true),
+            "the lock is closed only once"
+        );
         // Outside the borrow: whoever is told may look at the queue.
         let refused = self.0.waiting.take();
         drop(refused);
-        async { self.wait().await.expect("nobody closes it again") }
+        async { self.wait().await.expect("the lock is not closed twice") }
     }
 
     async fn wait(&self) -> Option<Turn> {

@@ -16,7 +16,11 @@ impl CheckedBatch {
     /// Wraps the `records` field of a produce request. The field must have passed `record::Validation`, which runs every check that does
     /// not depend on the log.
     pub fn of(valid: ValidBatch, records: Bytes) -> Self {
-        assert_eq!(valid.size_bytes(), records.len(), "the batch that passed");
+        assert_eq!(
+            valid.size_bytes(),
+            records.len(),
+            "the batch is the one that was validated"
+        );
         Self {
             valid,
             bytes: records,

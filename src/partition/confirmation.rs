@@ -44,7 +44,7 @@ impl Confirmation {
     /// Advances the durable end, given that the log is written up to `written` and synced up to `synced`.
     pub fn advance(&mut self, written: Offset, synced: Offset) -> Confirmed {
         let unsynced_count =
-            u64::try_from(written.since(synced)).expect("what is synced was written");
+            u64::try_from(written.since(synced)).expect("synced records have been written");
         let needs_sync = unsynced_count >= self.flush_messages;
         let candidate = if needs_sync { synced } else { written };
         self.confirmed = self.confirmed.max(candidate);

@@ -221,7 +221,7 @@ impl Followers {
     pub fn on_probe_answered(&mut self, node: NodeId, id: SubscriptionId, round: ProbeRound) {
         assert!(
             round <= self.probe_round,
-            "only a round that began is answered"
+            "only a leader check that has started is answered"
         );
         if let Some(follower) = self.hear_of(node, id) {
             follower.answered_round = follower.answered_round.max(round);

@@ -67,16 +67,16 @@ pub enum Outcome {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ProducerRefusal {
     /// DUPLICATE_SEQUENCE_NUMBER
-    #[error("sequence {0} was appended too long ago to know where")]
+    #[error("sequence {0} is a duplicate that is too old for its offset to be known")]
     DuplicateForgotten(crate::model::Sequence),
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
-    #[error("sequence {given} does not follow; {expected} would")]
+    #[error("out-of-order sequence {given}, expected {expected}")]
     OutOfOrder {
         given: crate::model::Sequence,
         expected: crate::model::Sequence,
     },
     /// INVALID_PRODUCER_EPOCH
-    #[error("producer epoch {given} is fenced by {current}")]
+    #[error("producer epoch {given} is fenced by epoch {current}")]
     Fenced {
         given: crate::model::ProducerEpoch,
         current: crate::model::ProducerEpoch,
@@ -122,7 +122,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                 leadership.now,
             )));
         }
-        let leader = self.leader_mut().expect("it leads now");
+        let leader = self
+            .leader_mut()
+            .expect("the replica has just become leader");
         assert_eq!(
             state.leader_epoch,
             leader.epoch(),
@@ -265,7 +267,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         now: TimestampMs,
         now_ns: u64,
     ) -> Result<(), CopiedRun> {
-        let follower = self.follower().expect("only a follower copies");
+        let follower = self
+            .follower()
+            .expect("only a follower appends replicated batches");
         if self.log.admission(run.extent(), now) != Admission::Now {
             return Err(run);
         }
@@ -297,7 +301,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             return Some(token);
         }
         self.leader_mut()
-            .expect("only a leader judges a batch")
+            .expect("only a leader checks a produced batch")
             .wait_for_ack(acks, confirm_at, token);
         None
     }

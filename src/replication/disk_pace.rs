@@ -105,7 +105,7 @@ impl DiskPace {
                 PACED_BYTES_PER_SECOND_MIN.max(PACED_SHARE * rates[(CYCLE_COUNT - 1) / 2]);
             tracing::info!(
                 mb_per_s = (bytes_per_second / 1e6).round(),
-                "the disk seems throttled: a shard paces its refills"
+                "the disk appears to be throttled; this shard is pacing its catch-up writes"
             );
             self.pace = Some(Pace {
                 until: now + PACED_FOR,

@@ -8,17 +8,18 @@ use crate::record::header::{CrcCheck, RecordBatchHeader};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRun {
-    #[error("what should be the batch at {0} has no sound header")]
+    #[error("the batch at offset {0} has an invalid header")]
     Header(Offset),
-    #[error("a batch begins at {found}, where {expected} is due")]
+    #[error("a batch starts at offset {found}, expected {expected}")]
     Offset { expected: Offset, found: Offset },
     #[error(
-        "the batch at {0} has leader epoch {1}, which is older than the one before or newer than the subscription"
+        "the batch at offset {0} has leader epoch {1}, which is older than the previous batch's \
+         or newer than the subscription's"
     )]
     Epoch(Offset, LeaderEpoch),
-    #[error("the batch that ends before {0} does not fit its checksum")]
+    #[error("the batch that ends before offset {0} fails its checksum")]
     Crc(Offset),
-    #[error("the bytes end within a batch, near {0}")]
+    #[error("the data ends inside a batch, near offset {0}")]
     Torn(Offset),
 }
 

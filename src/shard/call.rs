@@ -55,7 +55,7 @@ impl<T> ReplyTo<T> {
             Target::Core { cell, origin, slot } => {
                 let before = cell
                     .lock()
-                    .expect("no holder of the lock panics")
+                    .expect("no thread panics while holding the lock")
                     .replace(value);
                 assert!(before.is_none(), "a call was answered twice");
                 Some((origin, slot))
@@ -115,7 +115,7 @@ impl<T> Future for Call<T> {
         if let Some(value) = self
             .cell
             .lock()
-            .expect("no holder of the lock panics")
+            .expect("no thread panics while holding the lock")
             .take()
         {
             return Poll::Ready(value);

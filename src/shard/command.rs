@@ -60,23 +60,23 @@ pub enum Command {
 /// Why a partition's owner refuses.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum PartitionError {
-    #[error("partition {0} is not here")]
+    #[error("this broker does not host partition {0}")]
     Unknown(TopicPartition),
-    #[error("this broker does not lead the partition")]
+    #[error("this broker is not the leader of the partition")]
     NotLeader,
-    #[error("it is not open yet: {0}")]
+    #[error("the partition is not open yet: {0}")]
     NotOpened(Arc<str>),
-    #[error("leader epoch {given} is older than {current}")]
+    #[error("leader epoch {given} is older than the current epoch {current}")]
     FencedLeaderEpoch {
         given: LeaderEpoch,
         current: LeaderEpoch,
     },
-    #[error("leader epoch {given} is newer than {current}")]
+    #[error("leader epoch {given} is newer than the current epoch {current}")]
     UnknownLeaderEpoch {
         given: LeaderEpoch,
         current: LeaderEpoch,
     },
-    #[error("offset {offset} is not in {start}..{end}")]
+    #[error("offset {offset} is outside the range {start}..{end}")]
     OffsetOutOfRange {
         offset: Offset,
         start: Offset,
@@ -86,33 +86,35 @@ pub enum PartitionError {
     InvalidBatch(InvalidBatch),
     #[error("{0}")]
     Producer(ProducerRefusal),
-    #[error("{in_sync_count} replicas are in sync; min.insync.replicas is {needed_count}")]
+    #[error("the ISR size is {in_sync_count}, below min.insync.replicas={needed_count}")]
     NotEnoughReplicas {
         in_sync_count: usize,
         needed_count: usize,
     },
-    #[error("it is appended, but too few replicas are in sync by now")]
+    #[error("the records were appended, but the ISR has since shrunk below min.insync.replicas")]
     NotEnoughReplicasAfterAppend,
-    #[error("it is under way, but not confirmed within its time")]
+    #[error("the records were not acknowledged before the timeout; they may still be committed")]
     TimedOut,
-    #[error("the leader is new, and its high watermark may be lower than that of the one before")]
+    #[error(
+        "the leader was just elected, and its high watermark may be behind the previous leader's"
+    )]
     OffsetNotAvailable,
-    #[error("the disk is filled up to {}: nothing is appended until space is freed", .0.setting())]
+    #[error("disk usage has reached {}: writes are rejected until space is freed", .0.setting())]
     NoRoom(Room),
     #[error("the disk is full: {0}")]
     DiskFull(Arc<DiskError>),
     /// Descriptors or memory of the kernel; it passes.
-    #[error("the system is short of something: {0}")]
+    #[error("the system is out of resources: {0}")]
     Shortage(Arc<DiskError>),
     #[error("the log directory is offline: {0}")]
     LogDirOffline(Arc<str>),
-    #[error("cleanup.policy is compact alone, by which the latest record of each key is kept")]
+    #[error("records cannot be deleted from a topic with cleanup.policy=compact")]
     OnlyCompacted,
     #[error("{0}")]
     Read(Arc<ReadError>),
-    #[error("the checkpoint was not written: {0}")]
+    #[error("cannot write the checkpoint: {0}")]
     Checkpoint(Arc<FileError>),
-    #[error("the broker is stopping")]
+    #[error("the broker is shutting down")]
     Stopping,
 }
 

@@ -291,16 +291,17 @@ impl ShardContext {
             ClockStep::Ahead { ms } => tracing::warn!(
                 step_ms = ms,
                 held_ms,
-                "the wall clock has jumped ahead: nothing expires by it until log.retention.clock.jump.hold.ms is over or the broker is \
-                 started anew; set the clock right if it is wrong"
+                "the wall clock jumped forward; time-based retention ignores the jump for \
+                 log.retention.clock.jump.hold.ms or until the broker restarts; correct the clock \
+                 if it is wrong"
             ),
             ClockStep::Back { ms } => {
-                tracing::warn!(step_ms = ms, held_ms, "the wall clock was set back")
+                tracing::warn!(step_ms = ms, held_ms, "the wall clock jumped backward")
             }
             ClockStep::Believed { ms } => {
                 tracing::warn!(
                     step_ms = ms,
-                    "what expires by age follows the wall clock again"
+                    "time-based retention follows the wall clock again"
                 );
             }
         }

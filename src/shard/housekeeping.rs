@@ -121,7 +121,8 @@ impl Housekeeping {
             tracing::warn!(
                 refused,
                 segment_files_max = context.files().limit(),
-                "file descriptors are short: segment files could not be opened and clients are told to try again; raise the limit (ulimit -n)"
+                "out of file descriptors: cannot open segment files, so clients get retriable \
+                 errors; raise the limit (ulimit -n)"
             );
         }
     }

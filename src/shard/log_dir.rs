@@ -70,7 +70,7 @@ impl LogDir {
             why.to_string().into()
         });
         if is_first {
-            tracing::error!(directory = %self.path().display(), reason = %why, "log directory is offline until the next start");
+            tracing::error!(directory = %self.path().display(), reason = %why, "the log directory is offline until the broker restarts");
         }
     }
 }

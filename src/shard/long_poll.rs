@@ -23,7 +23,7 @@ pub struct LongPoll {
 impl LongPoll {
     /// `reply` is answered once `missing_bytes` have been counted. Panics at 0: there is nothing to wait for.
     pub fn new(missing_bytes: u64, reply: ReplyTo<()>) -> Self {
-        assert!(missing_bytes > 0, "a long poll lacks something");
+        assert!(missing_bytes > 0, "a long poll waits for at least one byte");
         Self {
             missing_bytes: AtomicU64::new(missing_bytes),
             reply: Mutex::new(Some(reply)),
@@ -41,7 +41,7 @@ impl LongPoll {
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |missing| {
                 Some(missing.saturating_sub(bytes))
             })
-            .expect("the update is never refused");
+            .expect("the update closure always returns Some");
         before > 0 && before <= bytes
     }
 }
@@ -61,7 +61,7 @@ impl DataWaiter {
         poll.missing_bytes.store(0, Ordering::Relaxed);
         poll.reply
             .lock()
-            .expect("no holder of the lock panics")
+            .expect("no thread panics while holding the lock")
             .take()
     }
 }

@@ -47,7 +47,7 @@ impl Router {
 
     /// Lays new work out for `target`; it leaves at the end of this turn, with one wake-up for all of them. Only where `is_ready`.
     pub fn send(&self, target: ShardId, message: Message) {
-        assert_ne!(target, self.me, "a core does not send to itself");
+        assert_ne!(target, self.me, "a shard does not send to itself");
         self.outbox.push(target.index(), message);
     }
 

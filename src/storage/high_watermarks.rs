@@ -165,7 +165,8 @@ pub fn read(log_dir: &Path) -> Result<HighWatermarks, FileError> {
         tracing::warn!(
             path = %path.display(),
             damaged_count,
-            "damaged entries are ignored: their partitions start from an older high watermark"
+            "ignoring damaged high watermark entries; their partitions start from an older high \
+             watermark"
         );
     }
     Ok(all)

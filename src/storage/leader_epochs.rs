@@ -56,7 +56,7 @@ pub enum LeaderEpochsDamage {
         declared_count: usize,
         actual_count: usize,
     },
-    #[error("line {line}: an epoch or its start is not above the one before")]
+    #[error("line {line}: the epoch or its start offset is not greater than the previous one")]
     NotIncreasing { line: usize },
 }
 
@@ -157,7 +157,7 @@ impl LeaderEpochs {
         let mut text = format!("{VERSION}\n{}\n", self.entries.len());
         for entry in &self.entries {
             writeln!(text, "{} {}", entry.epoch, entry.start_offset)
-                .expect("a String takes every write");
+                .expect("writing to a String cannot fail");
         }
         text
     }
@@ -167,7 +167,7 @@ impl LeaderEpochs {
             // A cut last line may read as a smaller number.
             return Err(LeaderEpochsDamage::Line {
                 line: text.lines().count(),
-                expected: "the line's end",
+                expected: "the end of the line",
             });
         }
         let mut lines = text.lines().zip(1..);
@@ -177,10 +177,10 @@ impl LeaderEpochs {
                 .and_then(|(text, _)| text.parse().ok())
                 .ok_or(LeaderEpochsDamage::Line { line, expected })
         };
-        if header(1, "the version, 0")? != VERSION as usize {
+        if header(1, "version 0")? != VERSION as usize {
             return Err(LeaderEpochsDamage::Line {
                 line: 1,
-                expected: "the version, 0",
+                expected: "version 0",
             });
         }
         let declared_count = header(2, "the number of entries")?;
@@ -348,8 +348,8 @@ mod tests {
     #[test]
     fn a_damaged_file_is_refused_with_its_line() {
         let damage = |text: &str| LeaderEpochs::decode(text).unwrap_err().to_string();
-        assert_eq!(damage(""), "line 1: expected the version, 0");
-        assert_eq!(damage("1\n0\n"), "line 1: expected the version, 0");
+        assert_eq!(damage(""), "line 1: expected version 0");
+        assert_eq!(damage("1\n0\n"), "line 1: expected version 0");
         assert_eq!(damage("0\nx\n"), "line 2: expected the number of entries");
         assert_eq!(
             damage("0\n1\n5\n"),
@@ -362,7 +362,7 @@ mod tests {
         assert_eq!(damage("0\n2\n0 0\n"), "it declares 2 entries and has 1");
         assert_eq!(
             damage("0\n2\n0 7\n1 7\n"),
-            "line 4: an epoch or its start is not above the one before"
+            "line 4: the epoch or its start offset is not greater than the previous one"
         );
     }
 

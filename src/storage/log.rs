@@ -284,7 +284,7 @@ impl Log {
         assert_eq!(
             header.size_bytes(),
             batch.len(),
-            "a validated batch has the length that its header says"
+            "a validated batch has the length in its header"
         );
         assert!(
             self.active
@@ -318,7 +318,10 @@ impl Log {
     ) {
         let mut end = self.end();
         for header in &run.headers {
-            assert_eq!(header.base_offset, end.offset, "a copy continues its log");
+            assert_eq!(
+                header.base_offset, end.offset,
+                "replicated batches start at the log end offset"
+            );
             self.epochs.assign(header.leader_epoch, header.base_offset);
             self.active.on_append(header, now);
             (end.position, end.offset) = (self.active.size(), header.next_offset());
@@ -329,7 +332,11 @@ impl Log {
             .adopt(&run.head, run.chunks, end.offset, |frozen| {
                 tail.push(frozen)
             });
-        assert_eq!(self.end(), end, "a run has the length that its headers say");
+        assert_eq!(
+            self.end(),
+            end,
+            "a run has the total length in its batch headers"
+        );
     }
 
     /// Goes on in a new segment that starts at the log's end and has `prepared` bytes of space.
@@ -526,7 +533,7 @@ impl Log {
     pub fn plan_start(&mut self, to: Offset) {
         assert!(
             to <= self.written().offset,
-            "the log start offset may not pass what is written"
+            "the log start offset must not exceed the written end offset"
         );
         self.planned_start = self.planned_start.max(to);
     }
@@ -540,7 +547,7 @@ impl Log {
     pub fn raise_start(&mut self, to: Offset) {
         assert!(
             to <= self.planned_start,
-            "a log start offset is stored first"
+            "the log start offset is checkpointed first"
         );
         self.start = self.start.max(to);
     }

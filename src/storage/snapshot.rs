@@ -32,7 +32,7 @@ impl Snapshot {
     ) -> Self {
         assert!(
             log.is_sealed_up(),
-            "a checkpoint vouches for the length of every sealed segment"
+            "a checkpoint records the length of every sealed segment"
         );
         let end = log.end();
         let active = log.active();

@@ -37,11 +37,11 @@ pub struct Problem {
 
 #[derive(Debug, thiserror::Error)]
 pub enum Fault {
-    #[error("not the log's next batch: {0}")]
+    #[error("invalid batch: {0}")]
     Batch(#[from] BadBatch),
-    #[error("the records do not read: {0}")]
+    #[error("cannot decode the records: {0}")]
     Records(#[from] RecordsError),
-    #[error("the header's largest timestamp is {header}, the records' is {records}")]
+    #[error("the max timestamp is {header} in the header but {records} in the records")]
     MaxTimestamp {
         header: TimestampMs,
         records: TimestampMs,
@@ -51,7 +51,7 @@ pub enum Fault {
         found: LeaderEpoch,
         known: Option<LeaderEpoch>,
     },
-    #[error("{bytes} bytes of reserved space stand at the end of a sealed segment")]
+    #[error("a sealed segment ends with {bytes} bytes of preallocated space")]
     ReservedInSealed { bytes: u64 },
     #[error("the log ends here, but the next segment starts at offset {next_segment}")]
     Gap { next_segment: Offset },
@@ -59,9 +59,11 @@ pub enum Fault {
     BelowRecoveryPoint { recovery_point: Offset },
     #[error("the index is damaged: {0}")]
     Index(#[from] IndexDamage),
-    #[error("the entry names no batch that ends at its offset")]
+    #[error("the entry does not point to a batch that ends at its offset")]
     EntryWithoutBatch,
-    #[error("the entry's timestamp is {entry}, but the largest up to there is {latest}")]
+    #[error(
+        "the entry's timestamp is {entry}, but the largest timestamp up to its offset is {latest}"
+    )]
     EntryTimestamp {
         entry: TimestampMs,
         latest: TimestampMs,
@@ -73,14 +75,16 @@ pub enum Fault {
     },
     #[error("the checkpoint is damaged: {0}")]
     Checkpoint(#[from] CheckpointDamage),
-    #[error("the leader epochs are damaged: {0}")]
+    #[error("the leader epoch checkpoint is damaged: {0}")]
     LeaderEpochs(#[from] LeaderEpochsDamage),
-    #[error("the producers are damaged: {0}")]
+    #[error("the producer snapshot is damaged: {0}")]
     Producers(#[from] SnapshotDamage),
 }
 
 fn known_epoch(known: &Option<LeaderEpoch>) -> String {
-    known.map_or("nothing of that offset".into(), |epoch| epoch.to_string())
+    known.map_or("nothing about that offset".into(), |epoch| {
+        epoch.to_string()
+    })
 }
 
 /// Reads a whole partition that no broker has open: every batch and its CRC, their order over all segments, leader epochs, both indexes

@@ -104,7 +104,7 @@ fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_it_is_believed() {
 
     clock.set(3 * DAY_S);
     await_held_ms(&broker, true);
-    await_log(&broker, "the wall clock has jumped ahead");
+    await_log(&broker, "the wall clock jumped forward");
     // Retention goes on meanwhile: by size at once, and by age for what is old without the jump.
     alter_topic(&mut client, "by-size", &[("retention.bytes", "600000")]);
     await_log_start(&broker, &mut client, "by-size", 3);
@@ -116,7 +116,7 @@ fn a_clock_that_jumps_days_ahead_deletes_nothing_by_age_until_it_is_believed() {
     // Set right again, there is nothing to hold back any more.
     clock.set(0);
     await_held_ms(&broker, false);
-    await_log(&broker, "the wall clock was set back");
+    await_log(&broker, "the wall clock jumped backward");
     alter_topic(&mut client, "by-size", &[("retention.bytes", "0")]);
     await_log_start(&broker, &mut client, "by-size", 4);
     assert_eq!(log_start(&mut client, "t"), 0);
@@ -174,7 +174,7 @@ fn a_clock_that_jumps_ahead_or_back_expires_no_committed_offset() {
 
     // An offset that is committed while the clock is set back is not ten days old when it is set right.
     clock.set(-10 * DAY_S);
-    await_log(&broker, "the wall clock was set back");
+    await_log(&broker, "the wall clock jumped backward");
     assert_eq!(commit(&mut client, "meanwhile", "t", 0, 8), 0);
     clock.set(0);
     await_held_ms(&broker, true);

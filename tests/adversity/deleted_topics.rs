@@ -187,7 +187,9 @@ fn a_stray_directory_of_a_topic_that_is_there_is_never_removed() {
     let settings = &["log.segment.delete.delay.ms=100"];
     let broker = Broker::start(data, settings);
     let deadline = Instant::now() + WAIT_MAX;
-    while directories(data, "-stray").len() > 2 || broker.log().matches("is kept").count() < 2 {
+    while directories(data, "-stray").len() > 2
+        || broker.log().matches("keeping a stray directory").count() < 2
+    {
         assert!(Instant::now() < deadline, "{}", broker.log());
         thread::sleep(Duration::from_millis(50));
     }

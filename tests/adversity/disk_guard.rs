@@ -94,7 +94,7 @@ fn produce_is_refused_at_the_mark_and_retention_makes_room_for_it_again() {
     // The files go without the delay of a minute, since their space is needed.
     alter_topic(&mut client, "t", &[("retention.bytes", "10000000")]);
     await_produce(&broker, &mut client, "t");
-    broker.await_log("there is room again");
+    broker.await_log("disk space is available again");
 
     // And a mark that is moved counts at once.
     alter_brokers(&mut client, &[("log.dirs.high.watermark", "0.001")]);

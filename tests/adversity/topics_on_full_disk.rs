@@ -176,7 +176,7 @@ fn a_broker_starts_though_the_disk_has_no_room_for_a_topics_directories() {
     let broker = Broker::start(&data, &[]);
     let mut client = broker.client();
     expect_value(&mut client, "first", 0, b"kept");
-    broker.await_log("partitions could not be opened");
+    broker.await_log("returning KAFKA_STORAGE_ERROR for them");
     empty(&ballast);
     for topic in &topics {
         until(&broker, || {

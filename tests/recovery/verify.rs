@@ -247,7 +247,7 @@ fn faults_of_batches_are_found() {
     assert_found(
         plant(|bytes, _| bytes.extend([0; 5_000])),
         end,
-        "5000 bytes of reserved space",
+        "5000 bytes of preallocated space",
         &[],
     );
 }
@@ -332,14 +332,14 @@ fn faults_of_indexes_are_found() {
                     assert_found(
                         plant(|bytes, at| bytes[at + 7] ^= 1),
                         place,
-                        "names no batch",
+                        "does not point to a batch",
                         &[],
                     );
                 }
                 _ => assert_found(
                     plant(|bytes, at| bytes[at + 7] ^= 1),
                     place,
-                    "the largest up to there",
+                    "the largest timestamp up to its offset",
                     &[],
                 ),
             }
@@ -359,7 +359,7 @@ fn faults_of_indexes_are_found() {
 fn faults_of_state_files_are_found() {
     for (name, problem) in [
         (CHECKPOINT_FILE, "the checkpoint is damaged"),
-        (LEADER_EPOCHS_FILE, "the leader epochs are damaged"),
+        (LEADER_EPOCHS_FILE, "the leader epoch checkpoint is damaged"),
     ] {
         let plant = |writer: &Writer| {
             edit(&writer.dir().join(name), |bytes| {
@@ -375,7 +375,7 @@ fn faults_of_state_files_are_found() {
         edit(&path, |bytes| bytes[30] ^= 1);
         path
     };
-    assert_found(plant, (0, None), "the producers are damaged", &[]);
+    assert_found(plant, (0, None), "the producer snapshot is damaged", &[]);
 }
 
 #[test]
@@ -397,13 +397,13 @@ fn faults_of_records_are_found_where_they_are_asked_for() {
     assert_found(
         appended(|batch| batch[61] = 0x7f),
         place,
-        "the records do not read",
+        "cannot decode the records",
         &["--records"],
     );
     assert_found(
         appended(|batch| batch[42] += 1),
         place,
-        "the header's largest timestamp is",
+        "the max timestamp is",
         &["--records"],
     );
 

@@ -111,7 +111,7 @@ impl LogFile {
     pub async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), DiskError> {
         assert!(
             position.0.is_multiple_of(PAGE_BYTES as u64),
-            "a write at {position} is not on a page"
+            "a write at {position} is not page-aligned"
         );
         assert!(!chunk.is_empty(), "an empty chunk has nothing to write");
         let wanted_bytes = chunk.padded_len();
@@ -213,7 +213,7 @@ impl LogFile {
                     match &open.file {
                         Handle::Real(file) => file.truncate(size_bytes).await,
                         #[cfg(feature = "simulation")]
-                        Handle::Simulated(_) => unreachable!("it is real"),
+                        Handle::Simulated(_) => unreachable!("the file is not simulated"),
                     }
                 };
                 let truncated = executor::on_blocking_thread(call).await;

@@ -93,7 +93,7 @@ impl Drop for Borrowed {
         let refused = self.home.returned.push(parcel);
         debug_assert!(
             refused.is_ok(),
-            "more read buffers are out than were counted"
+            "more read buffers were released than acquired"
         );
     }
 }

@@ -73,7 +73,7 @@ pub(super) fn watch(name: &str) -> Arc<Heart> {
             Ok(_detached) => watch.thread_runs = true,
             // The next executor tries again; until then the tick alone has to do.
             Err(error) => {
-                tracing::warn!(%error, "cannot start the thread that looks after stopped executors")
+                tracing::warn!(%error, "cannot start the executor watchdog thread")
             }
         }
     }
@@ -112,11 +112,7 @@ fn look_after(watched: &mut Watched) -> bool {
             tick.wake_by_ref();
             if watched.periods_without_beat >= PERIODS_UNTIL_WARNING {
                 let stopped_ms = watched.periods_without_beat * PULSE_MS;
-                tracing::warn!(
-                    executor = heart.name,
-                    stopped_ms,
-                    "an executor does not run"
-                );
+                tracing::warn!(executor = heart.name, stopped_ms, "an executor is stalled");
             }
         }
     }

@@ -139,7 +139,7 @@ where
         };
         verdict
             .send(built)
-            .expect("whoever spawns waits for this one message");
+            .expect("the spawning thread waits for this message");
         let executor = executor?;
         let tick_ms = match size {
             Size::Full => TICK_MS,
@@ -159,7 +159,7 @@ where
         })?;
     verdict_from_thread
         .recv()
-        .expect("the thread gives its verdict before it does anything else")?;
+        .expect("the thread reports its start result first")?;
     Ok(ExecutorThread {
         thread: Thread::Real(thread),
     })

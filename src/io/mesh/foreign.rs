@@ -44,7 +44,7 @@ pub fn foreign_lane<T: Send>(capacity: usize) -> (ForeignSender<T>, ForeignRecei
 /// The message comes back.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ForeignSendError<T> {
-    #[error("the lane is full")]
+    #[error("the queue is full")]
     Full(T),
     #[error("the receiving executor is gone")]
     Closed(T),

@@ -122,7 +122,7 @@ impl<T: Send + 'static> Outbox<T> {
         let untaken = self.untaken_count(target);
         assert!(
             untaken < MESH_MESSAGES_UNTAKEN_MAX,
-            "{untaken} messages wait for member {target}: nobody looks at is_full"
+            "{untaken} messages are queued for member {target}: the sender does not check is_full"
         );
         self.push_answer(target, message);
     }

@@ -189,7 +189,7 @@ impl Reader {
     pub async fn read(&mut self, buffer: &mut [u8]) -> Result<usize, NetError> {
         assert!(
             !buffer.is_empty(),
-            "a read into nothing would look like the end of the stream"
+            "a read into an empty buffer would look like the end of the stream"
         );
         let stream = &*self.stream;
         let received = poll_fn(|cx| match &stream.socket {

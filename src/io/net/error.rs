@@ -25,7 +25,7 @@ impl fmt::Display for ConnectionOperation {
 
 #[derive(Debug, thiserror::Error)]
 pub enum NetError {
-    #[error("cannot listen on {address}: another process holds it (EADDRINUSE)")]
+    #[error("cannot listen on {address}: the address is already in use (EADDRINUSE)")]
     AddressInUse { address: SocketAddr },
     #[error("cannot listen on {address}: {source}")]
     Bind {

@@ -39,7 +39,7 @@ enum Bound {
 /// Fails with `AddressInUse` if any other process listens there, another broker of the same user included: the first
 /// socket takes the address for itself alone, and only then opens it to its siblings (SO_REUSEPORT).
 pub fn bind(address: SocketAddr, count: usize) -> Result<Vec<BoundListener>, NetError> {
-    assert!(count > 0, "somebody has to listen");
+    assert!(count > 0, "at least one listener is required");
     let failed = |error| NetError::bind(address, error);
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {

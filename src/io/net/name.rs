@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 pub fn resolve(host: &str, port: u16) -> io::Result<Vec<SocketAddr>> {
     let addresses: Vec<_> = (host, port).to_socket_addrs()?.collect();
     if addresses.is_empty() {
-        return Err(io::Error::other("it resolves to no address"));
+        return Err(io::Error::other("the name resolves to no address"));
     }
     Ok(addresses)
 }

@@ -173,7 +173,8 @@ impl DeviceFile {
             {
                 let path = self.file.path().display();
                 state.fail(format!(
-                    "{path} is synced again after a sync of it has failed, which saves nothing"
+                    "{path} was synced again after a failed sync, which cannot make the data \
+                     durable"
                 ));
             }
             // Like the kernel, a request keeps its file.

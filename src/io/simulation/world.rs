@@ -94,8 +94,10 @@ impl State {
         self.turn_steps_max = self.turn_steps_max.max(self.turn_steps);
         if self.turn_steps > self.turn_steps_limit && !self.has_failed() {
             let (steps, trace) = (self.turn_steps, Backtrace::force_capture());
-            self.fail(format!("a turn does {steps} things and goes on:\n{trace}"));
-            panic!("a turn is too long");
+            self.fail(format!(
+                "an event-loop iteration is still running after {steps} steps:\n{trace}"
+            ));
+            panic!("an event-loop iteration is too long");
         }
     }
 

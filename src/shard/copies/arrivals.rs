@@ -183,13 +183,13 @@ impl Arrivals {
                 buffer.freeze()
             };
         }
-        let item = self.announced.pop_front().expect("it was announced");
+        let item = self.announced.pop_front().expect("the run was announced");
         Ok(self.received.split_to(item.size_bytes))
     }
 }
 
 fn out_of_turn() -> StreamEnd {
-    Refusal::body("batches that do not continue the run which was begun").into()
+    Refusal::body("batches that do not continue the current run").into()
 }
 
 #[cfg(test)]

@@ -133,7 +133,7 @@ async fn read_stored(
                 Err(error) if error.shortage().is_some() => return None,
                 Err(error) => {
                     if partition.health.damage().is_none() {
-                        tracing::warn!(%error, "batches for a copy were not read");
+                        tracing::warn!(%error, "cannot read batches for a follower");
                     }
                     None
                 }

@@ -215,7 +215,9 @@ impl Feed {
                     .filter(|it| it.ticket == ticket && it.stands())
                 {
                     if durable > it.next || durable < Offset::ZERO {
-                        return Err(Refusal::body("an acknowledgement of what was not sent"));
+                        return Err(Refusal::body(
+                            "an acknowledgement of records that were not sent",
+                        ));
                     }
                     it.in_flight.on_acknowledged(durable);
                     self.count(it, durable);
@@ -390,7 +392,7 @@ impl Feed {
         let has_written_more = it.next < replica.log().written().offset;
         let followers = replica
             .leader()
-            .expect("the subscription stands")
+            .expect("the subscription exists")
             .followers();
         let is_awaited = followers.is_awaited(self.follower.node);
         if it.probed_round < followers.probe_round() {
@@ -577,7 +579,7 @@ impl Subscription {
                 .replica
                 .borrow_mut()
                 .leader_mut()
-                .expect("the subscription stands")
+                .expect("the subscription exists")
                 .followers_mut(),
         );
     }

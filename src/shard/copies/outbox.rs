@@ -117,7 +117,11 @@ impl Outbox {
     fn push_live(&mut self, ticket: Ticket, item: Item) {
         let is_earlier = |(it, _): &(Ticket, Item)| it.partition == ticket.partition;
         while let Some(at) = self.backlog.items.iter().position(is_earlier) {
-            let (ticket, earlier) = self.backlog.items.remove(at).expect("it was found there");
+            let (ticket, earlier) = self
+                .backlog
+                .items
+                .remove(at)
+                .expect("the entry was just found");
             self.backlog.unsent_bytes -= earlier.unsent_bytes();
             self.live.push(ticket, earlier);
         }

@@ -149,7 +149,7 @@ impl Source {
                 }
                 Err(end) => end,
             };
-            tracing::debug!(leader = ?self.leader, %end, "a connection to a leader has ended");
+            tracing::debug!(leader = ?self.leader, %end, "the connection to a leader closed");
             self.members.borrow_mut().retain(|id, subscription| {
                 *subscription = None;
                 self.member(*id).is_some()
@@ -374,7 +374,7 @@ impl Source {
             }
             Err(why) => {
                 let (topic, id) = (&to.partition.topic, to.ticket.partition);
-                tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "batches of the leader are refused");
+                tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "rejected batches from the leader");
                 let now = self.context.clock().monotonic();
                 to.partition.health.on_setback(false, now);
                 self.due.call(id);

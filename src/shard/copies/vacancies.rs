@@ -71,7 +71,8 @@ impl Vacancies {
             let ids = |nodes: &[NodeId]| nodes.iter().map(|it| it.0).collect::<Vec<_>>();
             tracing::warn!(
                 topic = %partition.topic, partition = %partition.partition.partition, eligible = ?ids(&state.elr), last_known = ?ids(&state.last_known),
-                "nobody leads: it takes one eligible copy, or where there is none all last known ones, or an unclean election"
+                "partition has no leader: start an eligible replica; if none exists, start all \
+                 last-known replicas or run an unclean election"
             );
         }
         since.is_none()

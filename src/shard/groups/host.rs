@@ -63,7 +63,7 @@ impl GroupHost {
             .hosted
             .borrow_mut()
             .insert(partition.partition, groups.clone());
-        assert!(before.is_none(), "the coordinator before has resigned");
+        assert!(before.is_none(), "the previous coordinator has resigned");
         if groups.is_loading() {
             let (host, image) = (self.clone(), self.context.committed_image());
             executor::spawn_background(async move { groups.load(&host.loads, &image).await })

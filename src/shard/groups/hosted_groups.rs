@@ -178,7 +178,7 @@ impl HostedGroups {
             .metrics()
             .record_latency(Latency::GroupLoad, took.as_nanos() as u64);
         let index = self.partition.partition.partition;
-        tracing::debug!(partition = %index, took_ms = took.as_millis() as u64, "groups loaded");
+        tracing::debug!(partition = %index, took_ms = took.as_millis() as u64, "loaded groups");
     }
 
     pub fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
@@ -402,7 +402,7 @@ impl HostedGroups {
                     self.time_out(late, refusal(&error));
                 }
                 _ => {
-                    tracing::warn!(%topic, partition = %index, %error, "records of groups were not written");
+                    tracing::warn!(%topic, partition = %index, %error, "cannot write group records");
                     self.refuse(append.writes, refusal(&error));
                 }
             }

@@ -78,7 +78,7 @@ impl<'a, T> Loader<'a, T> {
                 Ok(run) => run,
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // Not what the log holds but the disk: without the rest, groups would seem to have committed less.
-                    tracing::error!(partition = %self.partition.partition.partition, %error, "groups are not loaded yet; tried again");
+                    tracing::error!(partition = %self.partition.partition.partition, %error, "cannot load groups yet; retrying");
                     turn = pause(turn).await;
                     continue;
                 }
@@ -129,7 +129,7 @@ impl<'a, T> Loader<'a, T> {
             match reader.next_record() {
                 Ok(Some(record)) => {
                     let Some(key) = record.key else {
-                        self.skip(record.offset, &"it has no key");
+                        self.skip(record.offset, &"the record has no key");
                         continue;
                     };
                     let topic_id = |name: &TopicName| {
@@ -155,7 +155,7 @@ impl<'a, T> Loader<'a, T> {
             .metrics()
             .count(Counter::GroupRecordsSkipped, 1);
         let (topic, index) = (&self.partition.topic, self.partition.partition.partition);
-        tracing::error!(%topic, partition = %index, %offset, reason = %why, "damaged: skipped while groups are loaded");
+        tracing::error!(%topic, partition = %index, %offset, reason = %why, "skipping damaged data while loading groups");
     }
 
     /// Batches from `offset` on, as much as one read takes.

@@ -13,7 +13,7 @@ pub struct Directory {
 }
 
 /// The proof that nobody else changes the directory's files, and that its path is still this partition's.
-#[must_use = "the turn is over when it is dropped"]
+#[must_use = "the lock is released when this guard is dropped"]
 pub struct DirectoryTurn {
     path: Arc<Path>,
     _turn: Turn,

@@ -140,7 +140,10 @@ impl HostedPartition {
 
     /// From here on its directory is another partition's, or nobody's.
     pub fn set_gone(&self, why: PartitionError) {
-        assert!(self.why_gone.set(why).is_ok(), "a partition goes once");
+        assert!(
+            self.why_gone.set(why).is_ok(),
+            "a partition is removed only once"
+        );
         self.changes.notify();
     }
 
@@ -181,7 +184,7 @@ impl HostedPartition {
             found_in: state.leader_epoch,
         }) {
             context.metrics().count(Counter::DamagedCopies, 1);
-            tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "a copy is damaged: it is refilled once a sound one leads");
+            tracing::error!(topic = %self.topic, partition = %self.partition.partition, %from, "replica is damaged; it will be repaired once an intact replica is the leader");
             context.reviews().call(self.partition);
             self.streams.call();
         }

@@ -111,9 +111,7 @@ impl AppendToken {
             let waited = context.clock().monotonic().since(appended_at);
             metrics.record_stage(PRODUCE, Stage::Disk, waited.as_nanos() as u64);
         }
-        let answer = self
-            .answer
-            .expect("a token that is answered carries its answer");
+        let answer = self.answer.expect("a completed token has a result");
         context.router().fill(self.slot, answer);
     }
 }

@@ -141,7 +141,7 @@ impl MetadataApplier {
         assert_eq!(
             version,
             self.applied.get().next(),
-            "updates of the metadata are applied in order"
+            "metadata updates are applied in order"
         );
         self.deleter.delete_topics(&delta).await;
         self.take_configs(&image, &delta).await;
@@ -150,7 +150,8 @@ impl MetadataApplier {
             tracing::error!(
                 partitions = unopened.len(),
                 reason = %first.why,
-                "new partitions could not be opened: they answer KAFKA_STORAGE_ERROR and are tried again"
+                "cannot open new partitions; retrying, and returning KAFKA_STORAGE_ERROR for them \
+                 meanwhile"
             );
         }
         self.groups.follow(&delta).await;
@@ -188,7 +189,7 @@ impl MetadataApplier {
         match image.config_of(&self.context.config()) {
             Ok(config) => self.context.set_config(Arc::new(config)),
             Err(error) => {
-                tracing::error!(%error, "the settings set online do not hold together; those before stay")
+                tracing::error!(%error, "the dynamic broker configs are inconsistent; keeping the previous values")
             }
         }
     }
@@ -214,7 +215,7 @@ impl MetadataApplier {
         let config = match self.context.config().topic_config(&topic.overrides) {
             Ok(config) => config,
             Err(error) => {
-                tracing::error!(topic = %topic.name, %error, "a topic's settings do not hold together; those before stay");
+                tracing::error!(topic = %topic.name, %error, "a topic's configs are inconsistent; keeping the previous values");
                 return;
             }
         };

@@ -147,7 +147,7 @@ impl Stored {
         Ok(match list.filter(|list| list.shard_count > 0) {
             Some(list) => Self::List(list),
             None => {
-                tracing::warn!(path = %path.display(), "the file is damaged: every replica without a directory counts as lost");
+                tracing::warn!(path = %path.display(), "the file is damaged; every replica without a directory is treated as lost");
                 Self::Damaged
             }
         })

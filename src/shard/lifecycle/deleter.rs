@@ -86,7 +86,8 @@ impl TopicDeleter {
                 .iter()
                 .filter_map(|directory| {
                     directory.set_aside().unwrap_or_else(|error| {
-                        tracing::warn!(%error, "a deleted partition's directory keeps its name until the next start, or until another partition needs it");
+                        tracing::warn!(%error, "cannot rename a deleted partition's directory; retrying at the next \
+                             start, or when another partition needs the name");
                         None
                     })
                 })

@@ -61,10 +61,7 @@ impl Hosting {
     /// Truncations hold this lock, so that their partitions are not deleted, reconfigured or opened by another task meanwhile. Other
     /// holders must not wait for the disk: a failover may need the next truncation.
     pub async fn turn(&self) -> Turn {
-        self.turns
-            .take()
-            .await
-            .expect("these turns are never closed")
+        self.turns.take().await.expect("this lock is never closed")
     }
 
     /// Serves what a recovery found, in the role that the metadata gives it.
@@ -185,7 +182,7 @@ impl Hosting {
             tracing::info!(
                 partitions = opened_count,
                 waiting = self.table.pending_count(),
-                "partitions that could not be opened are open now"
+                "opened partitions that had failed to open"
             );
         }
     }

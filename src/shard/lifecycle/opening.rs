@@ -72,9 +72,9 @@ pub enum OpenError {
     Recovery(#[from] RecoveryError),
     #[error(transparent)]
     File(#[from] FileError),
-    #[error("its settings: {0}")]
+    #[error("invalid topic config: {0}")]
     Settings(#[from] ConfigError),
-    #[error("{} lacks its first segments, from offset {from} on", path.display())]
+    #[error("{} is missing its first segments, starting at offset {from}", path.display())]
     LacksStart { path: PathBuf, from: Offset },
 }
 
@@ -237,7 +237,7 @@ pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), 
 pub fn tell_of_losses<'a>(mut losses: impl ExactSizeIterator<Item = &'a OpenError>) {
     let copies = losses.len();
     if let Some(first) = losses.next() {
-        tracing::warn!(copies, %first, "copies lack their logs: they are not electable until they have been filled again");
+        tracing::warn!(copies, %first, "replicas have lost their logs; they cannot become leader until they have caught up");
     }
 }
 

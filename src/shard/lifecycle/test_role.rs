@@ -89,11 +89,11 @@ impl TestRole {
             Ok(end) => {
                 assert!(
                     (confirmed..=to).contains(&end),
-                    "a log cut at {to}, above {confirmed}, ends at {end}"
+                    "a log truncated to {to}, above {confirmed}, ends at {end}"
                 );
             }
             Err(NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_))) => {}
-            Err(error) => panic!("a sound log was not truncated: {error}"),
+            Err(error) => panic!("cannot truncate an intact log: {error}"),
         }
         if !partition.is_gone() {
             self.roles.follow_image(partition);

@@ -149,13 +149,13 @@ impl Truncator {
         match &cut {
             Ok(to) => {
                 self.context.metrics().count(Counter::LogTruncations, 1);
-                tracing::info!(%topic, partition = %index, from = %end, %to, "a log was truncated");
+                tracing::info!(%topic, partition = %index, from = %end, %to, "truncated a log");
             }
             Err(TruncationError::File(error)) if error.shortage().is_none() => {
                 self.context.log_dir().fail(error)
             }
             Err(error) => {
-                tracing::warn!(%topic, partition = %index, %error, "a log was not truncated")
+                tracing::warn!(%topic, partition = %index, %error, "cannot truncate a log")
             }
         }
         let is_left = |damage: &Damage| !cut.as_ref().is_ok_and(|end| *end <= damage.from);
@@ -168,7 +168,7 @@ impl Truncator {
             let topic = [self.context.newest_image(), self.context.image()]
                 .iter()
                 .find_map(|image| image.topic_by_id(id.topic).cloned())
-                .expect("no topic is deleted during this turn");
+                .expect("no topic is deleted while this lock is held");
             self.hosting
                 .open(vec![PartitionToOpen {
                     topic,

@@ -201,7 +201,7 @@ impl Lookups {
         {
             return LookUpError::SegmentReplaced(key);
         }
-        tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "lookup by time failed");
+        tracing::error!(topic = %partition.topic, partition = %partition.partition.partition, %error, "timestamp lookup failed");
         let start = partition.replica.borrow().log().start();
         let from = keys.first().map_or(start, |it| it.segment.max(start));
         if error.shortage().is_none() && partition.report_damage(from, &self.context) {

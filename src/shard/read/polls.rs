@@ -76,7 +76,7 @@ impl Polls {
             let room_bytes = (item.max_bytes.max(1) as u64).saturating_sub(bytes);
             replica
                 .leader_mut()
-                .expect("the partition is led")
+                .expect("this shard leads the partition")
                 .wait_for_data(waiter.clone(), room_bytes);
         }
     }

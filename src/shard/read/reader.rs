@@ -349,7 +349,7 @@ impl Reader {
                             if partition.report_damage(wanted.offset, &self.context) {
                                 return progress.add(Err(PartitionError::NotLeader));
                             }
-                            tracing::debug!(path = %partition.directory.path().display(), offset = %wanted.offset, %next, "records are missing at a segment's end");
+                            tracing::debug!(path = %partition.directory.path().display(), offset = %wanted.offset, %next, "records are missing at the end of a segment");
                             wanted.offset = next;
                             executor::yield_if_needed().await;
                             None

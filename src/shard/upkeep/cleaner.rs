@@ -164,11 +164,11 @@ impl Cleaner {
                 Ok(Some(Ok(offset))) => offset,
                 Ok(None) => Offset::ZERO,
                 Ok(Some(Err(damage))) => {
-                    tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, %damage, "the cleaner's checkpoint is of no use: the whole log counts as dirty");
+                    tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, %damage, "the cleaner checkpoint is invalid; treating the whole log as dirty");
                     Offset::ZERO
                 }
                 Err(error) => {
-                    tracing::warn!(%error, "the cleaner's checkpoint was not read");
+                    tracing::warn!(%error, "cannot read the cleaner checkpoint");
                     return None;
                 }
             };
@@ -249,7 +249,7 @@ impl Cleaner {
             Err(_) if is_gone => {}
             Err(error) => {
                 self.context.metrics().count(Counter::CleanerFailures, 1);
-                tracing::error!(%topic, partition = %index, %error, "compaction failed; it is tried again later");
+                tracing::error!(%topic, partition = %index, %error, "compaction failed; retrying later");
                 if error.is_device_failure() {
                     self.context.log_dir().fail(&error);
                 }

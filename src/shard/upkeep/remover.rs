@@ -65,12 +65,12 @@ impl Remover {
                 let path = partition_files::deleted_log_path(&directory, base_offset);
                 let is_space_short = || log_dir.room() != Room::Free;
                 if let Err(error) = slow_removal::shrink(path, is_space_short).await {
-                    tracing::warn!(%error, "a deleted segment's file was not cut");
+                    tracing::warn!(%error, "cannot truncate a deleted segment's file");
                 }
                 let removed =
                     blocking::run(move || partition_files::remove_deleted(&directory, base_offset));
                 if let Err(error) = removed.await {
-                    tracing::warn!(%error, "a deleted segment's files stay until the next start");
+                    tracing::warn!(%error, "cannot remove a deleted segment's files; they remain until the next start");
                 }
             }
         })

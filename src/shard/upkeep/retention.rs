@@ -310,7 +310,7 @@ impl Retention {
                             .try_for_each(|base| partition_files::remove_indexes(directory, *base))
                     });
                     if let Err(error) = removed.await {
-                        tracing::warn!(%error, "the indexes of old segments were not removed");
+                        tracing::warn!(%error, "cannot remove the indexes of old segments");
                     }
                     drop(turn);
                 }
@@ -329,7 +329,7 @@ impl Retention {
         }
         let (topic, index) = (&partition.topic, partition.partition.partition);
         let start = partition.replica.borrow().log().start();
-        tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "old segments are deleted");
+        tracing::info!(%topic, partition = %index, segments = dropped.len(), log_start = %start, "deleting old segments");
         let Some(turn) = partition.directory.turn().await else {
             return;
         };
@@ -349,7 +349,7 @@ impl Retention {
         let renamed = renamed.await;
         drop(turn);
         if let Err(error) = renamed {
-            tracing::warn!(%error, "old segments were not deleted; the next start tries again");
+            tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
         }
         // The disk may have too little for a segment while the guard sees room.
         let delay = match partition.preparation.is_out_of_space.get() {
@@ -383,7 +383,8 @@ impl Retention {
         let is_future = has_limit && newest > self.context.clock().now();
         if is_future && !told.contains(&partition.log_id()) {
             let (topic, index) = (&partition.topic, partition.partition.partition);
-            tracing::warn!(%topic, partition = %index, timestamp = %newest, "the oldest segment has a timestamp in the future: nothing is deleted by age until retention.ms after it");
+            tracing::warn!(%topic, partition = %index, timestamp = %newest, "the oldest segment has a timestamp in the future; time-based retention deletes \
+                 nothing until retention.ms after that timestamp");
         }
         if is_future {
             self.held_by_future.borrow_mut().insert(partition.log_id());

@@ -54,10 +54,10 @@ pub async fn remove_directory(path: PathBuf, log_dir: &LogDir) {
     let shown = path.display().to_string();
     let is_space_short = || log_dir.room() != Room::Free;
     if let Err(error) = shrink_all(path.clone(), is_space_short).await {
-        tracing::warn!(path = shown, %error, "a deleted partition's files were not cut");
+        tracing::warn!(path = shown, %error, "cannot truncate a deleted partition's files");
     }
     if let Err(error) = blocking::run(move || fs::remove_dir_all(&path)).await {
-        tracing::warn!(path = shown, %error, "a deleted partition's files stay until the next start");
+        tracing::warn!(path = shown, %error, "cannot remove a deleted partition's files; they remain until the next start");
     }
 }
 

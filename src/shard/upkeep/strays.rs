@@ -83,10 +83,10 @@ impl Strays {
                 match blocking::run(move || is_of_no_topic(&stray, &image)).await {
                     Ok(true) => slow_removal::remove_directory(path, strays.context.log_dir()).await,
                     Ok(false) => {
-                        tracing::warn!(path = %path.display(), "a stray directory is kept: it may hold records of a topic that is there");
+                        tracing::warn!(path = %path.display(), "keeping a stray directory: it may hold records of an existing topic");
                     }
                     Err(error) => {
-                        tracing::warn!(%error, "a stray directory is looked into again later");
+                        tracing::warn!(%error, "cannot check a stray directory; retrying later");
                         let due = now + Duration::from_millis(STRAY_RETRY_MS);
                         strays.waiting.borrow_mut().push(due, path);
                     }
@@ -127,7 +127,8 @@ pub fn tell_of_strays(strays: &[PathBuf]) {
         count = strays.len(),
         directories = shown.join(", "),
         more = more.len(),
-        "directories of partitions that no topic has were renamed to -stray; they are removed after file.delete.delay.ms, but for those with the id of a topic that is there"
+        "renamed partition directories that are not in the metadata to -stray; they will be \
+         removed after file.delete.delay.ms unless their topic id still exists"
     );
 }
 

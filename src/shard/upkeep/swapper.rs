@@ -177,7 +177,7 @@ impl Swapper {
             match result {
                 Err(error) if may_pass && !self.context.is_stopping() && !partition.is_gone() => {
                     if !is_told {
-                        tracing::warn!(%error, "cleaned segments wait to take the place of the old ones");
+                        tracing::warn!(%error, "cannot replace old segments with compacted ones yet");
                         is_told = true;
                     }
                     // Those who wait for this turn's end are told, since it may take long.
@@ -215,7 +215,7 @@ impl Swapper {
         let base_offset = group.base_offset();
         let removed = turn.change(move |directory| swap::remove_cleaned(directory, base_offset));
         if let Err(error) = removed.await {
-            tracing::warn!(%error, "what was cleaned in vain stays until the next start");
+            tracing::warn!(%error, "cannot remove unused compaction output; it remains until the next start");
         }
         drop(turn);
     }

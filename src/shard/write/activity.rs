@@ -190,7 +190,7 @@ impl Activity {
                     .await
             };
             if let Err(error) = cut.await {
-                tracing::warn!(%error, "unused space was not given back");
+                tracing::warn!(%error, "cannot release preallocated space");
             }
         }
     }

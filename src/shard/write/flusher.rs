@@ -186,7 +186,7 @@ impl Flusher {
                 .is_none()
             {
                 let (topic, index) = (&partition.topic, partition.partition.partition);
-                tracing::debug!(%topic, partition = %index, %error, "a write waits");
+                tracing::debug!(%topic, partition = %index, %error, "a write is pending");
             }
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };

@@ -72,7 +72,7 @@ impl HighWatermarkSaver {
             if error.is_of_a_broken_disk() {
                 log_dir.fail(&error);
             } else {
-                tracing::warn!(%error, "the high watermarks were not stored; retrying");
+                tracing::warn!(%error, "cannot store the high watermarks; retrying");
             }
         }
     }

@@ -248,7 +248,7 @@ impl Intake {
                 drop(token.take_growth());
                 replica
                     .leader_mut()
-                    .expect("a leader hands over")
+                    .expect("only a leader transfers leadership")
                     .hold(token);
                 return true;
             }

@@ -118,7 +118,7 @@ impl Preparer {
         let is_told = matches!(why, PartitionError::Shortage(_));
         if !is_told && !state.is_out_of_space.replace(true) {
             let (topic, index) = (&partition.topic, partition.partition.partition);
-            tracing::warn!(%topic, partition = %index, reason = %why, "no space: batches are refused");
+            tracing::warn!(%topic, partition = %index, reason = %why, "no disk space: rejecting batches");
         }
         Err(why)
     }
@@ -159,7 +159,7 @@ impl Preparer {
             Ok(()) => {}
             // What is appended next makes the file, and has its directory synced.
             Err(error) if error.shortage().is_some() => {
-                tracing::debug!(%error, "no file was made for the segment that follows an expired one");
+                tracing::debug!(%error, "cannot create the segment that follows an expired segment");
             }
             Err(error) => self.replies.fail(partition, &error),
         }
@@ -320,7 +320,7 @@ impl Preparer {
         let end = partition.replica.borrow().log().end().offset;
         assert_eq!(
             end, key.segment,
-            "what comes while the next segment is made waits for it"
+            "batches wait while the next segment is created"
         );
         self.roll(partition, prepared);
         Ok(())
@@ -380,7 +380,7 @@ impl Preparer {
         match made.await {
             Ok(()) => partition.preparation.spare.set(Spare::Ready(prepared)),
             Err(error) => {
-                tracing::debug!(%error, "no file was prepared as the next segment");
+                tracing::debug!(%error, "cannot preallocate the next segment");
                 partition.preparation.spare.set(Spare::Failed);
                 let _ = turn.change(move |_| fs::remove_file(&path)).await;
             }

@@ -89,10 +89,10 @@ impl Sealer {
         match &stored {
             Ok(true) => {}
             Ok(false) => {
-                tracing::warn!(segment = %shown, "the disk has no room for a segment's indexes: they stay in memory");
+                tracing::warn!(segment = %shown, "no disk space for a segment's indexes; keeping them in memory");
             }
             Err(error) => {
-                tracing::warn!(segment = %shown, %error, "a segment's indexes were not stored: they stay in memory");
+                tracing::warn!(segment = %shown, %error, "cannot store a segment's indexes; keeping them in memory");
             }
         }
         partition
@@ -159,7 +159,7 @@ impl Sealer {
                     Ok(false) => return,
                     Err(error) => {
                         let shown = segment.path().display();
-                        tracing::warn!(segment = %shown, %error, "a segment's indexes stay in memory");
+                        tracing::warn!(segment = %shown, %error, "keeping a segment's indexes in memory");
                         return;
                     }
                 }

@@ -12,7 +12,7 @@ pub async fn check_space(context: &ShardContext) {
         Ok(space) => on_measured(context, space),
         Err(error) => {
             let directory = context.log_dir().path().display();
-            tracing::warn!(%directory, %error, "the file system does not say how full it is");
+            tracing::warn!(%directory, %error, "cannot read the file system's usage");
         }
     }
 }
@@ -38,17 +38,19 @@ fn on_measured(context: &ShardContext, space: FileSystemSpace) {
     let used_percent = (space.used_ratio() * 1_000.0).round() / 10.0;
     match room {
         Room::Free => {
-            tracing::info!(%directory, used_percent, "there is room again: produce is taken");
+            tracing::info!(%directory, used_percent, "disk space is available again: accepting produce requests");
         }
         Room::Reserve => tracing::warn!(
             %directory,
             used_percent,
-            "the disk fills up: produce is refused; reads, deletions and retention go on"
+            "the disk is filling up: rejecting produce requests; reads, deletions and retention \
+             continue"
         ),
         Room::Full => tracing::error!(
             %directory,
             used_percent,
-            "the disk is nearly full: nothing is appended, committed offsets included; reads, deletions and retention go on"
+            "the disk is nearly full: rejecting all writes, including offset commits; reads, \
+             deletions and retention continue"
         ),
     }
 }

@@ -35,15 +35,15 @@ pub enum CleaningError {
         path: PathBuf,
         position: FilePosition,
     },
-    #[error("{}: with the batch that ends at offset {last_offset} it would be larger than a segment may be", path.display())]
+    #[error("{}: the batch that ends at offset {last_offset} would exceed the maximum segment size", path.display())]
     TooLarge { path: PathBuf, last_offset: Offset },
-    #[error("records of the batch at offset {base_offset} could not be written anew: {source}")]
+    #[error("cannot rewrite the records of the batch at offset {base_offset}: {source}")]
     Rewrite {
         base_offset: Offset,
         source: std::io::Error,
     },
     /// Its host ended it: the topic is gone or no longer compacted, segments were deleted, or the broker stops.
-    #[error("it was ended")]
+    #[error("compaction was cancelled")]
     Ended,
 }
 
@@ -166,7 +166,8 @@ impl Cleaning<'_> {
                     })?;
                 if let Some(reason) = filtered.unreadable {
                     let (path, offset) = (segment.path().display(), header.base_offset);
-                    tracing::warn!(%path, %offset, %reason, "a batch whose records do not read is kept as it is");
+                    tracing::warn!(%path, %offset, %reason, "cannot decode the records of a batch; compaction keeps the batch \
+                         unchanged");
                 }
                 match filtered.kept {
                     Kept::AsItIs => cleaned.push(&header, batch).await?,
@@ -212,7 +213,7 @@ impl Cleaning<'_> {
         })
         .await;
         put.unwrap_or_else(|reason| {
-            tracing::debug!(offset = %header.base_offset, %reason, "a batch's keys do not read");
+            tracing::debug!(offset = %header.base_offset, %reason, "cannot decode the keys of a batch");
             true
         })
     }

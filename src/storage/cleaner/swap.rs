@@ -96,7 +96,9 @@ pub struct Swap {
 impl Swap {
     /// `replaced` are the base offsets of a run of segments, in order; the cleaned one has the first one's.
     pub fn new(dir: &Path, replaced: &[Offset]) -> Self {
-        let (&base_offset, others) = replaced.split_first().expect("something is replaced");
+        let (&base_offset, others) = replaced
+            .split_first()
+            .expect("a swap replaces at least one segment");
         Self {
             dir: dir.to_owned(),
             base_offset,
@@ -205,7 +207,7 @@ fn finish(dir: &Path, base_offset: Offset, path: &Path) -> Result<(), FileError>
     let start = ScanStart::of_segment(base_offset, LeaderEpoch::UNKNOWN);
     let end = scan_cleaned_file(path, start, None, |_, _| {})?;
     if end.stop != ScanStop::EndOfFile {
-        error!(path = %path.display(), position = %end.position, stop = ?end.stop, "a cleaned segment is damaged");
+        error!(path = %path.display(), position = %end.position, stop = ?end.stop, "a compacted segment is damaged");
     }
     let files = PartitionFiles::list(dir)?;
     let mut replaced = vec![base_offset];
@@ -215,7 +217,7 @@ fn finish(dir: &Path, base_offset: Offset, path: &Path) -> Result<(), FileError>
             .map(|(&other, _)| other)
             .take_while(|&other| other < end.next_offset),
     );
-    info!(path = %path.display(), replaced = replaced.len(), "a cleaned segment is put into its place");
+    info!(path = %path.display(), replaced = replaced.len(), "moving a compacted segment into place");
     let swap = Swap::new(dir, &replaced);
     swap.steps_behind_decision().iter().try_for_each(Step::take)
 }

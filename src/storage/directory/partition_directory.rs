@@ -101,9 +101,9 @@ pub enum Expected {
 pub enum ClaimError {
     #[error(transparent)]
     File(#[from] FileError),
-    #[error("{} is in the way: nothing in it is a partition's, so that it is left alone", .0.display())]
+    #[error("{} already exists and is not a partition directory; it was left unchanged", .0.display())]
     Foreign(PathBuf),
-    #[error("{} is gone", .0.display())]
+    #[error("{} no longer exists", .0.display())]
     Gone(PathBuf),
 }
 

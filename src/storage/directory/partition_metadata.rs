@@ -34,7 +34,7 @@ pub struct PartitionMetadata {
 pub enum PartitionMetadataDamage {
     #[error("the file is missing")]
     Missing,
-    #[error("line {0} is not as it should be")]
+    #[error("line {0} is malformed")]
     Line(usize),
 }
 

@@ -21,7 +21,7 @@ pub struct SegmentEnd {
 /// Why an `.index` or `.timeindex` file cannot be one that we wrote, whole. The caller rebuilds it from the segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum IndexDamage {
-    #[error("its {size_bytes} bytes are no multiple of {entry_bytes}")]
+    #[error("its size of {size_bytes} bytes is not a multiple of {entry_bytes}")]
     Length {
         size_bytes: usize,
         entry_bytes: usize,
@@ -31,13 +31,13 @@ pub enum IndexDamage {
         size_bytes: usize,
         expected_bytes: usize,
     },
-    #[error("entry {entry} is not above the one before")]
+    #[error("entry {entry} is not greater than the previous entry")]
     NotIncreasing { entry: usize },
     #[error("entry {entry} points outside the segment")]
     OutsideSegment { entry: usize },
-    #[error("the last entry names position {position}, where no such batch starts")]
+    #[error("the last entry points to position {position}, where no matching batch starts")]
     NoBatch { position: FilePosition },
-    #[error("entries are missing at its end")]
+    #[error("its last entries are missing")]
     EndLost,
     #[error("the file is missing")]
     Missing,
@@ -96,7 +96,7 @@ impl OffsetIndex {
     pub fn append(&mut self, entry: OffsetIndexEntry) {
         assert!(
             self.can_hold(entry.offset),
-            "offset {} does not fit a segment from {}",
+            "offset {} is out of range for a segment with base offset {}",
             entry.offset,
             self.base_offset
         );
@@ -108,7 +108,7 @@ impl OffsetIndex {
         let last = self.entries.last().copied().unwrap_or((0, 0));
         assert!(
             last.0 < relative && last.1 < position,
-            "entry {entry:?} is not above the last of the index"
+            "entry {entry:?} is not greater than the last index entry"
         );
         self.entries.push((relative, position));
     }
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    #[should_panic(expected = "not above the last")]
+    #[should_panic(expected = "not greater than the last")]
     fn entries_only_go_up() {
         index().append(entry(139, 30_000));
     }

@@ -29,7 +29,7 @@ impl SegmentIndexes {
             Ok((offsets, times)) => Ok((Self { offsets, times }, true)),
             Err(damage) => {
                 let path: PathBuf = directory.join(format!("{:020}.index", base_offset.0));
-                tracing::warn!(path = %path.display(), reason = %damage, "an index is made anew");
+                tracing::warn!(path = %path.display(), reason = %damage, "rebuilding an index");
                 let rebuilt =
                     index_files::rebuild_sealed(directory, base_offset, end, interval_bytes)?;
                 Ok((Self::from(rebuilt.indexes), rebuilt.is_stored))

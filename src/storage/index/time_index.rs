@@ -69,7 +69,7 @@ impl TimeIndex {
         }
         assert!(
             last.is_none_or(|last| last.offset < entry.offset),
-            "entry {entry:?} is not above {last:?}"
+            "entry {entry:?} is not greater than {last:?}"
         );
         let relative = entry.offset.since(self.base_offset);
         let relative = u32::try_from(relative)

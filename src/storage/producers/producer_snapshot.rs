@@ -61,7 +61,7 @@ pub enum SnapshotDamage {
     Missing,
     #[error(transparent)]
     Frame(#[from] FrameDamage),
-    #[error("it was taken at offset {found}")]
+    #[error("the snapshot was taken at offset {found}")]
     OtherOffset { found: Offset },
 }
 

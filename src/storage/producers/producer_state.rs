@@ -364,7 +364,9 @@ impl ProducerEntry {
     }
 
     fn last(&self) -> &RememberedBatch {
-        self.batches.last().expect("a producer is known by a batch")
+        self.batches
+            .last()
+            .expect("a known producer has at least one batch")
     }
 
     fn push(&mut self, epoch: ProducerEpoch, batch: RememberedBatch, now_ns: u64) {

@@ -309,7 +309,7 @@ impl OpenFiles {
 /// Its descriptor is free once this is done. What a close reports is nobody's news: who wrote has synced.
 async fn close(file: LogFile) {
     if let Err(error) = file.close().await {
-        tracing::debug!(%error, "a segment file was closed with an error");
+        tracing::debug!(%error, "closing a segment file failed");
     }
 }
 
@@ -322,7 +322,9 @@ impl Drop for Opening {
     fn drop(&mut self) {
         let mut inner = self.inner.borrow_mut();
         let at = inner.opening.iter().position(|other| *other == self.key);
-        inner.opening.swap_remove(at.expect("it was put there"));
+        inner
+            .opening
+            .swap_remove(at.expect("the file was just inserted"));
         inner.opened.notify();
     }
 }
@@ -393,7 +395,10 @@ impl Inner {
     fn take_oldest_idle(&mut self) -> Option<LogFile> {
         let is_idle = |key: &&SegmentKey| !self.files[*key].file.is_shared();
         let oldest = *self.by_use.values().find(is_idle)?;
-        let entry = self.files.remove(&oldest).expect("every use has its file");
+        let entry = self
+            .files
+            .remove(&oldest)
+            .expect("every entry in the use order has an open file");
         self.by_use.remove(&entry.used);
         self.by_log.remove(&oldest);
         Some(entry.file)

@@ -225,7 +225,7 @@ impl ReadAhead {
         let part = self.read_part(file, key, part).await?;
         let bytes = part
             .slice(&wanted)
-            .expect("what is loaded covers what is wanted");
+            .expect("the loaded range covers the requested range");
         self.inner
             .borrow_mut()
             .replace(key, Some(Block::Loaded(part)));

@@ -192,7 +192,7 @@ pub async fn find_by_time(
                         }
                         Err(reason) => {
                             let base_offset = header.base_offset;
-                            tracing::debug!(path = %path.display(), %base_offset, %reason, "a lookup by time passes over a batch that does not read");
+                            tracing::debug!(path = %path.display(), %base_offset, %reason, "timestamp lookup skipped a batch that cannot be decoded");
                             found.misleading.push(base_offset);
                         }
                     }

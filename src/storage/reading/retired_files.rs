@@ -33,7 +33,10 @@ pub struct RetiredFiles {
 
 impl RetiredFiles {
     pub fn new(limit: usize) -> Self {
-        assert!(limit > 0, "what was retired last has to be known");
+        assert!(
+            limit > 0,
+            "the most recently retired file must be remembered"
+        );
         Self {
             latest: VecDeque::new(),
             members: FxHashSet::default(),

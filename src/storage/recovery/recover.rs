@@ -45,14 +45,14 @@ pub struct RecoveryRules {
 pub enum RecoveryError {
     #[error(transparent)]
     File(#[from] FileError),
-    #[error("{} belongs to partition {found} and not to {expected}", path.display())]
+    #[error("{} belongs to partition {found}, not {expected}", path.display())]
     OtherPartition {
         path: PathBuf,
         found: TopicPartition,
         expected: TopicPartition,
     },
     /// No power loss explains that.
-    #[error("{} ends at {end}, below what was synced", path.display())]
+    #[error("{} ends at {end}, before its synced end", path.display())]
     LacksSynced { path: PathBuf, end: Offset },
 }
 
@@ -127,7 +127,7 @@ impl Recovery<'_> {
         let (mut replay, mut point, distrust) =
             self.read_log(&checkpoint, epochs_before.clone())?;
         if let Some(distrust) = distrust.as_ref().filter(|_| !is_new) {
-            debug!(path = %self.dir.display(), reason = %distrust, "the whole log was read");
+            debug!(path = %self.dir.display(), reason = %distrust, "recovery scanned the whole log");
         }
         let end = replay.end.next_offset;
         let lacks_synced = checkpoint.is_ok_and(|it| it.recovery_point.offset > end);
@@ -227,7 +227,7 @@ impl Recovery<'_> {
                 base_offset,
                 within,
             } = abandoned;
-            info!(path = %self.path_of(base_offset).display(), "an empty segment that no roll led to is removed");
+            info!(path = %self.path_of(base_offset).display(), "removing an empty segment left by an incomplete roll");
             // A start that took it for a segment has made the indexes of the one before without what follows there.
             if point.is_some_and(|point| within < point.segment) {
                 partition_files::remove_indexes(self.dir, within)?;
@@ -270,7 +270,7 @@ impl Recovery<'_> {
                         if log_end_offset >= point.offset {
                             if let Some(damage) = index_damage {
                                 let segment = point.segment.0;
-                                debug!(path = %self.dir.display(), segment, %damage, "the active segment's indexes were rebuilt");
+                                debug!(path = %self.dir.display(), segment, %damage, "rebuilt the indexes of the active segment");
                                 self.indexes_rebuilt.update(|count| count + 1);
                             }
                             return Ok((replay, index_damage.is_none().then_some(*point), None));
@@ -327,7 +327,7 @@ impl Recovery<'_> {
                 Ok(latest) => latest,
                 Err(damage) => {
                     let path = self.path_of(base_offset);
-                    debug!(path = %path.display(), %damage, "the indexes of a sealed segment are rebuilt");
+                    debug!(path = %path.display(), %damage, "rebuilding the indexes of a sealed segment");
                     self.indexes_rebuilt.update(|count| count + 1);
                     let index_files::Rebuilt {
                         indexes,
@@ -516,7 +516,7 @@ impl Recovery<'_> {
         let shown = self.dir.display();
         match checkpoint {
             Ok(before) if before.recovery_point.offset <= at_end.recovery_point.offset => {
-                warn!(path = %shown, %error, "the disk has no room for a checkpoint: the one before stays");
+                warn!(path = %shown, %error, "no disk space for a checkpoint; keeping the previous checkpoint");
                 Ok(before.recovery_point)
             }
             // It points at what is no more, and would be believed once as much is appended again.
@@ -525,7 +525,7 @@ impl Recovery<'_> {
                 Ok(at_end.recovery_point)
             }
             Err(_) => {
-                warn!(path = %shown, %error, "the disk has no room for a checkpoint: the next start reads the whole log again");
+                warn!(path = %shown, %error, "no disk space for a checkpoint; the next start will scan the whole log again");
                 Ok(at_end.recovery_point)
             }
         }

@@ -141,9 +141,9 @@ impl Cut {
         {
             let path = path.display();
             if is_unfinished {
-                tracing::debug!(%path, %position, %offset, dropped_bytes, %reason, "the log was cut after its last whole batch");
+                tracing::debug!(%path, %position, %offset, dropped_bytes, %reason, "truncated the log after its last complete batch");
             } else {
-                tracing::error!(%path, %position, %offset, dropped_bytes, %reason, "the log was cut and records are lost");
+                tracing::error!(%path, %position, %offset, dropped_bytes, %reason, "truncated the log; records were lost");
             }
         }
     }
@@ -153,11 +153,11 @@ impl Cut {
 pub enum CutReason {
     #[error(transparent)]
     BadBatch(#[from] BadBatch),
-    #[error("the segment does not continue the log, which ends at {log_end_offset}")]
+    #[error("the segment does not start at the log end offset {log_end_offset}")]
     NotContinuous { log_end_offset: Offset },
     #[error("the log ends below its start offset {log_start_offset}")]
     BelowLogStart { log_start_offset: Offset },
-    #[error("the segments are missing, from offset {expected} on")]
+    #[error("segments are missing from offset {expected} onwards")]
     Missing { expected: Offset },
 }
 

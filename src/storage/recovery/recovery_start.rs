@@ -34,13 +34,14 @@ pub(in crate::storage) struct RecoveryStart {
 pub enum Distrust {
     #[error("partition.checkpoint: {0}")]
     Checkpoint(#[from] CheckpointDamage),
-    #[error("the recovery point lies at {position} in segment {segment}, which is missing")]
+    #[error("the recovery point is at position {position} in segment {segment}, which is missing")]
     SegmentMissing {
         segment: Offset,
         position: FilePosition,
     },
     #[error(
-        "the recovery point lies at {position} in segment {segment}, which has {segment_bytes} bytes"
+        "the recovery point is at position {position} in segment {segment}, which has only \
+         {segment_bytes} bytes"
     )]
     SegmentShort {
         segment: Offset,
@@ -48,7 +49,7 @@ pub enum Distrust {
         segment_bytes: u64,
     },
     #[error(
-        "a segment starts at {found}, within what lies below the recovery point {recovery_point}"
+        "an unexpected segment starts at offset {found}, below the recovery point {recovery_point}"
     )]
     SegmentOverlaps {
         found: Offset,
@@ -56,14 +57,13 @@ pub enum Distrust {
     },
     #[error("leader-epoch-checkpoint: {0}")]
     LeaderEpochs(#[from] LeaderEpochsDamage),
-    #[error(
-        "leader-epoch-checkpoint does not know epoch {0}, in which a batch below the recovery point was appended"
-    )]
+    #[error("leader-epoch-checkpoint lacks epoch {0}, which a batch below the recovery point uses")]
     LeaderEpochUnknown(LeaderEpoch),
-    #[error("the producers at the recovery point: {0}")]
+    #[error("producer snapshot at the recovery point: {0}")]
     Producers(#[from] SnapshotDamage),
     #[error(
-        "the log is good only up to {log_end_offset}, below the recovery point {recovery_point}"
+        "the log is valid only up to offset {log_end_offset}, below the recovery point \
+         {recovery_point}"
     )]
     CutBelowPoint {
         log_end_offset: Offset,

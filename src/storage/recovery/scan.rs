@@ -61,7 +61,7 @@ pub enum ScanStop {
 pub enum BadBatch {
     #[error(transparent)]
     Header(#[from] HeaderError),
-    #[error("its base offset is {found} and not {expected}")]
+    #[error("its base offset is {found}, expected {expected}")]
     BaseOffset { expected: Offset, found: Offset },
     #[error("it declares {record_count} records and a last offset delta of {last_offset_delta}")]
     Counts {
@@ -76,21 +76,19 @@ pub enum BadBatch {
         position: FilePosition,
         segment: Offset,
     },
-    #[error(
-        "its last offset {last_offset} lies behind the segment's, which ends in front of {segment_end}"
-    )]
+    #[error("its last offset {last_offset} is not below the segment's end offset {segment_end}")]
     BehindSegment {
         last_offset: Offset,
         segment_end: Offset,
     },
-    #[error("its leader epoch {found} is older than {last}, the one in front")]
+    #[error("its leader epoch {found} is older than the previous batch's epoch {last}")]
     LeaderEpoch {
         last: LeaderEpoch,
         found: LeaderEpoch,
     },
     #[error("it has {size_bytes} bytes, but the file ends after {have_bytes}")]
     Torn { size_bytes: u64, have_bytes: u64 },
-    #[error("its CRC-32C is {computed:08x} and not {declared:08x}")]
+    #[error("its CRC-32C is {computed:08x}, expected {declared:08x}")]
     Crc { declared: u32, computed: u32 },
 }
 

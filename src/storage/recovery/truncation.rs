@@ -43,13 +43,13 @@ const UNDER_WAY_FILE: &str = "truncating";
 pub enum TruncationError {
     #[error(transparent)]
     File(#[from] FileError),
-    #[error("{} cannot be cut at {to}: it starts at {log_start_offset}", path.display())]
+    #[error("cannot truncate {} to offset {to}: the log starts at offset {log_start_offset}", path.display())]
     BelowStart {
         path: PathBuf,
         to: Offset,
         log_start_offset: Offset,
     },
-    #[error("{} cannot be cut: the batch at {position} is damaged", path.display())]
+    #[error("cannot truncate {}: the batch at position {position} is damaged", path.display())]
     NoBatch {
         path: PathBuf,
         position: FilePosition,

@@ -59,7 +59,7 @@ impl NextSegment {
     pub fn give_up(&self) {
         for path in [&self.spare, &self.segment] {
             if let Err(error) = atomic_file::remove(path) {
-                tracing::debug!(%error, "what was to be the next segment stays until the next start");
+                tracing::debug!(%error, "cannot remove an unused preallocated segment; it remains until the next start");
             }
         }
     }

@@ -188,7 +188,7 @@ impl SealedSegments {
         if let Some(cleaned) = cleaned {
             let at = self
                 .place_of(group)
-                .expect("segments that are swapped stay");
+                .expect("segments are not removed during their swap");
             let replaced = self.segments.drain(at..at + group.segments().len());
             let replaced: Vec<_> = replaced.collect();
             self.size_bytes = self.size_bytes - sum_bytes(&replaced) + cleaned.size().0;

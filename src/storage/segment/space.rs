@@ -56,7 +56,7 @@ impl PreparedSpace {
 
     /// The file has been extended to `to`.
     pub fn on_step(&mut self, to: FilePosition) {
-        assert!(to >= self.prepared, "a step is one ahead");
+        assert!(to >= self.prepared, "preallocation never shrinks the file");
         self.prepared = to;
         self.step_bytes = (self.step_bytes * 2).min(PREPARE_STEP_BYTES_MAX);
     }

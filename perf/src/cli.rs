@@ -118,6 +118,10 @@ pub struct BaselineArgs {
     /// Size of the file that is overwritten and read
     #[arg(long, default_value = "512MiB")]
     pub baseline_bytes: Bytes,
+    /// Duration of the sustained write to fresh disk space, which stops early at 8 GiB or a quarter of the free space; 0s skips it
+    /// [default: 10 times --baseline-seconds]
+    #[arg(long, value_name = "TIME", value_parser = quantity::duration)]
+    pub baseline_sustained: Option<Duration>,
     /// Also write the figures to this file as JSON
     #[arg(long)]
     pub json: Option<PathBuf>,

@@ -124,7 +124,7 @@ fn versus(arguments: VersusArgs) -> ExitCode {
 }
 
 fn take_turns(series: &Series, interrupt: &Interrupt) -> ExitCode {
-    match series.make_ready(interrupt) {
+    match series.make_ready() {
         Ok(()) => {}
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
         Err(error) => return fail(EXIT_FAILED, &error),
@@ -150,6 +150,7 @@ fn baseline(arguments: &BaselineArgs) -> ExitCode {
         directory: Some(&arguments.dir),
         file_bytes: arguments.baseline_bytes,
         each: arguments.baseline_seconds,
+        sustained: arguments.baseline_sustained,
         load: None,
     };
     let mut progress = Progress::new();

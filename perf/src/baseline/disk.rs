@@ -1,5 +1,5 @@
-//! The disk under a directory: sequential O_DIRECT transfers of a prepared file, what an fdatasync costs, and
-//! what latency small appends have.
+//! Measures the disk under a directory: a sustained write to fresh space, sequential O_DIRECT transfers of a prepared file, and the latency
+//! of fdatasync and of small appends.
 
 use std::io;
 use std::os::unix::fs::FileExt;
@@ -9,8 +9,9 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::appends::PacedAppends;
-use super::ring::{AlignedBuffer, Direction, transfer};
+use super::ring::{AlignedBuffer, Direction, Until, transfer};
 use super::scratch_file::ScratchFile;
+use super::sustained::SustainedWrite;
 use crate::input::quantity::Bytes;
 use crate::probe::histogram::{LatencyHistogram, LatencySummary};
 
@@ -45,7 +46,10 @@ pub struct DiskBaseline {
     /// False where the file system refuses it: then the page cache was measured.
     pub o_direct: bool,
     pub file_bytes: u64,
-    /// Overwriting of prepared blocks.
+    /// None if it was switched off.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sustained_write: Option<SustainedWrite>,
+    /// Short bursts that overwrite prepared blocks.
     pub writes: Vec<TransferRate>,
     pub reads: Vec<TransferRate>,
     /// Of the fdatasync alone, each after an overwrite of 64 KiB.
@@ -62,9 +66,12 @@ pub struct TransferRate {
 }
 
 impl DiskBaseline {
-    /// The best that the disk did in any shape of write: what a broker can hope for.
+    /// The rate to compare a broker with: the sustained write, or without one the best burst.
     pub fn write_mb_per_s(&self) -> f64 {
-        best(&self.writes)
+        match &self.sustained_write {
+            Some(sustained) => sustained.mb_per_s,
+            None => best(&self.writes),
+        }
     }
 
     pub fn read_mb_per_s(&self) -> f64 {
@@ -80,6 +87,7 @@ pub fn measure(
     directory: &Path,
     file_bytes: Bytes,
     each: Duration,
+    sustained: Duration,
     now_measuring: &mut impl FnMut(&str),
 ) -> Result<DiskBaseline, DiskError> {
     let largest = BLOCK_BYTES[BLOCK_BYTES.len() - 1] as u64;
@@ -87,6 +95,13 @@ pub fn measure(
     // Before the large file is there: on a mount with `discard` its removal would hold them up.
     now_measuring("disk: small appends on a schedule");
     let appends = PacedAppends::measure(directory, each)?;
+    // Before the prepared file too, so that the two files never take up space together.
+    let sustained_write = if sustained.is_zero() {
+        None
+    } else {
+        now_measuring("disk: sustained write to fresh space");
+        Some(SustainedWrite::measure(directory, sustained)?)
+    };
     let file = ScratchFile::create(directory, "baseline")?;
     now_measuring("disk: preparing a file");
     transfer(
@@ -95,7 +110,7 @@ pub fn measure(
         largest as usize,
         4,
         Direction::Write,
-        None,
+        Until::EndOfFile,
     )?;
     (file.file().sync_all()).map_err(file.io("fsync"))?;
     let mut rates = |direction: Direction, name: &str| {
@@ -112,7 +127,7 @@ pub fn measure(
                     block_bytes,
                     depth,
                     direction,
-                    Some(each),
+                    Until::Elapsed(each),
                 )?;
                 let mb_per_s = done.bytes as f64 / 1e6 / done.elapsed.as_secs_f64();
                 rates.push(TransferRate {
@@ -133,6 +148,7 @@ pub fn measure(
         directory: directory.to_owned(),
         o_direct: file.is_o_direct(),
         file_bytes,
+        sustained_write,
         writes,
         reads,
         fdatasync,
@@ -179,6 +195,7 @@ mod tests {
             &directory,
             Bytes(4 << 20),
             Duration::from_millis(5),
+            Duration::from_millis(5),
             &mut |_| (),
         )
         .unwrap();
@@ -191,6 +208,9 @@ mod tests {
             "{disk:?}"
         );
         assert!(disk.fdatasync.is_some());
+        let sustained = disk.sustained_write.as_ref().expect("it was asked for");
+        assert!(sustained.bytes > 0);
+        assert_eq!(disk.write_mb_per_s(), sustained.mb_per_s);
         assert_eq!(fs::read_dir(&directory).unwrap().count(), 0);
         fs::remove_dir(&directory).unwrap();
     }
@@ -200,6 +220,7 @@ mod tests {
         let error = measure(
             Path::new("/nonexistent"),
             Bytes(1 << 20),
+            Duration::ZERO,
             Duration::ZERO,
             &mut |_| (),
         )

@@ -11,6 +11,7 @@ pub mod null_load;
 #[allow(unsafe_code)]
 mod ring;
 mod scratch_file;
+pub mod sustained;
 
 use std::path::Path;
 use std::time::Duration;
@@ -23,6 +24,8 @@ use self::network::NetworkBaseline;
 use self::null_load::{NullLoad, NullLoadBaseline};
 use crate::input::quantity::Bytes;
 
+const SUSTAINED_TIMES_EACH: u32 = 10;
+
 #[derive(Clone, Copy)]
 pub struct BaselinePlan<'a> {
     /// Where the disk is measured; None leaves it out.
@@ -30,6 +33,8 @@ pub struct BaselinePlan<'a> {
     pub file_bytes: Bytes,
     /// How long each single measurement takes.
     pub each: Duration,
+    /// How long the sustained write takes. Zero skips it; None means `SUSTAINED_TIMES_EACH` times `each`.
+    pub sustained: Option<Duration>,
     /// What is sent to the null broker; None leaves it out.
     pub load: Option<NullLoad<'a>>,
 }
@@ -82,10 +87,21 @@ impl DiskOutcome {
 pub fn measure(plan: &BaselinePlan, mut now_measuring: impl FnMut(&str)) -> Baseline {
     let disk = match plan.directory {
         None => DiskOutcome::NotMeasured {
-            reason: "no directory was given and the broker's is not on this machine".to_owned(),
+            reason:
+                "the broker's log directory is not on this machine, and --baseline-dir is not set"
+                    .to_owned(),
         },
         Some(directory) => {
-            match disk::measure(directory, plan.file_bytes, plan.each, &mut now_measuring) {
+            let sustained = plan
+                .sustained
+                .unwrap_or(plan.each.saturating_mul(SUSTAINED_TIMES_EACH));
+            match disk::measure(
+                directory,
+                plan.file_bytes,
+                plan.each,
+                sustained,
+                &mut now_measuring,
+            ) {
                 Ok(disk) => DiskOutcome::Measured(Box::new(disk)),
                 Err(
                     error @ (DiskError::File { .. }

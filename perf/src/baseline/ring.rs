@@ -81,17 +81,31 @@ pub struct Transferred {
     pub latency: LatencyHistogram,
 }
 
-/// Transfers blocks one after the other, `depth` at a time, from the file's start and round again, for
-/// `how_long` or, if that is None, once.
+/// When a transfer stops.
+#[derive(Clone, Copy, Debug)]
+pub enum Until {
+    EndOfFile,
+    /// Wraps around at the end of the file.
+    Elapsed(Duration),
+    /// Whichever comes first.
+    EndOfFileOr(Duration),
+}
+
+/// Transfers consecutive blocks from the start of the file, `depth` at a time.
 pub fn transfer(
     file: &File,
     file_bytes: u64,
     block_bytes: usize,
     depth: usize,
     direction: Direction,
-    how_long: Option<Duration>,
+    until: Until,
 ) -> Result<Transferred, DiskError> {
     let block_count = file_bytes / block_bytes as u64;
+    let (block_limit, how_long) = match until {
+        Until::EndOfFile => (block_count, Duration::MAX),
+        Until::Elapsed(how_long) => (u64::MAX, how_long),
+        Until::EndOfFileOr(how_long) => (block_count, how_long),
+    };
     let mut ring = IoUring::new(depth as u32).map_err(DiskError::Ring)?;
     let mut buffers: Vec<AlignedBuffer> = (0..depth)
         .map(|_| AlignedBuffer::filled(block_bytes))
@@ -103,15 +117,9 @@ pub fn transfer(
     let mut idle: Vec<usize> = (0..depth).collect();
     let mut failure = None;
     loop {
-        let goes_on = failure.is_none()
-            && match how_long {
-                // At least one, however late this thread got its turn: nothing moved would be no rate.
-                Some(limit) => next_block == 0 || begin.elapsed() < limit,
-                None => next_block < block_count,
-            };
-        while let Some(slot) =
-            idle.pop_if(|_| goes_on && (how_long.is_some() || next_block < block_count))
-        {
+        // At least one block, even if this thread was scheduled late: without any there would be no rate.
+        let continues = failure.is_none() && (next_block == 0 || begin.elapsed() < how_long);
+        while let Some(slot) = idle.pop_if(|_| continues && next_block < block_limit) {
             let position = next_block % block_count * block_bytes as u64;
             next_block += 1;
             let (fd, buffer) = (types::Fd(file.as_raw_fd()), &mut buffers[slot]);

@@ -53,6 +53,9 @@ pub struct RunArgs {
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,
+    /// Set for the warm-up rounds of `versus`, to drop the backlog of a workload file
+    #[arg(skip)]
+    pub skip_backlog: bool,
     /// A built-in workload, or the path of a workload file of the OpenMessaging Benchmark: it ends in .yaml or
     /// .yml or has a '/'
     #[arg(default_value = workload::DEFAULT)]
@@ -210,6 +213,10 @@ pub struct RunArgs {
     /// Size of the file that the disk baseline overwrites and reads
     #[arg(help_heading = MEASURED, long, default_value = "256MiB")]
     pub baseline_bytes: Bytes,
+    /// Duration of the sustained write to fresh disk space, which stops early at 8 GiB or a quarter of the free space; 0s skips it
+    /// [default: 10 times --baseline-seconds]
+    #[arg(help_heading = MEASURED, long, value_name = "TIME", value_parser = quantity::duration)]
+    pub baseline_sustained: Option<Duration>,
     /// Runs, one after the other, and how far they lie apart; each has its report
     #[arg(help_heading = REPORT, long, default_value_t = 1)]
     pub runs: u32,

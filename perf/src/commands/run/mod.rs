@@ -23,6 +23,7 @@ mod step;
 mod topics;
 
 pub use self::idle::idle;
+pub use self::topics::names as topic_names;
 
 pub use self::error::RunError;
 
@@ -400,6 +401,7 @@ fn take_baseline(
         directory,
         file_bytes: arguments.baseline_bytes,
         each: arguments.baseline_seconds,
+        sustained: arguments.baseline_sustained,
         load: Some(load),
     };
     Some(baseline::measure(&plan, |what| progress.doing(what)))

@@ -8,7 +8,8 @@ use serde::Deserialize;
 
 use super::SeriesError;
 use crate::commands::rerun::{SHORT_BOOTSTRAP, without};
-use crate::setup::plan::PlanError;
+use crate::input::quantity::Rate;
+use crate::setup::plan::{LoadPlan, PlanError};
 use crate::setup::run_flags::RunArgs;
 
 /// Decided for each run by the series.
@@ -21,8 +22,10 @@ const OWN_FLAGS: [&str; 6] = [
     "--broker-metrics",
 ];
 
-/// What a load that only warms does not have, or has otherwise.
-const NOT_OF_A_WARMING: [&str; 12] = [
+/// Flags that a warm-up round drops or sets itself.
+const NOT_OF_A_WARM_UP: [&str; 14] = [
+    "--bootstrap",
+    "--topic",
     "--rate",
     "--hold",
     "--try-duration",
@@ -96,43 +99,43 @@ impl Case {
         &self.flags
     }
 
-    /// Where the case's own flags or driver say that its cluster is.
-    pub fn bootstrap(&self) -> Result<String, PlanError> {
-        Ok(self.known_arguments(&[]).plan()?.bootstrap)
+    pub fn plan(&self) -> Result<LoadPlan, PlanError> {
+        self.known_arguments(&[]).plan()
     }
 
-    pub fn only_reads(&self) -> Result<bool, PlanError> {
-        Ok(self.known_arguments(&[]).plan()?.only_reads())
-    }
-
-    /// The case's load as fast as it goes, and nothing beside it.
-    pub fn warming(
+    /// One round of the case's load on `topic`, without baselines, reads or audit. `duration` is the measured part.
+    pub fn warm_up_round(
         &self,
-        bootstrap: Option<&str>,
+        bootstrap: &str,
+        topic: &str,
         duration: Duration,
     ) -> Result<RunArgs, PlanError> {
-        let flags = without(self.flags.clone(), &NOT_OF_A_WARMING);
-        let warming = Self {
-            flags,
+        let plan = self.plan()?;
+        let rates = plan.offer.rates();
+        let rate = match rates.last().filter(|_| !rates.contains(&Rate::Max)) {
+            Some(Rate::Bytes(per_s)) => format!("{per_s}B/s"),
+            Some(Rate::Records(per_s)) => format!("{per_s}msg/s"),
+            Some(Rate::Max | Rate::PercentOfMax(_)) | None => "max".to_owned(),
+        };
+        let duration_ms = duration.as_millis().max(1);
+        let round = Self {
+            flags: without(self.flags.clone(), &NOT_OF_A_WARM_UP),
             ..self.clone()
         };
-        let duration = format!("{}ms", duration.as_millis());
-        let mut more: Vec<String> = ["--rate", "max", "--warmup", "0s", "--duration", &duration]
-            .map(str::to_owned)
-            .into();
-        let off = [
-            "--baseline-seconds",
-            "0s",
-            "--read-duration",
-            "0s",
-            "--audit",
-            "off",
-        ];
-        more.extend(off.map(str::to_owned));
-        if let Some(bootstrap) = bootstrap {
-            more.extend(["--bootstrap".to_owned(), bootstrap.to_owned()]);
-        }
-        Ok(warming.known_arguments(&more))
+        let mut arguments = round.known_arguments(&[
+            format!("--bootstrap={bootstrap}"),
+            format!("--topic={topic}"),
+            format!("--rate={rate}"),
+            format!("--warmup={}ms", duration_ms / 4),
+            format!("--duration={duration_ms}ms"),
+            "--baseline-seconds=0s".to_owned(),
+            "--read-duration=0s".to_owned(),
+            "--audit=off".to_owned(),
+        ]);
+        // A backlog from a workload file would make the round last until it is built and drained.
+        arguments.skip_backlog = true;
+        arguments.keep_topic = false;
+        Ok(arguments)
     }
 
     /// Of flags that were taken when the case was made, with some that go with all of them.
@@ -258,15 +261,26 @@ mod tests {
     }
 
     #[test]
-    fn a_case_is_warmed_with_its_own_load_as_fast_as_it_goes_and_nothing_beside_it() {
-        let flags = "1-topic-16-partitions-1kb --rate search --hold p99:10ms --try-duration 1s --duration 9s --acks all";
-        let flags = flags.split_whitespace().map(str::to_owned).collect();
-        let case = Case::for_clusters("case", "", flags).expect("a case");
-        let warming = case.warming(Some("a:1"), Duration::from_secs(2));
-        let plan = warming.expect("a run").plan().expect("it can be run");
-        assert_eq!(plan.offer.rates(), [crate::input::quantity::Rate::Max]);
-        assert_eq!((plan.bootstrap.as_str(), plan.partitions), ("a:1", 16));
-        assert_eq!(plan.duration, Duration::from_secs(2));
+    fn a_warm_up_round_runs_the_load_of_the_case_on_its_own_topic() {
+        for (offer, rate) in [
+            ("--rate search --hold p99:10ms --try-duration 1s", Rate::Max),
+            ("--rate max,20%", Rate::Max),
+            ("--rate 10MB/s,50MB/s", Rate::Bytes(50_000_000)),
+            ("--rate 700msg/s --backlog 1GB", Rate::Records(700)),
+        ] {
+            let flags = format!("1-topic-16-partitions-1kb {offer} --duration 9s --topic mine");
+            let flags = flags.split_whitespace().map(str::to_owned).collect();
+            let case = Case::for_clusters("case", "", flags).expect("a case");
+            let round = case
+                .warm_up_round("a:1", "warm", Duration::from_secs(2))
+                .expect("a run");
+            let plan = round.plan().expect("it can be run");
+            assert_eq!(plan.offer.rates(), [rate]);
+            assert_eq!((plan.bootstrap.as_str(), plan.partitions), ("a:1", 16));
+            assert_eq!(plan.duration, Duration::from_secs(2));
+            assert_eq!(round.topic.as_deref(), Some("warm"));
+            assert!(plan.backlog.is_none());
+        }
     }
 
     #[test]
@@ -282,9 +296,9 @@ mod tests {
                 TWO.replace("16-partitions", "17-partitions"),
                 "17-partitions",
             ),
-            (TWO.replace("\"10MB/s\"", "\"10MB/s"), "quotes"),
-            ("cases: []".to_owned(), "no case"),
-            ("[]".to_owned(), "not a set"),
+            (TWO.replace("\"10MB/s\"", "\"10MB/s"), "quote"),
+            ("cases: []".to_owned(), "no cases"),
+            ("[]".to_owned(), "not a valid set"),
         ] {
             let refused = set(&wrong, &[], &[]).expect_err(&wrong).to_string();
             assert!(refused.contains(why), "{refused}");

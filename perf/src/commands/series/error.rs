@@ -1,4 +1,4 @@
-//! What keeps a series from beginning.
+//! Why a series cannot start.
 
 use std::path::PathBuf;
 
@@ -13,32 +13,32 @@ pub enum SeriesError {
         path: PathBuf,
         source: std::io::Error,
     },
-    #[error("{path}: not a set of cases: {source}", path = path.display())]
+    #[error("{path}: not a valid set of cases: {source}", path = path.display())]
     Set {
         path: PathBuf,
         source: serde_norway::Error,
     },
-    #[error("{path}: there is no case in it", path = path.display())]
+    #[error("{path}: the file has no cases", path = path.display())]
     NoCases { path: PathBuf },
-    #[error("the case '{name}' is there twice")]
+    #[error("case '{name}' is defined twice")]
     SameName { name: String },
-    #[error("there is no case '{name}'; there are {known}")]
+    #[error("unknown case '{name}'; the set has: {known}")]
     UnknownCase { name: String, known: String },
     #[error(
-        "the name '{name}' is not one for a directory: letters, digits, '.', '_' and '-', and it begins with a letter or digit"
+        "'{name}' cannot name a directory: use letters, digits, '.', '_' and '-', and start with a letter or digit"
     )]
     Name { name: String },
-    #[error("the case '{case}': its quotes do not close: {run}")]
+    #[error("case '{case}': unclosed quote: {run}")]
     Quotes { case: String, run: String },
-    #[error("the case '{case}': {source}")]
+    #[error("case '{case}': {source}")]
     Arguments { case: String, source: ArgvError },
-    #[error("the case '{case}': {source}")]
+    #[error("case '{case}': {source}")]
     Plan { case: String, source: PlanError },
-    #[error("the case '{case}' has {flag}, which the series itself decides on")]
+    #[error("case '{case}' must not set {flag}: versus sets it for each run")]
     OwnFlag { case: String, flag: &'static str },
     #[error(transparent)]
     Occupied(#[from] OccupiedError),
-    #[error("both clusters are called '{name}'")]
+    #[error("both clusters are named '{name}'")]
     SameContender { name: String },
     #[error("--runs must be from 1 to {max}, not {got}")]
     Runs { got: u32, max: u32 },

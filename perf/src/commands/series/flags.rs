@@ -6,38 +6,47 @@ use std::time::Duration;
 use clap::Args;
 
 use super::turns::Contender;
-use crate::input::quantity;
+use crate::input::quantity::{self, Bytes};
 
 #[derive(Args)]
 pub struct VersusArgs {
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,
-    /// The cluster that is compared with
+    /// The reference cluster
     #[arg(long, value_name = "NAME=HOST:PORT")]
     pub a: Contender,
-    /// The cluster that is compared
+    /// The cluster to compare with the reference; ratios are B / A
     #[arg(long, value_name = "NAME=HOST:PORT")]
     pub b: Contender,
-    /// Cases from this file, instead of one from the command line
+    /// Read the cases from this YAML file instead of the command line
     #[arg(long, value_name = "FILE")]
     pub set: Option<PathBuf>,
-    /// Only these cases of the set
+    /// Run only these cases of the set, separated by commas
     #[arg(long, value_delimiter = ',', requires = "set")]
     pub cases: Vec<String>,
-    /// Runs of each case on each cluster: A, B, A, B ...
+    /// Runs per case and cluster, in the order A, B, A, B ...
     #[arg(long, default_value_t = 3)]
     pub runs: u32,
-    /// Load on each cluster before the first turn, which is in no figure, so that neither is measured cold; 0s leaves it out
+    /// Shortest warm-up per case and cluster; the warm-up then continues until throughput and broker CPU per GB are steady. 0s skips it
     #[arg(long, value_name = "TIME", default_value = "3s", value_parser = quantity::duration)]
     pub warm: Duration,
-    /// Run this before each turn with the cluster's name behind it, for instance to stop one broker and start the other
+    /// Longest warm-up per case and cluster; a cluster that is not steady by then is measured and flagged. 0s skips the warm-up
+    #[arg(long, value_name = "TIME", default_value = "3m", value_parser = quantity::duration)]
+    pub warm_max: Duration,
+    /// Replace the warm-up topic once its replicas hold this much, to bound disk usage
+    #[arg(long, value_name = "SIZE", default_value = "4GB", value_parser = quantity::bytes_with_unit)]
+    pub warm_bytes: Bytes,
+    /// A line for the top of the report, such as a description of the disks; may be repeated
+    #[arg(long = "note", value_name = "TEXT")]
+    pub notes: Vec<String>,
+    /// Run this command before each warm-up and run, with the cluster's name as its argument, for example to pause the other cluster
     #[arg(long, value_name = "COMMAND")]
     pub switch: Option<PathBuf>,
-    /// Where all reports go: a directory that is new, or empty [default: results/DATE-versus]
+    /// Directory for all reports; it must be new or empty [default: results/DATE-versus]
     #[arg(long)]
     pub out: Option<PathBuf>,
-    /// The workload and the flags of 'corelog-perf run'; with a set, flags that every case gets
+    /// The workload and flags of 'corelog-perf run'; with --set, flags that are added to every case
     #[arg(last = true)]
     pub run: Vec<String>,
 }

@@ -1,17 +1,19 @@
-//! Several runs in turn: of one load on one cluster (`run --runs N`), or of several loads on two clusters alternately (`versus`).
+//! A series of runs: one load on one cluster (`run --runs N`), or several loads on two clusters in alternating runs (`versus`).
 //!
-//! Owns: whose turn it is, where each run's report goes, what all of them say together. Must never know: what a run does. Runs on: the
-//! main thread. A turn that fails is reported and the others go on; Ctrl-C ends the series after the run under way.
+//! This module decides the order of warm-ups and runs, where each report goes, and the summary of all of them. It runs on the main thread.
+//! A failed run is reported and the series continues. Ctrl-C ends the series after the current run.
 
 mod case;
 mod error;
 mod flags;
 mod page;
 mod report;
+mod steadiness;
 #[cfg(test)]
 mod tests;
 mod text;
 mod turns;
+mod warm_up;
 
 pub use error::SeriesError;
 pub use flags::VersusArgs;

@@ -28,6 +28,8 @@ pub fn html(report: &SeriesReport) -> String {
     };
     let body = html! {
         @if !report.complete { p class="bad" { "Partial: the series was ended early." } }
+        @if let Some(warning) = report.unsteady_warning() { p class="bad" { (warning) } }
+        @for note in &report.notes { p { (note) } }
         @for case in &report.cases {
             @for failure in &case.failures { p class="bad" { (case.name) ": " (failure) } }
         }
@@ -91,6 +93,9 @@ fn case_section(case: &CaseReport) -> Markup {
                 @for (number, run) in contender.reports.iter().enumerate() {
                     " " a href=(run.join("report.html").display()) { "run " (number + 1) }
                 }
+            }
+            @if let Some(warm_up) = &contender.warm_up {
+                p class=(if warm_up.is_unsteady() { "bad" } else { "soft" }) { (contender.name) ": " (warm_up) }
             }
         }
         div class="charts" {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use serde::Serialize;
 
+use super::warm_up::WarmUpReport;
 use crate::results::compare::Comparison;
 use crate::results::report::provenance::{Machine, Tool};
 
@@ -14,7 +15,7 @@ pub const SERIES_SCHEMA_VERSION: u32 = 1;
 pub struct SeriesReport {
     pub schema: &'static str,
     pub schema_version: u32,
-    /// False if it was ended before its last turn.
+    /// False if the series was interrupted.
     pub complete: bool,
     pub started_unix_ms: u64,
     pub argv: Vec<String>,
@@ -22,6 +23,9 @@ pub struct SeriesReport {
     pub machine: Machine,
     /// Of each case on each cluster.
     pub runs: u32,
+    /// From `--note`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub notes: Vec<String>,
     pub cases: Vec<CaseReport>,
 }
 
@@ -33,7 +37,7 @@ pub struct CaseReport {
     /// What followed `corelog-perf run`.
     pub run: Vec<String>,
     pub contenders: Vec<ContenderReport>,
-    /// Turns that did not come to their end, and why.
+    /// Warm-ups and runs that failed, and why.
     pub failures: Vec<String>,
     pub audit_failed: bool,
     pub comparison: Comparison,
@@ -44,11 +48,30 @@ pub struct ContenderReport {
     pub name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub bootstrap: Option<String>,
-    /// Directories of the runs that came to their end, from the series' own.
+    /// None for `run --runs`, which has no warm-up of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warm_up: Option<WarmUpReport>,
+    /// Directories of the completed runs, relative to the directory of the series.
     pub reports: Vec<PathBuf>,
 }
 
 impl SeriesReport {
+    /// Names the cases and sides that were measured without having become steady.
+    pub fn unsteady_warning(&self) -> Option<String> {
+        let mut unsteady = Vec::new();
+        for case in &self.cases {
+            for side in &case.contenders {
+                if side.warm_up.as_ref().is_some_and(WarmUpReport::is_unsteady) {
+                    unsteady.push(format!("{} in {}", side.name, case.name));
+                }
+            }
+        }
+        let sides = unsteady.join(", ");
+        (!unsteady.is_empty()).then(|| {
+            format!("NOT STEADY after the warm-up, so the comparison may be unfair: {sides}.")
+        })
+    }
+
     pub fn failure_count(&self) -> usize {
         self.cases.iter().map(|case| case.failures.len()).sum()
     }

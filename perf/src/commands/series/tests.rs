@@ -73,7 +73,7 @@ fn clusters_take_turns_and_every_run_leaves_its_report() {
         let (a, b) = (format!("one={address}"), format!("two={address}"));
         let out = out.display().to_string();
         let mut flags = vec!["--a", &a, "--b", &b, "--runs", "2", "--switch", &switch];
-        flags.extend(["--out", &out, "--"]);
+        flags.extend(["--warm", "0s", "--out", &out, "--"]);
         flags.extend(QUICK.split_whitespace());
         versus(&flags).run(&never().0).expect("it is written")
     });
@@ -105,39 +105,56 @@ fn clusters_take_turns_and_every_run_leaves_its_report() {
 }
 
 #[test]
-fn every_cluster_answers_and_is_warmed_before_the_first_turn() {
+fn a_cluster_that_does_not_answer_is_named_before_anything_runs() {
     let folder = tempfile::tempdir().expect("a directory");
     let out = folder.path().join("out").display().to_string();
+    let refused = with_broker(|address| {
+        let a = format!("one={address}");
+        let mut flags = vec!["--a", &a, "--b", "two=127.0.0.1:1", "--out", &out, "--"];
+        flags.extend(QUICK.split_whitespace());
+        versus(&flags)
+            .make_ready()
+            .expect_err("nothing listens there")
+    });
+    assert!(!refused.is_usage() && refused.to_string().contains("127.0.0.1:1"));
+}
+
+#[test]
+fn both_sides_are_warmed_before_the_runs_of_a_case_and_every_report_says_so() {
+    let folder = tempfile::tempdir().expect("a directory");
+    let out = folder.path().join("out");
     let turns = folder.path().join("turns");
     let switch = script(
         &folder.path().join("switch"),
         &format!("echo $1 >> {}", turns.display()),
     );
-    with_broker(|address| {
-        let series = |b: &str, warm: &str| {
-            let (a, b) = (format!("one={address}"), format!("two={b}"));
-            let mut flags = vec!["--a", &a, "--b", &b, "--warm", warm, "--out", &out, "--"];
-            flags.extend(QUICK.split_whitespace());
-            flags.splice(0..0, ["--switch", switch.as_str()]);
-            versus(&flags)
-        };
-        let refused = series("127.0.0.1:1", "0s").make_ready(&never().0);
-        let refused = refused.expect_err("nobody listens there");
-        assert!(!refused.is_usage() && refused.to_string().contains("127.0.0.1:1"));
-        fs::remove_file(&turns).expect("the command was run");
-        series(address, "100ms")
-            .make_ready(&never().0)
-            .expect("both answer");
+    let report = with_broker(|address| {
+        let (a, b) = (format!("one={address}"), format!("two={address}"));
+        let out = out.display().to_string();
+        let mut flags = vec!["--a", &a, "--b", &b, "--runs", "1", "--switch", &switch];
+        flags.extend(["--warm", "50ms", "--warm-max", "50ms"]);
+        flags.extend(["--note", "Volume: slow", "--out", &out, "--"]);
+        flags.extend(QUICK.split_whitespace());
+        versus(&flags).run(&never().0).expect("it is written")
     });
-    // Whether each answers, then each warmed.
+    assert_eq!(report.cases[0].failures, [""; 0]);
     assert_eq!(
         fs::read_to_string(turns).expect("turns"),
         "one\ntwo\none\ntwo\n"
     );
-    assert!(
-        !Path::new(&out).exists(),
-        "what only warms leaves no report"
-    );
+    for (file, expected) in [
+        ("report.json", "too_few_rounds"),
+        ("report.txt", "two: warmed up for"),
+        ("report.txt", "NOT STEADY"),
+        ("report.html", "two: warmed up for"),
+        ("report.html", "NOT STEADY"),
+    ] {
+        let text = fs::read_to_string(out.join(file)).expect("a report");
+        assert!(
+            text.contains(expected) && text.contains("Volume: slow"),
+            "{text}"
+        );
+    }
 }
 
 #[test]
@@ -148,7 +165,7 @@ fn a_turn_that_fails_is_told_and_the_others_go_on() {
     let report = with_broker(|address| {
         let (a, b) = (format!("one={address}"), format!("two={address}"));
         let mut flags = vec!["--a", &a, "--b", &b, "--runs", "1", "--switch", &switch];
-        flags.extend(["--out", &out, "--"]);
+        flags.extend(["--warm-max", "0s", "--out", &out, "--"]);
         flags.extend(QUICK.split_whitespace());
         versus(&flags).run(&never().0).expect("it is written")
     });

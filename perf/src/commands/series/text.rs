@@ -14,7 +14,10 @@ pub fn text(report: &SeriesReport, columns: Columns) -> String {
 
 fn write_all(out: &mut String, report: &SeriesReport, columns: Columns) -> std::fmt::Result {
     if !report.complete {
-        writeln!(out, "Partial: the series was ended early.")?;
+        writeln!(out, "Partial: the series was interrupted.")?;
+    }
+    for note in &report.notes {
+        writeln!(out, "{note}")?;
     }
     for case in &report.cases {
         writeln!(out, "\n{}", case.name)?;
@@ -22,10 +25,18 @@ fn write_all(out: &mut String, report: &SeriesReport, columns: Columns) -> std::
             writeln!(out, "{}", case.what)?;
         }
         writeln!(out, "corelog-perf run {}", case.run.join(" "))?;
+        for contender in &case.contenders {
+            if let Some(warm_up) = &contender.warm_up {
+                out.write_str(&columns.fit(&format!("{}: {warm_up}\n", contender.name)))?;
+            }
+        }
         for failure in &case.failures {
             writeln!(out, "FAILED {failure}")?;
         }
         out.write_str(&compare::text(&case.comparison, columns))?;
+    }
+    if let Some(warning) = report.unsteady_warning() {
+        out.write_str(&columns.fit(&format!("\n{warning}\n")))?;
     }
     Ok(())
 }

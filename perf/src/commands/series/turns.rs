@@ -1,15 +1,15 @@
-//! Whose turn it is: every cluster runs a case once before any runs it again, so that a slow minute of the machine hits all.
+//! The order of a series. Every cluster runs a case once before any repeats it, so that a slow minute of the machine affects all.
 
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::str::FromStr;
-use std::time::Duration;
 
 use super::VersusArgs;
 use super::case::{Case, is_directory_name, read_set};
 use super::report::{CaseReport, ContenderReport, SERIES_SCHEMA, SERIES_SCHEMA_VERSION};
+use super::warm_up::{WarmUpLimits, WarmUpReport, warm_up};
 use super::{SeriesError, SeriesReport, write_directory};
 use crate::commands::rerun::without;
 use crate::commands::run::{self, RunError};
@@ -23,15 +23,24 @@ use crate::results::report::{
 };
 use crate::setup::run_flags::RunArgs;
 
-/// More runs than anybody waits for.
+/// Guards against a typo in `--runs`.
 const RUNS_MAX: u32 = 1_000;
 
-/// A cluster that takes its turns.
+/// One side of a comparison.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Contender {
     name: String,
     /// None: whatever the case's own flags or driver name.
     bootstrap: Option<String>,
+}
+
+impl Contender {
+    fn bootstrap_for(&self, case: &Case) -> Result<String, RunError> {
+        match &self.bootstrap {
+            Some(bootstrap) => Ok(bootstrap.clone()),
+            None => Ok(case.plan()?.bootstrap),
+        }
+    }
 }
 
 impl FromStr for Contender {
@@ -57,14 +66,15 @@ pub struct Series {
     contenders: Vec<Contender>,
     /// Of each case on each cluster.
     runs: u32,
-    /// Load on each cluster before the first turn.
-    warm: Duration,
-    /// Run before each turn with the cluster's name behind it; the turn begins when it has ended well.
+    /// None for `run --runs`.
+    warm_up: Option<WarmUpLimits>,
+    notes: Vec<String>,
+    /// Runs before each warm-up and run, with the cluster's name as its argument, and must succeed.
     switch: Option<PathBuf>,
     pub directory: PathBuf,
 }
 
-/// Why a turn did not come to its end.
+/// Why a run or a warm-up failed.
 enum Failure {
     Switch(PathBuf, io::Error),
     SwitchEnded(PathBuf, std::process::ExitStatus),
@@ -74,7 +84,7 @@ enum Failure {
     Audit,
 }
 
-/// Why the first turn cannot begin.
+/// Why the series cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum NotReady {
     #[error("{0}")]
@@ -84,7 +94,7 @@ pub enum NotReady {
 }
 
 impl NotReady {
-    /// Whether nobody could run what was asked for.
+    /// Whether the arguments are at fault.
     pub fn is_usage(&self) -> bool {
         matches!(self, Self::Run(error) if error.is_usage())
     }
@@ -109,7 +119,8 @@ impl Series {
             }],
             runs: arguments.runs,
             switch: None,
-            warm: Duration::ZERO,
+            warm_up: None,
+            notes: Vec::new(),
             directory: arguments
                 .out
                 .clone()
@@ -128,7 +139,12 @@ impl Series {
             cases,
             contenders: vec![arguments.a, arguments.b],
             runs: arguments.runs,
-            warm: arguments.warm,
+            warm_up: Some(WarmUpLimits {
+                min: arguments.warm,
+                max: arguments.warm_max,
+                topic_bytes: arguments.warm_bytes.0,
+            }),
+            notes: arguments.notes,
             switch: arguments.switch,
             directory: arguments.out.unwrap_or_else(|| default_directory("versus")),
         };
@@ -151,38 +167,37 @@ impl Series {
         }
     }
 
-    /// What must be before the first turn: every cluster answers, and none is measured cold.
-    pub fn make_ready(&self, interrupt: &Interrupt) -> Result<(), NotReady> {
+    /// Checks that every cluster answers, so that a wrong address fails before anything is measured.
+    pub fn make_ready(&self) -> Result<(), NotReady> {
         let Some(case) = self.cases.first() else {
             return Ok(());
         };
-        let is_warmed = !self.warm.is_zero() && !case.only_reads().map_err(RunError::from)?;
         for contender in &self.contenders {
-            self.answers(case, contender)?;
-        }
-        for contender in self.contenders.iter().filter(|_| is_warmed) {
-            if interrupt.is_asked() {
-                break;
-            }
             self.switch_to(contender)
                 .map_err(|failure| NotReady::Switch(failure.to_string()))?;
-            eprintln!("== {}, warming ==", contender.name);
-            let warming = case.warming(contender.bootstrap.as_deref(), self.warm);
-            run::run_unwritten(&warming.map_err(RunError::from)?, interrupt)?;
+            Cluster::connect(&contender.bootstrap_for(case)?).map_err(RunError::from)?;
         }
         Ok(())
     }
 
-    /// Where a command switches between the clusters, after it has.
-    fn answers(&self, case: &Case, contender: &Contender) -> Result<(), NotReady> {
-        self.switch_to(contender)
-            .map_err(|failure| NotReady::Switch(failure.to_string()))?;
-        let bootstrap = match &contender.bootstrap {
-            Some(bootstrap) => bootstrap.clone(),
-            None => case.bootstrap().map_err(RunError::from)?,
-        };
-        Cluster::connect(&bootstrap).map_err(RunError::from)?;
-        Ok(())
+    fn warm(
+        &self,
+        case: &Case,
+        contender: &Contender,
+        limits: WarmUpLimits,
+        interrupt: &Interrupt,
+    ) -> Result<WarmUpReport, Failure> {
+        let plan = case.plan().map_err(|error| Failure::Run(error.into()))?;
+        // A case without producers reads an existing topic, so it has no load for a temporary one.
+        if limits.skips() || plan.only_reads() || interrupt.is_asked() {
+            return Ok(WarmUpReport::skipped());
+        }
+        eprintln!("== {}: warming up {} ==", case.name(), contender.name);
+        self.switch_to(contender)?;
+        let bootstrap = contender.bootstrap_for(case).map_err(Failure::Run)?;
+        let report = warm_up(case, &bootstrap, limits, interrupt);
+        eprintln!("{}: {report}", contender.name);
+        Ok(report)
     }
 
     fn switch_to(&self, contender: &Contender) -> Result<(), Failure> {
@@ -200,7 +215,7 @@ impl Series {
         }
     }
 
-    /// All turns. The summary is on disk after each case, so that what was measured is there whatever ends the series.
+    /// Runs all cases. The summary is written after each case, so that it survives however the series ends.
     pub fn run(&self, interrupt: &Interrupt) -> Result<SeriesReport, WriteError> {
         let mut report = SeriesReport {
             schema: SERIES_SCHEMA,
@@ -211,6 +226,7 @@ impl Series {
             tool: Tool::this(),
             machine: Machine::this(),
             runs: self.runs,
+            notes: self.notes.clone(),
             cases: Vec::new(),
         };
         for (number, case) in self.cases.iter().enumerate() {
@@ -228,6 +244,19 @@ impl Series {
     fn case(&self, number: usize, case: &Case, interrupt: &Interrupt) -> CaseReport {
         let mut reports = vec![Vec::new(); self.contenders.len()];
         let mut failures = Vec::new();
+        let mut warm_ups = Vec::new();
+        for contender in &self.contenders {
+            let warmed = self.warm_up.map(|limits| {
+                self.warm(case, contender, limits, interrupt)
+                    .unwrap_or_else(|failure| WarmUpReport::failed(failure.to_string()))
+            });
+            if let Some(reason) = warmed.as_ref().and_then(|report| report.failure.as_ref()) {
+                let failure = format!("{} warm-up: {reason}", contender.name);
+                eprintln!("{failure}");
+                failures.push(failure);
+            }
+            warm_ups.push(warmed);
+        }
         let mut audit_failed = false;
         for run in 1..=self.runs {
             for (contender, reports) in self.contenders.iter().zip(&mut reports) {
@@ -274,8 +303,9 @@ impl Series {
             contenders: self
                 .contenders
                 .iter()
-                .zip(reports)
-                .map(|(contender, reports)| ContenderReport {
+                .zip(warm_ups.into_iter().zip(reports))
+                .map(|(contender, (warm_up, reports))| ContenderReport {
+                    warm_up,
                     name: contender.name.clone(),
                     bootstrap: contender.bootstrap.clone(),
                     reports,
@@ -310,13 +340,13 @@ impl Series {
         match finished.report.failure {
             _ if finished.report.audit.outcome == AuditOutcome::Failed => Err(Failure::Audit),
             Some(reason) => Err(Failure::Ended(reason)),
-            None if !finished.report.complete => Err(Failure::Ended("it was ended early".into())),
+            None if !finished.report.complete => Err(Failure::Ended("interrupted".into())),
             None => Ok(in_short(&finished.report)),
         }
     }
 }
 
-/// One line of what a run came to.
+/// A one-line summary of a run.
 fn in_short(report: &Report) -> String {
     let step = |step: &StepReport| {
         let p99 = step.publish_latency.filter(|_| step.load == Loop::Open);
@@ -338,13 +368,13 @@ impl fmt::Display for Failure {
                 write!(f, "{} could not be started: {error}", command.display())
             }
             Self::SwitchEnded(command, status) => {
-                write!(f, "{} ended with {status}", command.display())
+                write!(f, "{} failed: {status}", command.display())
             }
             Self::Series(error) => error.fmt(f),
             Self::Run(error) => error.fmt(f),
             Self::Ended(reason) => f.write_str(reason),
             Self::Audit => {
-                f.write_str("its audit failed: records are lost, doubled, reordered or changed")
+                f.write_str("audit failed: records were lost, duplicated, reordered or changed")
             }
         }
     }

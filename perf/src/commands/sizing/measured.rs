@@ -127,7 +127,7 @@ fn figures(
     let disk = missing(
         median(
             runs,
-            "best O_DIRECT write of the disk alone",
+            "O_DIRECT write of the disk alone",
             1e6,
             RunReport::disk_mb_per_s,
         ),

@@ -45,6 +45,8 @@ struct Disk {
 struct MeasuredDisk {
     o_direct: bool,
     writes: Vec<Write>,
+    /// Absent in older reports.
+    sustained_write: Option<Write>,
 }
 
 #[derive(Deserialize)]
@@ -75,7 +77,8 @@ struct Cpu {
 }
 
 impl RunReport {
-    /// The best write of the disk alone, the mean of before and after; None without O_DIRECT, which measures memory.
+    /// The disk's sustained write rate, or in a report without one its best burst; the mean of before and after.
+    /// None without O_DIRECT, because the baseline then measured the page cache.
     pub fn disk_mb_per_s(&self) -> Option<f64> {
         let rates: Vec<f64> = [&self.baseline_before, &self.baseline_after]
             .into_iter()
@@ -84,7 +87,8 @@ impl RunReport {
             .filter(|disk| disk.o_direct)
             .filter_map(|disk| {
                 let rates = disk.writes.iter().map(|write| write.mb_per_s);
-                rates.max_by(f64::total_cmp)
+                let sustained = disk.sustained_write.as_ref().map(|write| write.mb_per_s);
+                sustained.or_else(|| rates.max_by(f64::total_cmp))
             })
             .collect();
         mean(&rates)

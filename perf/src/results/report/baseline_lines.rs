@@ -96,6 +96,15 @@ fn write_disk(out: &mut Formatter<'_>, disk: &DiskBaseline) -> fmt::Result {
             quantile(|latency| latency.p99_ms)
         )?;
     }
+    if let Some(sustained) = &disk.sustained_write {
+        writeln!(
+            out,
+            "  sustained write to fresh space: {} MB/s ({} MB in {} s, including fdatasync)",
+            number(sustained.mb_per_s),
+            sustained.bytes / 1_000_000,
+            number(sustained.seconds)
+        )?;
+    }
     if let Some(sync) = &disk.fdatasync {
         writeln!(out, "  fdatasync after 64 KiB: {}", quantiles(sync))?;
     }

@@ -113,6 +113,17 @@ impl Baselines<'_> {
         (!taken.is_empty()).then(|| taken.iter().sum::<f64>() / taken.len() as f64)
     }
 
+    /// Says which rate `disk_write` returns.
+    fn disk_write_name(&self) -> &'static str {
+        let sustained = |baseline: &Baseline| {
+            Some(baseline.disk.measured()?.sustained_write.as_ref()?.mb_per_s)
+        };
+        match self.mean(sustained) {
+            Some(_) => "disk, sustained write",
+            None => "disk, best O_DIRECT write",
+        }
+    }
+
     fn drift(&self, figure: impl Fn(&Baseline) -> Option<f64>) -> Option<f64> {
         let (before, after) = (figure(self.before?)?, figure(self.after?)?);
         (before > 0.0).then(|| after / before - 1.0)
@@ -196,7 +207,7 @@ impl Headline {
             figures.push(Ratio::throughput(
                 &search.title(),
                 found_mb_per_s,
-                "disk, best O_DIRECT write",
+                baselines.disk_write_name(),
                 baselines.mean(disk_write),
             ));
         }
@@ -209,7 +220,7 @@ impl Headline {
                 None => Ratio::throughput(
                     &name,
                     step.acked_mb_per_s,
-                    "disk, best O_DIRECT write",
+                    baselines.disk_write_name(),
                     baselines.mean(disk_write),
                 ),
             });

@@ -152,6 +152,7 @@ impl RunArgs {
             groups: self.groups(load.in_groups, consumers, &driver.consumer.group)?,
             backlog: match producers {
                 0 => None,
+                _ if self.skip_backlog => None,
                 _ => self.backlog_plan(load.backlog)?,
             },
             replay: self.replay_plan()?,

@@ -185,6 +185,18 @@ fn what_is_not_there_or_no_report_is_refused_with_its_path() {
 }
 
 #[test]
+fn the_sustained_write_is_preferred_to_the_best_burst() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut sustained = report();
+    for baseline in ["baseline_before", "baseline_after"] {
+        sustained[baseline]["disk"]["measured"]["sustained_write"] = json!({"mb_per_s": 450.0});
+    }
+    let path = write(directory.path(), "report.json", &sustained);
+    let estimate = estimate(&load(path.to_str().unwrap(), &[]));
+    assert_eq!(estimate.broker.disk_bytes_per_s.value, 450_000_000);
+}
+
+#[test]
 fn a_page_cache_baseline_is_not_taken_for_a_disk() {
     let directory = tempfile::tempdir().unwrap();
     let mut cached = report();

@@ -13,11 +13,14 @@ Cluster = collections.namedtuple("Cluster", "name bootstrap pids")
 # Neither may take the other's turn for a fault.
 PATIENT = [*turns.KAFKA_SETTINGS, "replica.lag.time.max.ms=3600000"]
 
+# By default Kafka keeps a deleted topic's files for a minute, so the topics of several runs would pile up.
+PROMPT_DELETION = "log.segment.delete.delay.ms=1000"
+
 
 def of_kafka(folder, count):
     ports = free_ports(2 * count)
     ports, nodes = list(zip(ports[:count], ports[count:])), []
-    settings = [*brokers.KAFKA_SETTINGS, *PATIENT, "min.insync.replicas=2", "log.segment.delete.delay.ms=1000"]
+    settings = [*brokers.KAFKA_SETTINGS, *PATIENT, "min.insync.replicas=2", PROMPT_DELETION]
     for node in range(1, count + 1):
         (folder / str(node)).mkdir(parents=True)
         nodes.append(brokers.BenchKafka(fetch.kafka_libs(), folder / str(node), settings, node, ports))

@@ -15,7 +15,7 @@ ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 def parent(text):
     """The type of a --data."""
     if not (os.path.isdir(text) and os.access(text, os.W_OK)):
-        raise argparse.ArgumentTypeError(f"{text} is no directory that can be written to")
+        raise argparse.ArgumentTypeError(f"{text} is not a writable directory")
     return pathlib.Path(text)
 
 
@@ -39,10 +39,15 @@ def directory(within, name):
     try:
         yield path
     finally:
-        heed(signal.SIG_IGN)
-        while kill_marked(b"BENCH_SCRATCH=" + bytes(path)):
-            time.sleep(0.1)
+        stop_processes(path)
         shutil.rmtree(path, ignore_errors=True)
+
+
+def stop_processes(path):
+    """Kills every process that was started within `directory`. Signals are ignored from here on, so that the clean-up completes."""
+    heed(signal.SIG_IGN)
+    while kill_marked(b"BENCH_SCRATCH=" + bytes(path)):
+        time.sleep(0.1)
 
 
 def kill_marked(mark):

@@ -14,7 +14,7 @@ SWITCH = """#!/bin/sh
 # Lets one broker run and stops the other.
 case "$1" in
 {cases}
-*) echo "no broker is called $1" >&2; exit 1 ;;
+*) echo "unknown broker: $1" >&2; exit 1 ;;
 esac
 sync
 sleep {settle_s}

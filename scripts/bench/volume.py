@@ -21,7 +21,7 @@ def throttled(within, mb_per_s):
     """Gives where it is mounted. Its file lies in `within`."""
     # A limit of cgroup v1 does not hold for the groups below its own.
     if not (LIMIT.exists() and ":blkio:/\n" in pathlib.Path("/proc/self/cgroup").read_text()):
-        sys.exit(f"a throttled disk takes {LIMIT}, and a process in that group")
+        sys.exit(f"a throttled disk needs {LIMIT} (cgroup v1), and this process must be in the root blkio group")
     file, mounted = within / "volume.img", within / "volume"
     mounted.mkdir()
     run("truncate", "--size", SIZE, file)

@@ -36,7 +36,7 @@ class BenchKafka(ApacheKafka):
         return ["java", *KAFKA_JVM, "-cp", f"{self.libs}/*", main, *map(str, arguments)]
 
 
-def start(name, folder, corelog_binary, kafka_libs, settings=()):
+def start(name, folder, corelog_binary, kafka_libs, settings=(), detached=False):
     folder = folder / name
     folder.mkdir(parents=True)
     if name == "kafka":
@@ -44,5 +44,6 @@ def start(name, folder, corelog_binary, kafka_libs, settings=()):
     else:
         broker = Corelog(str(corelog_binary), folder, [*CORELOG_SETTINGS[name], *settings])
         broker.name = name
+    broker.detached = detached
     broker.start()
     return broker

@@ -14,6 +14,8 @@ class ApacheKafka:
     """One node, broker and controller in one process (KRaft)."""
 
     name = "apache-kafka"
+    # If set, Ctrl-C at the terminal does not reach the broker.
+    detached = False
 
     def __init__(self, libs, folder, settings=(), node=1, ports=None):
         """`ports`: of a cluster, for clients and for controllers, of each node from 1 on."""
@@ -61,7 +63,7 @@ class ApacheKafka:
             )
         with open(self.log_path, "ab") as log:
             self.process = subprocess.Popen(
-                self.java("kafka.Kafka", self.config_path), stdin=subprocess.DEVNULL, stdout=log, stderr=log
+                self.java("kafka.Kafka", self.config_path), stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=self.detached
             )
 
     def wait_until_ready(self):

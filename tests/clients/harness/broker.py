@@ -21,6 +21,8 @@ class Corelog:
     which were connected before a kill find it again."""
 
     name = "corelog"
+    # If set, Ctrl-C at the terminal does not reach the broker.
+    detached = False
 
     def __init__(self, binary, folder, settings=()):
         self.binary = binary
@@ -47,7 +49,7 @@ class Corelog:
         for setting in self.settings:
             command += ["--set", setting]
         with open(self.log_path, "ab") as log:
-            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+            self.process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=self.detached)
 
     def wait_until_ready(self):
         wait_until_ready(self, self.is_ready)

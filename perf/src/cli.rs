@@ -16,13 +16,13 @@ use crate::input::quantity::{self, Bytes};
 use crate::results::compare::{self, FailOn};
 use crate::setup::run_flags::RunArgs;
 
-/// As `corelog` has them.
+/// The same codes as `corelog`.
 const EXIT_CODES: &str = "Exit codes:
-  0    measured, and nothing is wrong
-  1    it could not be measured, or not to the end; no broker answers
-  2    wrong arguments, or what was asked for cannot be run
-  3    it was measured and is not as it must be: records are lost, a bound of --fail-on is exceeded, unit costs do not add up
-  130  a second Ctrl-C ended it at once";
+  0    success
+  1    the measurement failed or did not finish, or no broker is reachable
+  2    invalid arguments or input files
+  3    a check failed: the audit, a --fail-on limit, or the check of the unit costs
+  130  aborted by a second Ctrl-C";
 
 #[derive(Parser)]
 #[command(name = "corelog-perf", version, about, max_term_width = 110, after_help = EXIT_CODES)]
@@ -33,31 +33,31 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Put a load on a broker, measure it, and prove that no record was lost
+    /// Run a workload against a cluster, measure it, and check that no record was lost
     Run(Box<RunArgs>),
     /// Measure this machine's disk, loopback network and memory, without a broker
     Baseline(BaselineArgs),
-    /// Tell how many brokers a load needs, and what decides it
+    /// Calculate how many brokers a load needs and which resource limits it
     Size(Box<SizeArgs>),
-    /// Measure what a byte, a request and a partition cost a broker, for `size`, and whether a mixed load costs what they add up to
+    /// Measure a broker's CPU cost per byte, request and partition, as input for `size`
     UnitCosts(UnitCostsArgs),
-    /// Measure how many offset commits a second a broker confirms, and what they cost it
+    /// Measure the rate, latency and CPU cost of offset commits
     Commits(CommitsArgs),
     /// List the built-in workloads
     Workloads,
-    /// Print what a run found, from its directory
+    /// Print the text report of an earlier run
     Show(ShowArgs),
-    /// Do a run again as its report says
+    /// Repeat a run with the command line stored in its report
     Rerun(RerunArgs),
-    /// Show what differs between runs, and whether it is more than runs differ by themselves
+    /// Compare reports, and show whether the differences exceed the spread between runs
     Compare(CompareArgs),
-    /// Put the same loads on two clusters by turns, and compare
+    /// Run the same workloads against two clusters in alternating runs, and compare them
     Versus(VersusArgs),
-    /// Be a broker that keeps nothing and answers at once: what a client costs against it is not the broker's cost
+    /// Run a broker that acknowledges and discards all records, to measure a client alone
     NullBroker(NullBrokerArgs),
-    /// Put load on a broker for a run on another machine, which names this one with --workers
+    /// Generate load for a `run --workers` on another machine
     Worker(WorkerArgs),
-    /// Print the completions of a shell, such as: source <(corelog-perf completions bash)
+    /// Print shell completions, for example: source <(corelog-perf completions bash)
     Completions {
         #[arg(value_enum)]
         shell: Shell,
@@ -66,22 +66,23 @@ pub enum Command {
 
 #[derive(Args)]
 pub struct ShowArgs {
-    /// The directory that --out named
+    /// Report directory of the run
     pub directory: PathBuf,
 }
 
 #[derive(Args)]
 pub struct CompareArgs {
-    /// A run's directory or report.json; several runs of one side are parted by commas. The others are compared with the first
+    /// Report directories or report.json files, one argument per side; separate several runs of one side with commas. Each side is
+    /// compared with the first
     #[arg(required = true, num_args = 2..)]
     pub reports: Vec<String>,
-    /// Exit with 3 if a metric is worse by more than this, as p99:10%; may be repeated
+    /// Exit with code 3 if a metric is worse by more than this, such as p99:10%; may be repeated
     #[arg(long, value_name = "METRIC:PERCENT%", value_parser = compare::parse_fail_on)]
     pub fail_on: Vec<FailOn>,
-    /// Compare also what does not compare: other hardware, durability or load
+    /// Compare the runs even if their hardware, durability or workload differ
     #[arg(long)]
     pub anyway: bool,
-    /// Also write the comparison to this file as a page with charts
+    /// Also write the comparison to this file as HTML with charts
     #[arg(long)]
     pub html: Option<PathBuf>,
     /// Also write the comparison to this file as JSON
@@ -91,18 +92,18 @@ pub struct CompareArgs {
 
 #[derive(Args)]
 pub struct NullBrokerArgs {
-    /// Address to listen on; port 0 takes any that is free
+    /// Address to listen on; port 0 picks a free port
     #[arg(long, default_value = "127.0.0.1:9095")]
     pub listen: SocketAddr,
-    /// Partitions of a topic that nobody created
+    /// Partition count of automatically created topics
     #[arg(long, default_value_t = 16)]
     pub partitions: u32,
 }
 
 #[derive(Args)]
 pub struct WorkerArgs {
-    /// Address to listen on, as 0.0.0.0:9096; whoever reaches it can put load on any address, so only in a network
-    /// that is trusted
+    /// Address to listen on, such as 0.0.0.0:9096. Use it only on a trusted network: any client that connects can direct load at any
+    /// address
     #[arg(long)]
     pub listen: SocketAddr,
 }
@@ -112,7 +113,7 @@ pub struct BaselineArgs {
     /// Directory on the disk to measure
     #[arg(long, default_value = ".")]
     pub dir: PathBuf,
-    /// How long each measurement takes
+    /// Duration of each measurement
     #[arg(long, default_value = "1s", value_parser = quantity::duration)]
     pub baseline_seconds: Duration,
     /// Size of the file that is overwritten and read
@@ -122,7 +123,7 @@ pub struct BaselineArgs {
     /// [default: 10 times --baseline-seconds]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration)]
     pub baseline_sustained: Option<Duration>,
-    /// Also write the figures to this file as JSON
+    /// Also write the results to this file as JSON
     #[arg(long)]
     pub json: Option<PathBuf>,
 }
@@ -154,6 +155,22 @@ mod tests {
         for command in ["run", "unit-costs", "commits"] {
             let argv = ["corelog-perf", command, "-b", "a:1"];
             assert!(Cli::try_parse_from(argv).is_ok(), "{command}");
+        }
+    }
+
+    #[test]
+    fn the_older_names_of_renamed_flags_still_work() {
+        let parse = |words: &[&str]| {
+            let cli = Cli::try_parse_from(["corelog-perf"].iter().chain(words));
+            cli.expect("the flag is known").command
+        };
+        for flag in ["--replication-factor", "--replication", "--copies"] {
+            let (run, size) = (parse(&["run", flag, "2"]), parse(&["size", flag, "2"]));
+            assert!(matches!(run, Command::Run(run) if run.replication == Some(2)));
+            assert!(matches!(size, Command::Size(size) if size.demand.copies == Some(2)));
+        }
+        for flag in ["--reference", "--walkthrough"] {
+            assert!(matches!(parse(&["size", flag]), Command::Size(size) if size.walkthrough));
         }
     }
 

@@ -287,7 +287,7 @@ fn compare(arguments: &CompareArgs) -> ExitCode {
     let mut exit = ExitCode::SUCCESS;
     for failure in comparison.failures(&arguments.fail_on) {
         eprintln!(
-            "corelog-perf: {}: {} of {} is {:.1} % worse",
+            "corelog-perf: {}: {} ({}) is {:.1} % worse",
             failure.side,
             failure.row.metric,
             failure.row.stretch,
@@ -315,7 +315,7 @@ fn null_broker(arguments: &NullBrokerArgs) -> ExitCode {
         Err(error) => return fail(EXIT_FAILED, &error),
     };
     println!(
-        "null broker on {}: keeps nothing, answers at once; Ctrl-C ends it",
+        "null broker listening on {}: it acknowledges and discards all records; press Ctrl-C to stop",
         broker.address()
     );
     broker.run(&interrupt);
@@ -333,12 +333,12 @@ fn worker(arguments: &WorkerArgs) -> ExitCode {
         Err(error) => return fail(EXIT_FAILED, &error),
     };
     println!(
-        "worker on {}, {}; Ctrl-C ends it",
+        "worker listening on {}, {}; press Ctrl-C to stop",
         worker.address(),
         worker.version()
     );
     worker.run(&interrupt);
-    println!("ended");
+    println!("stopped");
     ExitCode::SUCCESS
 }
 

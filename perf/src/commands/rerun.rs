@@ -9,10 +9,10 @@ use crate::setup::run_flags::{ArgvError, RunArgs};
 pub struct RerunArgs {
     /// The report.json of the run
     pub report: PathBuf,
-    /// Where the new run leaves its report: a directory that is new, or empty
+    /// Directory for the new report; it must be new or empty
     #[arg(long)]
     pub out: Option<PathBuf>,
-    /// Another cluster than the one of the report
+    /// Run against this cluster instead of the one in the report
     #[arg(long, short)]
     pub bootstrap: Option<String>,
 }
@@ -21,9 +21,9 @@ pub struct RerunArgs {
 pub enum RerunError {
     #[error(transparent)]
     Report(#[from] StoredError),
-    #[error("{path}: it does not say how the run was started", path = path.display())]
+    #[error("{path}: the report does not contain the command line of the run", path = path.display())]
     NoCommandLine { path: PathBuf },
-    #[error("{path}: its command line is not one of a run by this version: {source}", path = path.display())]
+    #[error("{path}: this version cannot run the report's command line: {source}", path = path.display())]
     CommandLine { path: PathBuf, source: ArgvError },
 }
 

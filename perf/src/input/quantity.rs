@@ -11,15 +11,15 @@ use serde::Serialize;
 pub enum QuantityError {
     #[error("'{0}' does not start with a number")]
     NoNumber(String),
-    #[error("'{text}' has the unknown unit '{unit}'; known are {known}")]
+    #[error("'{text}' has the unknown unit '{unit}'; valid units are {known}")]
     UnknownUnit {
         text: String,
         unit: String,
         known: &'static str,
     },
-    #[error("'{text}' has no unit; write for instance {example}")]
+    #[error("'{text}' has no unit; use a value such as {example}")]
     NoUnit { text: String, example: &'static str },
-    #[error("'{0}' must be more than zero")]
+    #[error("'{0}' must be greater than zero")]
     Zero(String),
     #[error("'{0}' is too large")]
     TooLarge(String),

@@ -11,7 +11,7 @@ use crate::input::quantity;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{text}' is not a place in the log: earliest, an offset as 1000, a time as 2026-11-30T08:00:00Z, or how long ago as -10m{}",
+    "'{text}' is not a log position; use earliest, an offset such as 1000, a time such as 2026-11-30T08:00:00Z, or an age such as -10m{}",
     reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default()
 )]
 pub struct ReplayFromError {

@@ -17,7 +17,7 @@ pub enum FileError {
     Read { file: String, source: io::Error },
     #[error("{file}: not a YAML mapping of settings: {reason}")]
     Syntax { file: String, reason: String },
-    #[error("{file}: '{key}' is not known{}", did_you_mean(*.suggestion))]
+    #[error("{file}: unknown key '{key}'{}", did_you_mean(*.suggestion))]
     UnknownKey {
         file: String,
         key: String,
@@ -76,7 +76,7 @@ impl SettingsFile {
             .into_iter()
             .map(|(key, value)| match key {
                 Value::String(key) => Ok((key, value)),
-                key => Err(syntax(format!("{} is not a name", shown(&key)))),
+                key => Err(syntax(format!("{} is not a valid key", shown(&key)))),
             })
             .collect::<Result<BTreeMap<_, _>, _>>()?;
         Ok(Self { file, entries })
@@ -121,7 +121,7 @@ impl SettingsFile {
     }
 
     pub fn text(&self, key: &str) -> Result<Option<String>, FileError> {
-        self.get(key, "a text", scalar)
+        self.get(key, "a string", scalar)
     }
 
     pub fn count(&self, key: &str) -> Result<Option<u32>, FileError> {
@@ -221,10 +221,10 @@ mod tests {
         let error = parse("mesageSize: 1024").err().unwrap();
         assert_eq!(
             error.to_string(),
-            "load.yaml: 'mesageSize' is not known, did you mean 'messageSize'?"
+            "load.yaml: unknown key 'mesageSize', did you mean 'messageSize'?"
         );
         let error = parse("colour: red").err().unwrap();
-        assert_eq!(error.to_string(), "load.yaml: 'colour' is not known");
+        assert_eq!(error.to_string(), "load.yaml: unknown key 'colour'");
     }
 
     #[test]

@@ -33,7 +33,9 @@ fn utf16(bytes: &[u8], unit_of: fn([u8; 2]) -> u16) -> io::Result<String> {
     String::from_utf16(&units)
         .ok()
         .filter(|_| rest.is_empty())
-        .ok_or_else(|| io::Error::other("it has a UTF-16 byte order mark but is not UTF-16"))
+        .ok_or_else(|| {
+            io::Error::other("the file has a UTF-16 byte order mark but is not valid UTF-16")
+        })
 }
 
 #[cfg(test)]

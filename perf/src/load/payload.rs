@@ -58,10 +58,11 @@ impl fmt::Display for Payload {
 
 #[derive(Debug, thiserror::Error)]
 pub enum PayloadError {
-    #[error("the payload file {path}: {source}")]
+    #[error("payload file {path}: {source}")]
     Read { path: PathBuf, source: io::Error },
     #[error(
-        "the payload file {path} has {got} bytes: a message of {message_bytes} bytes needs as many, and {FILE_BYTES_MAX} are the most"
+        "payload file {path} has {got} bytes; it must have at least the message size of {message_bytes} bytes and at most \
+         {FILE_BYTES_MAX} bytes"
     )]
     Size {
         path: PathBuf,

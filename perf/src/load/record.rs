@@ -44,9 +44,9 @@ pub struct Stamp {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum StampError {
-    #[error("not a record of corelog-perf")]
+    #[error("the record was not written by corelog-perf")]
     Foreign,
-    #[error("the record's own checksum does not match its bytes")]
+    #[error("the checksum inside the record does not match its bytes")]
     Checksum,
 }
 

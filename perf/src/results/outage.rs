@@ -51,18 +51,18 @@ impl fmt::Display for Outage {
             (true, true) => write!(f, "acks stopped for {seconds:.1} s at {start_s:.1} s")?,
             (true, false) => write!(
                 f,
-                "acks stopped at {start_s:.1} s and had not come again {seconds:.1} s later"
+                "acks stopped at {start_s:.1} s and had not resumed {seconds:.1} s later"
             )?,
             (false, _) => write!(
                 f,
-                "errors for {seconds:.1} s at {start_s:.1} s, while acks came"
+                "errors for {seconds:.1} s at {start_s:.1} s, while acks continued"
             )?,
         }
         let mut before = ": ";
         for (counts, what) in [
-            (&self.failures.errors, "records failed"),
-            (&self.failures.resent, "records to be sent again"),
-            (&self.failures.consumer_errors, "failures of consumers"),
+            (&self.failures.errors, "failed records"),
+            (&self.failures.resent, "retried records"),
+            (&self.failures.consumer_errors, "consumer errors"),
         ] {
             for (name, count) in counts {
                 write!(f, "{before}{count} {what} ({name})")?;
@@ -219,7 +219,7 @@ mod tests {
             assert!(outage.acks_stopped && outage.ended);
             assert_eq!(
                 outage.to_string(),
-                "acks stopped for 3.2 s at 2.3 s: 9 records failed (CONNECTION_LOST)"
+                "acks stopped for 3.2 s at 2.3 s: 9 failed records (CONNECTION_LOST)"
             );
         }
     }

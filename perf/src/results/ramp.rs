@@ -81,8 +81,8 @@ impl fmt::Display for Ramp {
         } = self;
         write!(
             f,
-            "the load was still rising in the measured part: {mb_per_s:.0} MB/s for {seconds:.0} s, then {later_mb_per_s:.0} MB/s, \
-             and the figures hold both; --warmup {warmup_s:.0}s leaves the rise out"
+            "throughput was still rising during the measurement: {mb_per_s:.0} MB/s for {seconds:.0} s, then \
+             {later_mb_per_s:.0} MB/s. The results include both; --warmup {warmup_s:.0}s would exclude the rise"
         )
     }
 }

@@ -24,9 +24,9 @@ pub enum AcksArg {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum AuditArg {
-    /// Read every record back and check it against what the producers were told
+    /// Read every record back and check it against its ack
     Full,
-    /// Compare the number of acked records with the high watermarks
+    /// Compare the number of acknowledged records with the high watermarks
     Watermark,
     Off,
 }
@@ -45,7 +45,7 @@ const OFFERED: &str = "Offered load";
 const RECORDS: &str = "Records";
 const PRODUCERS: &str = "Producers";
 const CONSUMERS: &str = "Consumers";
-const MEASURED: &str = "What is measured beside it";
+const MEASURED: &str = "Audit, broker resources and baselines";
 const REPORT: &str = "Report";
 
 #[derive(Args)]
@@ -56,158 +56,158 @@ pub struct RunArgs {
     /// Set for the warm-up rounds of `versus`, to drop the backlog of a workload file
     #[arg(skip)]
     pub skip_backlog: bool,
-    /// A built-in workload, or the path of a workload file of the OpenMessaging Benchmark: it ends in .yaml or
-    /// .yml or has a '/'
+    /// A built-in workload, or an OpenMessaging Benchmark workload file (a path that ends in .yaml or .yml, or contains a '/')
     #[arg(default_value = workload::DEFAULT)]
     pub workload: String,
-    /// Driver file of the OpenMessaging Benchmark for Kafka or Redpanda: cluster, topic, producer and consumer settings. What it
-    /// leaves unset has the default of Kafka's Java client, such as acks=all and idempotence
+    /// OpenMessaging Benchmark driver file for Kafka or Redpanda, with cluster, topic, producer and consumer configs. Configs that
+    /// it omits take the defaults of Kafka's Java client, such as acks=all and idempotence
     #[arg(help_heading = CLUSTER, long, value_name = "FILE")]
     pub driver: Option<PathBuf>,
-    /// Address of any broker, or several separated by commas; without a port 9092 [default: the driver's, or
-    /// $CORELOG_BOOTSTRAP, or 127.0.0.1:9092]
+    /// Bootstrap servers, separated by commas; the default port is 9092 [default: from the driver, or $CORELOG_BOOTSTRAP, or
+    /// 127.0.0.1:9092]
     #[arg(help_heading = CLUSTER, long, short)]
     pub bootstrap: Option<String>,
-    /// Load offered: 200MB/s, 50000msg/s, max, or a share of the max measured before in this run, as in max,20%;
-    /// rising rates as ramp:50MB/s..400MB/s:8; search, or search:START, looks for the highest rate that holds --hold
-    /// [default: the workload's]
+    /// Rates to offer, separated by commas: 200MB/s, 50000msg/s, max, or a percentage of an earlier max, as in max,20%.
+    /// ramp:50MB/s..400MB/s:8 offers 8 rising rates. search or search:START finds the highest rate that meets --hold [default: from the
+    /// workload]
     #[arg(help_heading = OFFERED, long, value_delimiter = ',')]
     pub rate: Vec<RateTerm>,
-    /// What a searched rate must hold: keep-up, or that within a latency (p50, p90, p99, p99.9, max), as p99:10ms
-    /// [default: keep-up]
+    /// Condition for a search: keep-up (no growing backlog), or also a limit on p50, p90, p99, p99.9 or max latency, such as
+    /// p99:10ms [default: keep-up]
     #[arg(help_heading = OFFERED, long, value_name = "keep-up|QUANTILE:TIME")]
     pub hold: Option<Hold>,
-    /// How long each try of a search is measured; the rate that is found is then measured for --duration
-    /// [default: 5s, or --duration if that is shorter]
+    /// Duration of each search trial; the final rate is then measured for --duration [default: 5s, or --duration if that is shorter]
     #[arg(help_heading = OFFERED, long, value_parser = quantity::duration)]
     pub try_duration: Option<Duration>,
-    /// How long each rate is measured [default: the workload file's, or 20s]
+    /// Measurement time at each rate [default: from the workload file, or 20s]
     #[arg(help_heading = OFFERED, long, value_parser = quantity::duration)]
     pub duration: Option<Duration>,
-    /// Load before that which does not count [default: the workload file's, or 2s]
+    /// Unmeasured load before each measurement [default: from the workload file, or 2s]
     #[arg(help_heading = OFFERED, long, value_parser = quantity::duration)]
     pub warmup: Option<Duration>,
-    /// Payload of a record [default: the workload's]
+    /// Size of a record's value [default: from the workload]
     #[arg(help_heading = RECORDS, long)]
     pub message_size: Option<Bytes>,
-    /// Largest record batch, before compression [default: the driver's, or the workload's]
+    /// Maximum size of a record batch, before compression [default: from the driver, or from the workload]
     #[arg(help_heading = PRODUCERS, long)]
     pub batch_bytes: Option<Bytes>,
-    /// Largest Produce request, if batches of several partitions are due together [default: the driver's, or 1MB]
+    /// Maximum size of a Produce request that carries batches for several partitions [default: from the driver, or 1MB]
     #[arg(help_heading = PRODUCERS, long)]
     pub request_bytes: Option<Bytes>,
-    /// Topics, each with partitions, producers and subscriptions of its own [default: the workload's]
+    /// Number of topics; each has its own partitions, producers and subscriptions [default: from the workload]
     #[arg(help_heading = CLUSTER, long)]
     pub topics: Option<u32>,
-    /// Partitions of each topic [default: the workload's]
+    /// Partitions per topic [default: from the workload]
     #[arg(help_heading = CLUSTER, long)]
     pub partitions: Option<u32>,
-    /// Copies of each partition [default: the driver's, or 1]
-    #[arg(help_heading = CLUSTER, long)]
+    /// Replication factor of the created topics [default: from the driver, or 1]
+    #[arg(help_heading = CLUSTER, long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT")]
     pub replication: Option<u16>,
-    /// Use this topic, created if it is not there, and keep it; of several topics each has a number behind the
-    /// name [default: a new one that is deleted afterwards]
+    /// Use this topic, create it if needed, and keep it. With several topics, a number is appended to the name [default: a temporary
+    /// topic]
     #[arg(help_heading = CLUSTER, long)]
     pub topic: Option<String>,
-    /// Setting of the created topic, as flush.messages=1; may be repeated
+    /// Config of the created topics, such as flush.messages=1; may be repeated
     #[arg(help_heading = CLUSTER, long = "topic-config", value_name = "NAME=VALUE", value_parser = name_and_value)]
     pub topic_settings: Vec<(String, String)>,
-    /// Keep the topic that was created
+    /// Do not delete the created topics after the run
     #[arg(help_heading = CLUSTER, long)]
     pub keep_topic: bool,
-    /// Which replicas must have a record before it is confirmed [default: the driver's, or 1]
+    /// The producers' acks config [default: from the driver, or 1]
     #[arg(help_heading = PRODUCERS, long)]
     pub acks: Option<AcksArg>,
-    /// How long the first record of a batch may wait for more [default: the driver's, or 5]
+    /// How long a batch waits for more records (linger.ms) [default: from the driver, or 5]
     #[arg(help_heading = PRODUCERS, long)]
     pub linger_ms: Option<u64>,
-    /// Requests under way from one producer to one broker [default: the driver's, or 5]
+    /// Maximum requests in flight per producer and broker [default: from the driver, or 5]
     #[arg(help_heading = PRODUCERS, long)]
     pub in_flight: Option<usize>,
-    /// Producer threads of each topic; 0 reads a topic that is there, with --topic and --replay-consumers [default: the workload's]
+    /// Producer threads per topic; 0 only reads an existing topic, with --topic and --replay-consumers [default: from the workload]
     #[arg(help_heading = PRODUCERS, long)]
     pub producers: Option<u32>,
-    /// Sets of consumers of each topic; every set reads every record [default: the workload's]
+    /// Subscriptions per topic; each subscription reads every record [default: from the workload]
     #[arg(help_heading = CONSUMERS, long)]
     pub subscriptions: Option<u32>,
-    /// Consumers of each subscription, which follow the producers and share its partitions; 0 measures producing alone [default: the workload's]
+    /// Consumers per subscription, which share its partitions and read at the log end; 0 measures only producing [default: from the
+    /// workload]
     #[arg(help_heading = CONSUMERS, long)]
     pub consumers: Option<u32>,
-    /// How a subscription's consumers get their partitions: as members of a group, by one of Kafka's assignors, or each the same
-    /// ones for good [default: the driver's; with a workload file range, otherwise none]
+    /// Make each subscription a consumer group with this assignor; none assigns fixed partitions without a group [default: from the
+    /// driver; otherwise range with a workload file and none without]
     #[arg(help_heading = CONSUMERS, long, value_name = "range|roundrobin|none")]
     pub group_assignment: Option<GroupAssignmentArg>,
-    /// How often the members of a group commit where they stand; 0s: after each fetch [default: the driver's, or 5s]
+    /// How often group members commit their offsets; 0s commits after each fetch [default: from the driver, or 5s]
     #[arg(help_heading = CONSUMERS, long, value_name = "TIME", value_parser = quantity::duration)]
     pub commit_interval: Option<Duration>,
-    /// So often a member of each group leaves and comes back, one after the other
+    /// Force rebalances: at this interval, one member of each group leaves and rejoins
     #[arg(help_heading = CONSUMERS, long, value_name = "TIME", value_parser = quantity::duration)]
     pub rebalance_every: Option<Duration>,
-    /// Pause the consumers after the warm-up until this much is unread, over all subscriptions, then measure how long they take to
-    /// catch up while producers go on; the load lasts for --duration after that [default: the workload's]
+    /// After the warm-up, pause the consumers until this much is unread across all subscriptions. Then measure how fast they catch
+    /// up while the producers continue. The load runs for --duration after that [default: from the workload]
     #[arg(help_heading = OFFERED, long, value_name = "SIZE", value_parser = quantity::bytes_with_unit)]
     pub backlog: Option<Bytes>,
-    /// Which share of the backlog must be read for it to count as drained, from 0 to 1 [default: the workload's, or 1]
+    /// Fraction of the backlog that must be read before it counts as drained, from 0 to 1 [default: from the workload, or 1]
     #[arg(help_heading = OFFERED, long, value_name = "RATIO")]
     pub backlog_drain_ratio: Option<f64>,
-    /// Consumers of each topic that read it from --replay-from to its end over and over, each all of it, while the load goes on
+    /// Additional consumers per topic; during the load, each repeatedly reads the whole topic from --replay-from to the end
     #[arg(help_heading = CONSUMERS, long, value_name = "COUNT", default_value_t = 0)]
     pub replay_consumers: u32,
-    /// Where they begin: earliest, an offset, a time as 2026-11-30T08:00:00Z, or how long ago as -10m [default: earliest]
-    #[arg(help_heading = CONSUMERS, long, value_name = "PLACE", allow_hyphen_values = true)]
+    /// Where replay consumers start: earliest, an offset, a time such as 2026-11-30T08:00:00Z, or an age such as -10m [default:
+    /// earliest]
+    #[arg(help_heading = CONSUMERS, long, value_name = "POSITION", allow_hyphen_values = true)]
     pub replay_from: Option<ReplayFrom>,
-    /// They read to the end once and not over and over
+    /// Replay consumers read to the end only once
     #[arg(help_heading = CONSUMERS, long)]
     pub replay_once: bool,
-    /// Let these workers put the load on instead of this process: HOST:PORT each, separated by commas, where
-    /// 'corelog-perf worker' listens; producers and consumers are dealt out to them
+    /// Generate the load on these 'corelog-perf worker' processes (HOST:PORT, separated by commas) instead of locally; producers and
+    /// consumers are distributed among them
     #[arg(help_heading = OFFERED, long, value_name = "ADDRESSES", value_delimiter = ',')]
     pub workers: Vec<String>,
-    /// Codec of the batches [default: the driver's, or none]
+    /// Compression codec of the batches [default: from the driver, or none]
     #[arg(help_heading = RECORDS, long)]
     pub compression: Option<Compression>,
-    /// Share of random bytes in a payload, from 0 to 1; the rest is zeros and compresses [default: the workload's]
+    /// Fraction of random bytes in a payload, from 0 to 1; the rest is zeros, which compress well [default: from the workload]
     #[arg(help_heading = RECORDS, long, value_name = "RATIO")]
     pub random_bytes_ratio: Option<f64>,
-    /// Cut the payloads from this file, one after the other, as many as a batch holds [default: the workload's]
+    /// Use consecutive slices of this file as payloads [default: from the workload]
     #[arg(help_heading = RECORDS, long, value_name = "FILE", conflicts_with = "random_bytes_ratio")]
     pub payload_file: Option<PathBuf>,
-    /// Which keys the records have [default: the workload's]
+    /// Distribution of record keys [default: from the workload]
     #[arg(help_heading = RECORDS, long)]
     pub keys: Option<KeyDistributor>,
-    /// How many different keys there are [default: 10000]
+    /// Number of distinct keys [default: 10000]
     #[arg(help_heading = RECORDS, long)]
     pub key_count: Option<u32>,
-    /// How uneven zipf is: the n-th key comes 1/n^EXPONENT as often as the first [default: 0.99]
+    /// Skew of --keys zipf: the n-th key occurs 1/n^EXPONENT times as often as the first [default: 0.99]
     #[arg(help_heading = RECORDS, long, value_name = "EXPONENT")]
     pub zipf_exponent: Option<f64>,
-    /// Number the batches so that the broker drops repeats; needs --acks all [default: the driver's, or false]
+    /// Use idempotent producers; needs --acks all [default: from the driver, or false]
     #[arg(help_heading = PRODUCERS, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false")]
     pub idempotence: Option<bool>,
-    /// How long each read afterwards may take; 0s leaves them out
+    /// Time limit for each read benchmark after the load; 0s skips them
     #[arg(help_heading = CONSUMERS, long, default_value = "3s", value_parser = quantity::duration)]
     pub read_duration: Duration,
-    /// How much at the log's end the read from memory goes over again and again
+    /// How much data at the log end the in-memory read benchmark fetches repeatedly
     #[arg(help_heading = CONSUMERS, long, default_value = "64MB")]
     pub recent_bytes: Bytes,
-    /// Largest answer to a fetch [default: the driver's, or 16MiB]
+    /// Maximum size of a fetch response [default: from the driver, or 16MiB]
     #[arg(help_heading = CONSUMERS, long)]
     pub fetch_bytes: Option<Bytes>,
-    /// Proof at the end that nothing was lost
+    /// How to check for lost records after the load
     #[arg(help_heading = MEASURED, long, default_value = "full")]
     pub audit: AuditArg,
-    /// Processes of the brokers on this machine, separated by commas; what they use is added up [default: who listens at the
-    /// cluster's addresses, if they are of this machine]
+    /// Process ids of the local brokers, separated by commas; their resource use is summed [default: the local processes that listen
+    /// on the cluster's addresses]
     #[arg(help_heading = MEASURED, long, value_delimiter = ',', value_name = "PID")]
     pub broker_pid: Vec<u32>,
-    /// Prometheus pages of brokers on other machines, as http://10.0.0.1:9644/metrics, separated by commas: CPU time, memory, disk and
-    /// network bytes as they tell them
+    /// Prometheus endpoints of remote brokers, separated by commas, such as http://10.0.0.1:9644/metrics; they supply CPU, memory,
+    /// disk and network use
     #[arg(help_heading = MEASURED, long, value_delimiter = ',', value_name = "URL")]
     pub broker_metrics: Vec<MetricsUrl>,
-    /// Where to measure the disk [default: beside the broker's log directory, if that is on this machine]
+    /// Directory for the disk baseline [default: next to the broker's log directory, if the broker is local]
     #[arg(help_heading = MEASURED, long)]
     pub baseline_dir: Option<PathBuf>,
-    /// How long each baseline measurement takes, before and after the load; 0s leaves them out
+    /// Duration of each baseline measurement before and after the load; 0s skips them
     #[arg(help_heading = MEASURED, long, default_value = "200ms", value_parser = quantity::duration)]
     pub baseline_seconds: Duration,
     /// Size of the file that the disk baseline overwrites and reads
@@ -217,14 +217,14 @@ pub struct RunArgs {
     /// [default: 10 times --baseline-seconds]
     #[arg(help_heading = MEASURED, long, value_name = "TIME", value_parser = quantity::duration)]
     pub baseline_sustained: Option<Duration>,
-    /// Runs, one after the other, and how far they lie apart; each has its report
+    /// Repeat the run this many times and report the spread; each run has its own report
     #[arg(help_heading = REPORT, long, default_value_t = 1)]
     pub runs: u32,
-    /// Write only the report's JSON, to this file
+    /// Write only the JSON report, to this file
     #[arg(help_heading = REPORT, long)]
     pub json: Option<PathBuf>,
-    /// Write report.html, report.json, report.txt and the raw histograms into this directory, which is new, or empty
-    /// [default, without --json: results/DATE-WORKLOAD]
+    /// Write report.html, report.json, report.txt and the raw histograms to this directory, which must be new or empty [default,
+    /// without --json: results/DATE-WORKLOAD]
     #[arg(help_heading = REPORT, long)]
     pub out: Option<PathBuf>,
 }

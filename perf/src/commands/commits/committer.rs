@@ -12,6 +12,7 @@ use crate::kafka::client::coordinator::{
     OFFSET_COMMIT_VERSION_MAX, OFFSET_COMMIT_VERSION_MIN, commit_request, committed_offsets,
 };
 use crate::kafka::client::error::{ClientError, ErrorCode};
+use crate::output::counted;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
@@ -127,7 +128,7 @@ impl CommitsAudit {
             if self.first_wrong.len() < WRONG_SHOWN_MAX {
                 let offset = offset.map_or_else(|| "none".to_owned(), |it| it.to_string());
                 self.first_wrong.push(format!(
-                    "group {}, partition {partition}: {} was confirmed, {} sent last, and the broker has {offset}",
+                    "group {}, partition {partition}: last acknowledged offset {}, last sent offset {}, but the broker returned {offset}",
                     group.name, group.last_confirmed, group.last_sent
                 ));
             }
@@ -225,7 +226,10 @@ impl Committer {
         let partitions = answer.topics.iter().flat_map(|topic| &topic.partitions);
         let mut codes: Vec<_> = partitions.map(|it| ErrorCode(it.error_code)).collect();
         if codes.len() != self.plan.partitions.len() {
-            let reason = format!("OffsetCommit: an answer for {} partitions", codes.len());
+            let reason = format!(
+                "OffsetCommit: unexpected response with {}",
+                counted(codes.len(), "partition")
+            );
             return Err(self.connection.protocol(reason));
         }
         codes.retain(|code| !code.is_ok());

@@ -3,10 +3,10 @@ use crate::setup::run_flags::ArgvError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum CommitsError {
-    #[error("--{flag} must be more than 0")]
+    #[error("--{flag} must be greater than 0")]
     Zero { flag: &'static str },
     #[error(
-        "--groups {groups} are too few for {connections} connections with {in_flight} commits under way each: a group has one under way"
+        "--groups {groups} is less than --connections {connections} times --in-flight {in_flight}: each commit in flight needs its own group"
     )]
     TooFewGroups {
         groups: u32,

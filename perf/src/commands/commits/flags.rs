@@ -14,34 +14,34 @@ pub struct CommitsArgs {
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,
-    /// Address of any broker
+    /// Bootstrap server
     #[arg(long, short, default_value_t = bootstrap::unnamed(), value_parser = bootstrap::parse)]
     pub bootstrap: String,
-    /// Groups that offsets are committed for; they have no members, so the broker checks no generation
+    /// Number of groups that commit offsets; they have no members, so the broker checks no generation
     #[arg(long, default_value_t = 1000, value_parser = value_parser!(u32).range(1..=100_000))]
     pub groups: u32,
-    /// Connections to each broker that coordinates some of the groups, each with a thread
+    /// Connections per group coordinator, each with its own thread
     #[arg(long, default_value_t = 8, value_parser = value_parser!(u32).range(1..=1_000))]
     pub connections: u32,
-    /// Commits under way on each connection, of different groups. Apache Kafka takes the next when it has answered the one before
+    /// Commits in flight per connection, each for a different group. Apache Kafka handles one request per connection at a time
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=1_000))]
     pub in_flight: u32,
-    /// Partitions whose offsets each commit has
+    /// Partitions per commit
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u32).range(1..=1_000))]
     pub partitions: u32,
-    /// Commits a second that are offered over all connections, each with its time; without it the next waits for an answer
+    /// Total commits per second to offer [default: a closed loop, which sends a commit when a response arrives]
     #[arg(long, value_parser = value_parser!(u32).range(1..=10_000_000))]
     pub rate: Option<u32>,
-    /// How long is measured
+    /// Measurement time
     #[arg(long, default_value = "10s", value_parser = quantity::duration)]
     pub duration: Duration,
-    /// Load before that which does not count
+    /// Unmeasured load before the measurement
     #[arg(long, default_value = "2s", value_parser = quantity::duration)]
     pub warmup: Duration,
-    /// Processes of the brokers on this machine, separated by commas [default: who listens at the cluster's addresses]
+    /// Process ids of the local brokers, separated by commas [default: the processes that listen on the cluster's addresses]
     #[arg(long, value_delimiter = ',', value_name = "PID")]
     pub broker_pid: Vec<u32>,
-    /// Write the report to this file
+    /// Write the JSON report to this file
     #[arg(long)]
     pub json: Option<PathBuf>,
 }

@@ -41,10 +41,13 @@ struct Target<'a> {
 impl Drop for Target<'_> {
     fn drop(&mut self) {
         if let Err(error) = delete_groups(self.cluster.bootstrap(), &self.groups) {
-            eprintln!("corelog-perf: groups of {} stay: {error}", self.topic);
+            eprintln!(
+                "corelog-perf: cannot delete the groups on {}: {error}",
+                self.topic
+            );
         }
         if let Err(error) = self.cluster.delete_topic(&self.topic) {
-            eprintln!("corelog-perf: the topic {} stays: {error}", self.topic);
+            eprintln!("corelog-perf: cannot delete topic {}: {error}", self.topic);
         }
     }
 }
@@ -101,7 +104,7 @@ pub fn measure(
     );
     let measured_s = opened.elapsed().as_secs_f64();
     watch.enter(Phase::Over);
-    progress.phase("reading back", None);
+    progress.phase("verifying offsets", None);
     let mut merged = Merged::default();
     let mut failure = None;
     for thread in threads {

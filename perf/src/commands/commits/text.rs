@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use super::report::{CommitsDurability, CommitsReport};
 use crate::output::columns::Columns;
+use crate::output::counted;
 use crate::results::report::{Loop, number};
 
 /// Of what was offered; below it the broker did not keep up.
@@ -19,15 +20,15 @@ fn write_all(out: &mut String, report: &CommitsReport) -> std::fmt::Result {
     let load = &report.load;
     writeln!(
         out,
-        "offset commits at {}: {} groups without members, {} connections with at most {} under way, {} partition{} each, {}",
+        "offset commits at {}: {} without members, {} with at most {} in flight each, {} partition{} per commit, {}",
         report.broker.bootstrap,
-        load.groups,
-        load.connections as usize * load.coordinators,
+        counted(load.groups, "group"),
+        counted(load.connections as usize * load.coordinators, "connection"),
         load.in_flight,
         load.partitions,
         if load.partitions == 1 { "" } else { "s" },
         match load.rate {
-            Some(rate) => format!("{rate} a second offered"),
+            Some(rate) => format!("{rate} commits/s offered"),
             None => "closed loop".to_owned(),
         }
     )?;
@@ -35,24 +36,24 @@ fn write_all(out: &mut String, report: &CommitsReport) -> std::fmt::Result {
     if !report.tool.is_optimised() {
         writeln!(
             out,
-            "NOTE: corelog-perf was built without optimisation; its own cost is not meaningful"
+            "NOTE: this is a debug build of corelog-perf, so the client's CPU cost is not meaningful"
         )?;
     }
     if !report.complete {
-        writeln!(out, "PARTIAL: it was ended early")?;
+        writeln!(out, "PARTIAL: the run was interrupted")?;
     }
     writeln!(out)?;
     writeln!(
         out,
-        "{} commits/s confirmed ({} offsets/s) over {} s",
+        "{} commits/s acknowledged ({} offsets/s) over {} s",
         number(report.commits_per_s),
         number(report.offsets_per_s),
         number(report.seconds)
     )?;
     if let Some(latency) = &report.latency {
         let kind = match load.kind {
-            Loop::Open => "latency from when a commit was due",
-            Loop::Closed => "latency of the closed loop",
+            Loop::Open => "latency from the intended send time",
+            Loop::Closed => "closed-loop latency",
         };
         writeln!(
             out,
@@ -75,7 +76,7 @@ fn write_all(out: &mut String, report: &CommitsReport) -> std::fmt::Result {
     if let (Some(cores), Some(each)) = (report.broker_cores, report.commits_per_broker_cpu_s) {
         writeln!(
             out,
-            "the broker used {} cores: {} commits for each CPU-s; the client used {} CPU-s in all",
+            "the broker used {} cores ({} commits per CPU-s); the client used {} CPU-s in total",
             number(cores),
             number(each),
             report
@@ -85,19 +86,20 @@ fn write_all(out: &mut String, report: &CommitsReport) -> std::fmt::Result {
         )?;
     }
     for (error, count) in &report.errors {
-        writeln!(out, "ERROR: {count} commits were refused: {error}")?;
+        writeln!(out, "ERROR: {} rejected: {error}", counted(count, "commit"))?;
     }
     let audit = &report.audit;
     match audit.wrong {
         0 => writeln!(
             out,
-            "Audit: passed. {} groups have the {} offsets that were confirmed last.",
-            audit.groups, audit.offsets
+            "Audit: passed. Checked {} and {}: no acknowledged commit is missing.",
+            counted(audit.groups, "group"),
+            counted(audit.offsets, "offset")
         ),
         wrong => {
             writeln!(
                 out,
-                "AUDIT FAILED: {wrong} of {} offsets are not as confirmed:",
+                "AUDIT FAILED: {wrong} of {} offsets differ from the acknowledged commits:",
                 audit.offsets
             )?;
             audit
@@ -110,19 +112,22 @@ fn write_all(out: &mut String, report: &CommitsReport) -> std::fmt::Result {
 
 fn meaning(durability: &CommitsDurability) -> String {
     let synced = match durability.synced_before_answer {
-        Some(true) => "a confirmed commit is on stable storage (fdatasync before the answer)",
+        Some(true) => "an acknowledged commit is on stable storage (fdatasync before the response)",
         Some(false) => {
-            "a confirmed commit is not necessarily synced (no fdatasync before the answer)"
+            "an acknowledged commit may not be synced yet (no fdatasync before the response)"
         }
-        None => "the broker does not tell whether it syncs before the answer",
+        None => "the broker does not report whether it syncs before the response",
     };
     let told = |value: &Option<String>| value.clone().unwrap_or_else(|| "?".to_owned());
     format!(
-        "{} of {} partitions, replication factor {}, flush.messages={}, flush.ms={}: {synced}",
+        "{} with {}, replication factor {}, flush.messages={}, flush.ms={}: {synced}",
         durability.topic,
-        durability
-            .partitions
-            .map_or_else(|| "?".to_owned(), |it| it.to_string()),
+        counted(
+            durability
+                .partitions
+                .map_or_else(|| "?".to_owned(), |it| it.to_string()),
+            "partition"
+        ),
         told(&durability.replication_factor),
         told(&durability.flush_messages),
         told(&durability.flush_ms)

@@ -13,7 +13,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, thiserror::Error)]
 pub enum BrokersError {
-    #[error("--broker-pid {pid}: that process cannot be read: {source}")]
+    #[error("--broker-pid {pid}: cannot read the process in /proc: {source}")]
     Process { pid: u32, source: std::io::Error },
     #[error("--broker-metrics: {0}")]
     Metrics(#[from] MetricsError),
@@ -145,7 +145,7 @@ impl Broker {
 impl Reading {
     /// What was used since `earlier`, of the same broker; else why it is not known.
     pub fn since(&self, earlier: &Self) -> Result<CpuUse, String> {
-        let restarted = || "it was started again meanwhile".to_owned();
+        let restarted = || "it restarted during the measurement".to_owned();
         match (self.used.as_ref()?, earlier.used.as_ref()?) {
             (Used::Process(now), Used::Process(before)) => now
                 .is_of_same_process(before)

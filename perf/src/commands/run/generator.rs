@@ -29,7 +29,7 @@ pub fn judge(
         pairs.into_iter().find_map(|(name, lag_ms, latency_ms)| {
             let too_much = lag_ms > LAG_ALLOWED_MS && lag_ms > latency_ms * LAG_ALLOWED_SHARE;
             too_much.then(|| {
-                format!("the generator itself was {lag_ms:.3} ms late at {name}, of a latency of {latency_ms:.3} ms")
+                format!("the load generator sent {lag_ms:.3} ms late at {name}, where the latency is {latency_ms:.3} ms")
             })
         })
     });
@@ -63,18 +63,18 @@ pub fn advised(generator: GeneratorReport, machine: &MachineShare) -> GeneratorR
     let what = match generator.valid {
         true => return generator,
         false if taken >= TAKEN_NOTED_PERCENT => format!(
-            "other programs and guests took {taken:.0} % of this machine's cores: repeat the run when it is quiet"
+            "other processes and virtual machines used {taken:.0} % of this machine's CPU; repeat the run when the machine is idle"
         ),
-        false if machine.busy >= BUSY => "all cores were busy: offer a lower --rate, let fewer --producers send larger \
-             --batch-bytes, or put the load on from other machines with --workers"
+        false if machine.busy >= BUSY => "all cores were busy; lower --rate, use fewer --producers with larger --batch-bytes, or generate the load on other \
+         machines with --workers"
             .to_owned(),
-        false => "repeat the run; if it stays so, offer a lower --rate, let fewer --producers send larger --batch-bytes, or \
-             put the load on from other machines with --workers"
+        false => "repeat the run; if the lag remains, lower --rate, use fewer --producers with larger --batch-bytes, or generate the \
+         load on other machines with --workers"
             .to_owned(),
     };
     GeneratorReport {
         advice: Some(format!(
-            "{what}. Rates, CPU and the audit hold all the same"
+            "{what}. The throughput, CPU and audit results are still valid"
         )),
         ..generator
     }

@@ -169,7 +169,7 @@ fn run(
             payloads: &payloads,
         },
         &mut progress,
-        "baseline before",
+        "baseline before the load",
     );
 
     let id = RunId(rand::random());
@@ -217,7 +217,7 @@ fn run(
                 payloads: &run.payloads,
             },
             &mut run.progress,
-            "baseline after",
+            "baseline after the load",
         )
     } else {
         None
@@ -321,7 +321,7 @@ impl Run<'_> {
             }
             if let Some(unread_gb) = given_up {
                 measured.failure = Some(format!(
-                    "the backlog at {rate} was given up with {unread_gb:.2} GB unread: at its pace it would have taken more than a day"
+                    "abandoned the backlog at {rate} with {unread_gb:.2} GB unread: it would have taken more than a day"
                 ));
                 break;
             }
@@ -332,7 +332,7 @@ impl Run<'_> {
         let ends = match self.await_end_offsets() {
             Ok(ends) => ends,
             Err(error) => {
-                let reason = format!("the log's end cannot be asked for: {error}");
+                let reason = format!("cannot fetch the log end offsets: {error}");
                 measured.audit = Some(proof::unprovable(self.arguments.audit, reason));
                 return Err(loss.map_or(error.into(), |loss: Loss| loss.worker.into()));
             }

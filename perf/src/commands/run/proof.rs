@@ -13,6 +13,7 @@ use crate::load::audit::{AuditFindings, PartitionAudit};
 use crate::load::consumer::{plans, verify};
 use crate::load::live::Live;
 use crate::load::record::ProducerNumber;
+use crate::output::counted;
 use crate::output::progress::Extent;
 use crate::results::report::{AuditOutcome, AuditReport};
 use crate::setup::run_flags::AuditArg;
@@ -104,8 +105,9 @@ impl Run<'_> {
             report.outcome = AuditOutcome::Incomplete;
             let producers = loss.producers.len();
             report.failure = Some(format!(
-                "{}; what its {producers} producers were told is not known, and every other producer's records are as confirmed",
-                loss.worker
+                "{}; the acks of its {} are unknown, and the records of all other producers passed the audit",
+                loss.worker,
+                counted(producers, "producer")
             ));
         }
         if self.arguments.audit != AuditArg::Off && loss.is_none() {

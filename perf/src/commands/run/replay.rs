@@ -147,7 +147,7 @@ fn report(replay: ReplayPlan, watched: &Watched, results: &[PassesResult]) -> Re
     let failure = match errors.keys().next() {
         Some(error) => Some(error.clone()),
         None if end.totals.replayed_records == 0 => {
-            Some(format!("there is nothing to read from {}", replay.from))
+            Some(format!("no records to read from {}", replay.from))
         }
         None => None,
     };

@@ -156,7 +156,7 @@ impl Run<'_> {
         }
         if let Err(error) = delete_groups(self.cluster.bootstrap(), &groups) {
             self.progress.note(&format!(
-                "the groups {} could not be deleted: {error}",
+                "cannot delete groups {}: {error}",
                 groups.join(", ")
             ));
         }
@@ -166,7 +166,7 @@ impl Run<'_> {
         for name in names {
             if let Err(error) = self.cluster.delete_topic(name) {
                 self.progress
-                    .note(&format!("the topic {name} could not be deleted: {error}"));
+                    .note(&format!("cannot delete topic {name}: {error}"));
             }
         }
     }

@@ -61,7 +61,7 @@ fn draw<'a>(
         .axis_desc_style(FONT)
         .x_labels(4)
         .y_labels(6)
-        .x_desc("ingest, on average")
+        .x_desc("average ingest")
         .y_desc("brokers")
         .x_label_formatter(&|ingest| notation::bytes_per_s(*ingest))
         .y_label_formatter(&|brokers| notation::number(*brokers))

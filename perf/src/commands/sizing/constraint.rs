@@ -32,7 +32,7 @@ impl Resource {
             Self::Cpu => "CPU",
             Self::Partitions => "partitions",
             Self::Memory => "memory",
-            Self::Copies => "copies",
+            Self::Copies => "replication factor",
         }
     }
 

@@ -19,7 +19,7 @@ pub const DATABASE_WRITES_PER_S: u64 = 5_000;
 const UNEVEN: f64 = 0.1;
 
 /// Why counting copies as database writes gives a wrong number.
-pub const DATABASE_MODEL_WRONG: &str = "wrong: a log never seeks; one sequential write carries many records, so bytes count, not records";
+pub const DATABASE_MODEL_WRONG: &str = "misleading, because a log writes many records in one sequential write; its limit is bytes per second, not records per second";
 
 /// Everything that the text, the JSON and the page show.
 #[derive(Clone, Debug, Serialize)]
@@ -191,7 +191,7 @@ fn own_remarks(demand: &Demand, counts: &BrokerCounts, chosen: u64) -> Vec<Strin
     let mut remarks = Vec::new();
     if demand.copies.value == 1 {
         remarks.push(
-            "With 1 copy a lost broker takes its records with it, however many brokers are left."
+            "With replication factor 1, the loss of a broker loses its records, however many brokers remain."
                 .to_owned(),
         );
     }
@@ -200,8 +200,8 @@ fn own_remarks(demand: &Demand, counts: &BrokerCounts, chosen: u64) -> Vec<Strin
     let above_mean = most as f64 / mean - 1.0;
     if above_mean > UNEVEN {
         remarks.push(format!(
-            "{} copies of partitions do not spread evenly over {} brokers: some hold {}, {} above the mean that is counted \
-             with; with {} partitions none is more than {} above it.",
+            "{} replicas do not spread evenly over {} brokers: some brokers hold {}, which is {} above the mean that this \
+             estimate assumes. With {} partitions, no broker is more than {} above the mean.",
             notation::count(copies),
             notation::count(chosen),
             notation::count(most),
@@ -212,13 +212,13 @@ fn own_remarks(demand: &Demand, counts: &BrokerCounts, chosen: u64) -> Vec<Strin
     }
     if chosen < counts.at_full {
         remarks.push(format!(
-            "{} brokers are too few: the load needs {}.",
+            "--brokers {} is too few: the load needs {}.",
             notation::count(chosen),
             notation::count(counts.at_full)
         ));
     } else if chosen < counts.one_lost {
         remarks.push(format!(
-            "{} brokers do not carry the load when one is lost.",
+            "With --brokers {}, the cluster cannot carry the load after the loss of one broker.",
             notation::count(chosen)
         ));
     }

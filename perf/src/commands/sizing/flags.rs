@@ -13,26 +13,25 @@ use crate::input::quantity::{self, Bytes, Percent, QuantityError, Rate};
 
 #[derive(Args)]
 pub struct SizeArgs {
-    /// Reproduce the estimate of the walkthrough line by line, then what it leaves out; with --from also with the
-    /// measured figures in place of the assumed ones
-    #[arg(long, conflicts_with_all = ["DemandArgs", "BrokerArgs"])]
+    /// Print the reference estimate (1 million 1 KB messages per second, retained for 7 days, replication factor 3) line by line.
+    /// With --from, also calculate it with measured inputs
+    #[arg(long = "reference", alias = "walkthrough", conflicts_with_all = ["DemandArgs", "BrokerArgs"])]
     pub walkthrough: bool,
     #[command(flatten)]
     pub demand: DemandArgs,
     #[command(flatten)]
     pub broker: BrokerArgs,
-    /// Take the disk's rate, cores, memory, c_lead and c_fetch from a report of `corelog-perf run`, or all costs of CPU and
-    /// of partitions from one of `corelog-perf unit-costs`, or both from all reports in a directory; may be repeated. A
-    /// flag comes before a report
+    /// Read measured inputs from a report, or from all reports in a directory; may be repeated. A `run` report supplies the disk
+    /// rate, cores, memory, c_lead and c_fetch. A `unit-costs` report supplies all CPU and partition costs. Flags override reports
     #[arg(long, value_name = "PATH", help_heading = "Broker")]
     pub from: Vec<PathBuf>,
-    /// Use at most this share of what a broker has
+    /// Highest acceptable utilization of each resource
     #[arg(long, default_value = "70%", value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true)]
     pub headroom: Percent,
-    /// Print everything as JSON instead of text
+    /// Print JSON instead of text
     #[arg(long)]
     pub json: bool,
-    /// Also write a page with a chart of brokers against ingest to this file
+    /// Also write an HTML report with a chart to this file
     #[arg(long, value_name = "FILE")]
     pub html: Option<PathBuf>,
 }
@@ -40,46 +39,46 @@ pub struct SizeArgs {
 #[derive(Args)]
 #[command(next_help_heading = "Load")]
 pub struct DemandArgs {
-    /// What producers send on average, before compression: 200MB/s, or 1Mmsg/s with --message-size
+    /// Average produce rate before compression: 200MB/s, or 1Mmsg/s with --message-size
     #[arg(long, value_name = "RATE", value_parser = ingest, allow_hyphen_values = true)]
     pub ingest: Option<Ingest>,
     /// Size of a message [default: 1KB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub message_size: Option<Bytes>,
-    /// The busiest time against the average, as 1.5 [default: 1]
+    /// Peak rate divided by the average rate, such as 1.5 [default: 1]
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub peak_factor: Option<f64>,
-    /// Size before compression by the producers against the size after it, as 3 [default: 1]
+    /// Size before compression divided by the size after it, such as 3 [default: 1]
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub compression_ratio: Option<f64>,
-    /// Copies of each partition, the leader's included [default: 3]
-    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
+    /// Replicas per partition, including the leader [default: 3]
+    #[arg(long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
     pub copies: Option<u64>,
-    /// How long records are kept [default: 7d]
+    /// Retention time [default: 7d]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub retention: Option<Duration>,
-    /// Consumer groups that each read everything [default: 1]
+    /// Consumer groups that each read all records [default: 1]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
     pub readers: Option<u64>,
-    /// How many of these groups do not keep up, so that what they read comes from the disk [default: 0]
+    /// How many of the --readers lag behind and read from disk [default: 0]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(0..=10_000), allow_hyphen_values = true)]
     pub cold_readers: Option<u64>,
-    /// What producers put into one request, before compression; small requests cost CPU where c_request is known [default: 1MB]
+    /// Size of a Produce request before compression; affects the CPU estimate only if c_request is set [default: 1MB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub request_size: Option<Bytes>,
-    /// Share of the ingest that the busiest topic brings [default: all of it]
+    /// Produce rate of the busiest topic [default: all of --ingest]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub topic_ingest: Option<u64>,
-    /// What one consumer server processes [default: 50MB/s]
+    /// Rate that one consumer can process [default: 50MB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub consumer_rate: Option<u64>,
-    /// Partitions of all topics together, copies not counted [default: as many as consumer servers for all of the ingest]
+    /// Total partitions of all topics, not counting replicas [default: the peak ingest divided by --consumer-rate]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000_000), allow_hyphen_values = true)]
     pub partitions: Option<u64>,
     /// Size of a segment file [default: 1GB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub segment_bytes: Option<Bytes>,
-    /// How much of the newest is kept in memory, for readers and followers that keep up [default: 10s]
+    /// How much of the newest data stays in memory for consumers and followers [default: 10s]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub cached: Option<Duration>,
 }
@@ -87,60 +86,60 @@ pub struct DemandArgs {
 #[derive(Args, Default)]
 #[command(next_help_heading = "Broker")]
 pub struct BrokerArgs {
-    /// How many brokers one has in mind [default: what the headroom and the loss of one ask for]
+    /// Evaluate this broker count [default: enough for --headroom after the loss of one broker]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=1_000_000), allow_hyphen_values = true)]
     pub brokers: Option<u64>,
-    /// What a broker's disks write in sequence [default: 500MB/s]
+    /// Sequential write rate of a broker's disks [default: 500MB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub disk_rate: Option<u64>,
-    /// What a broker's disks hold; no default, as it often decides
+    /// Disk capacity per broker; required, because it often decides the result
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub disk_space: Option<Bytes>,
-    /// A broker's network, each way: 1GB/s or 10Gbit/s [default: 1GB/s]
+    /// Network bandwidth per broker in each direction, such as 1GB/s or 10Gbit/s [default: 1GB/s]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub nic: Option<u64>,
-    /// Cores of a broker [default: 16]
+    /// Cores per broker [default: 16]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000), allow_hyphen_values = true)]
     pub cores: Option<u64>,
-    /// Memory of a broker [default: 64GB]
+    /// Memory per broker [default: 64GB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub memory: Option<Bytes>,
-    /// Copies of partitions that a broker may hold [default: 4000]
+    /// Maximum replicas per broker [default: 4000]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000_000), allow_hyphen_values = true)]
     pub partitions_per_broker: Option<u64>,
-    /// Memory of one copy of a partition [default: 1MB]
+    /// Memory per replica [default: 1MB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub partition_memory: Option<Bytes>,
 
-    /// Bytes that a copy writes for each byte taken in, as 1.02 [default: 1]
+    /// Bytes that a replica writes to disk per produced byte, such as 1.02 [default: 1]
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub write_factor: Option<f64>,
 
-    /// Bytes that go to a follower for each byte taken in [default: 1]
+    /// Bytes sent to each follower per produced byte [default: 1]
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub wire_factor: Option<f64>,
-    /// CPU of a leader to take and write what is produced [default: 1.2s/GB]
+    /// Leader CPU time to receive and write produced data [default: 1.2s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_lead: Option<u64>,
-    /// CPU of a leader to send to a consumer that keeps up [default: 0.5s/GB]
+    /// Leader CPU time to serve a consumer from memory [default: 0.5s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_fetch: Option<u64>,
-    /// CPU of a leader to send to one follower [default: 0.5s/GB]
+    /// Leader CPU time to send data to one follower [default: 0.5s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_send: Option<u64>,
-    /// CPU of a follower to take and write [default: 1.2s/GB]
+    /// Follower CPU time to receive and write data [default: 1.2s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_follow: Option<u64>,
-    /// CPU of a leader to send from the disk to a consumer that does not keep up [default: 0.5s/GB]
+    /// Leader CPU time to serve a consumer from disk [default: 0.5s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_cold: Option<u64>,
-    /// CPU of each Produce request beside its bytes, as 40us [default: none, it is in c_lead]
+    /// CPU time per Produce request, in addition to c_lead, such as 40us [default: 0, included in c_lead]
     #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
     pub c_request: Option<u64>,
-    /// CPU of each Produce request that a consumer that keeps up reads, beside its bytes [default: none, it is in c_fetch]
+    /// CPU time to deliver one Produce request's data to a consumer, in addition to c_fetch [default: 0, included in c_fetch]
     #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
     pub c_fetch_request: Option<u64>,
-    /// CPU of each copy of a partition in each second [default: none]
+    /// CPU time per replica and second [default: 0]
     #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
     pub c_partition: Option<u64>,
 }
@@ -159,7 +158,7 @@ fn ingest(text: &str) -> Result<Ingest, String> {
         Ok(Rate::Records(messages_per_s)) => Ok(Ingest::MessagesPerS(messages_per_s)),
         Ok(Rate::Max | Rate::PercentOfMax(_))
         | Err(QuantityError::NoUnit { .. } | QuantityError::UnknownUnit { .. }) => Err(format!(
-            "'{text}' is no rate to size for; write for instance 200MB/s or 1Mmsg/s"
+            "'{text}' is not an ingest rate; use a value such as 200MB/s or 1Mmsg/s"
         )),
         Err(error) => Err(error.to_string()),
     }
@@ -168,34 +167,32 @@ fn ingest(text: &str) -> Result<Ingest, String> {
 /// What cannot be sized.
 #[derive(Debug, thiserror::Error)]
 pub enum SizeError {
-    #[error("--{flag} is missing: {what}; `corelog-perf size --help` lists all flags")]
+    #[error("--{flag} is required: {what}; `corelog-perf size --help` lists all flags")]
     Missing {
         flag: &'static str,
         what: &'static str,
     },
     #[error("--{flag} must be at least 1s")]
     Zero { flag: &'static str },
-    #[error("--{flag} is too large: at most {most}")]
+    #[error("--{flag} is too large: the maximum is {most}")]
     TooLarge {
         flag: &'static str,
         most: &'static str,
     },
-    #[error(
-        "--topic-ingest is more than --ingest: a topic brings no more than all topics together"
-    )]
+    #[error("--topic-ingest must not exceed --ingest, which is the total of all topics")]
     TopicAboveIngest,
     #[error(
-        "--cold-readers {cold} is more than --readers {readers}: they are some of these groups"
+        "--cold-readers {cold} must not exceed --readers {readers}, which includes the cold readers"
     )]
     ColdAboveReaders { cold: u64, readers: u64 },
-    #[error("--message-size is larger than --segment-bytes: a segment holds at least one message")]
+    #[error("--message-size must not exceed --segment-bytes")]
     MessageAboveSegment,
     #[error(
-        "--partitions {got} is less than the {needed} that --topic-ingest, --peak-factor and --consumer-rate ask for"
+        "--partitions {got} is too few: --topic-ingest, --peak-factor and --consumer-rate require {needed}"
     )]
     TooFewPartitions { got: u64, needed: u64 },
     #[error(
-        "--copies {copies} is more than --brokers {brokers}: each copy is on a broker of its own"
+        "--replication-factor {copies} must not exceed --brokers {brokers}: each replica needs its own broker"
     )]
     CopiesAboveBrokers { copies: u64, brokers: u64 },
     #[error(transparent)]
@@ -283,13 +280,13 @@ impl DemandArgs {
             (None, _) => {
                 return Err(SizeError::Missing {
                     flag: "ingest",
-                    what: "what producers send, as 200MB/s, or 1Mmsg/s with --message-size",
+                    what: "the produce rate, such as 200MB/s, or 1Mmsg/s with --message-size",
                 });
             }
             (Some(Ingest::MessagesPerS(_)), None) => {
                 return Err(SizeError::Missing {
                     flag: "message-size",
-                    what: "--ingest counts messages, so their size is needed, as 1KB",
+                    what: "--ingest is in messages per second, so give their size, such as 1KB",
                 });
             }
             (Some(Ingest::MessagesPerS(messages)), Some(size)) => messages.saturating_mul(size.0),
@@ -321,7 +318,7 @@ impl BrokerArgs {
     pub fn capacity(&self, measured: &Measured) -> Result<BrokerCapacity, SizeError> {
         let disk_space = self.disk_space.ok_or(SizeError::Missing {
             flag: "disk-space",
-            what: "what one broker's disks hold, as 20TB",
+            what: "the disk capacity of one broker, such as 20TB",
         })?;
         let per_mb = |factor: Option<f64>, measured| {
             chosen(

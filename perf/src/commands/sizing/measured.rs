@@ -34,12 +34,12 @@ const SAME_IN_BOTH: [&str; 3] = [SAME_IN_ALL[0], SAME_IN_ALL[1], SAME_IN_ALL[3]]
 pub enum MeasuredError {
     #[error("--from {path}: {source}")]
     Io { path: PathBuf, source: io::Error },
-    #[error("--from {path}: there is no report in this directory")]
+    #[error("--from {path}: the directory contains no report")]
     NoReport { path: PathBuf },
     #[error("--from {0}")]
     Report(#[from] StoredError),
     #[error(
-        "--from: {first} and {second} did not measure the same: {what} is {of_first} in one and {of_second} in the other"
+        "--from: {first} and {second} measured different set-ups: {what} is {of_first} in the first and {of_second} in the second"
     )]
     Different {
         first: PathBuf,
@@ -48,7 +48,7 @@ pub enum MeasuredError {
         of_first: String,
         of_second: String,
     },
-    #[error("--from {path}: nothing for sizing in it: {missing}")]
+    #[error("--from {path}: the report has no data for sizing: {missing}")]
     Nothing { path: PathBuf, missing: String },
 }
 
@@ -120,18 +120,18 @@ fn figures(
     let mut remarks = Vec::new();
     let mut missing = |value: Option<Sourced<u64>>, what: &str| {
         if value.is_none() {
-            remarks.push(format!("The reports do not tell {what}."));
+            remarks.push(format!("The reports do not contain {what}."));
         }
         value
     };
     let disk = missing(
         median(
             runs,
-            "O_DIRECT write of the disk alone",
+            "O_DIRECT write rate of the disk baseline",
             1e6,
             RunReport::disk_mb_per_s,
         ),
-        "what the disk writes (no O_DIRECT disk baseline)",
+        "the disk's write rate (no O_DIRECT disk baseline)",
     );
     let acked = runs
         .iter()
@@ -141,19 +141,19 @@ fn figures(
     let lead = measured.lead_ns_per_gb.clone().or_else(|| {
         median(
             runs,
-            &format!("broker CPU of producing at {acked:.0} MB/s"),
+            &format!("broker CPU for produce at {acked:.0} MB/s"),
             1e9,
             RunReport::lead_s_per_gb,
         )
     });
     let lead = missing(
         lead,
-        "c_lead (no broker on the machine, several copies, or consumers whose cost is not known)",
+        "c_lead (the broker was remote, the replication factor was above 1, or the consumers' cost is unknown)",
     );
     let fetch = measured.fetch_ns_per_gb.clone().or_else(|| {
         median(
             runs,
-            "broker CPU of reading from memory",
+            "broker CPU for fetches from memory",
             1e9,
             RunReport::fetch_s_per_gb,
         )
@@ -191,7 +191,7 @@ fn figures(
 fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measured {
     let of_segment = |what: &str, segments: fn(&Costs) -> &[Segment], of: fn(&Segment) -> f64| {
         let what = format!(
-            "broker CPU of {what}, {} a request",
+            "broker CPU for {what}, {} per request",
             notation::bytes(request_bytes as f64)
         );
         median_with_zeros(units, &what, 1e9, |report| {
@@ -206,49 +206,45 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
         .fold(f64::INFINITY, f64::min);
     let of_copy = |what: &str, unit, of: fn(CopyCost) -> f64| {
         let what = format!(
-            "{what}, {} a request",
+            "{what}, {} per request",
             notation::bytes(request_bytes as f64)
         );
         median_with_zeros(units, &what, unit, |it| it.copy_cost(request_bytes).map(of))
     };
     let mut measured = Measured {
-        send_ns_per_gb: of_copy("a leader's CPU for each follower", 1e9, |it| {
-            it.send_cpu_s_per_gb
-        }),
-        follow_ns_per_gb: of_copy("a follower's CPU", 1e9, |it| it.follow_cpu_s_per_gb),
-        written_bytes_per_mb: of_copy("bytes written by each copy", 1e6, |it| it.written_per_byte),
-        wire_bytes_per_mb: of_copy("bytes on the wire for each follower", 1e6, |it| {
-            it.wire_per_byte
-        }),
+        send_ns_per_gb: of_copy("leader CPU per follower", 1e9, |it| it.send_cpu_s_per_gb),
+        follow_ns_per_gb: of_copy("follower CPU", 1e9, |it| it.follow_cpu_s_per_gb),
+        written_bytes_per_mb: of_copy("bytes written per replica", 1e6, |it| it.written_per_byte),
+        wire_bytes_per_mb: of_copy("network bytes per follower", 1e6, |it| it.wire_per_byte),
         lead_ns_per_gb: of_segment("bytes produced", produce, |of| of.cpu_s_per_gb),
-        fetch_ns_per_gb: of_segment("bytes read at the log's end", fetch, |of| of.cpu_s_per_gb),
+        fetch_ns_per_gb: of_segment("bytes fetched at the log end", fetch, |of| of.cpu_s_per_gb),
         request_ns: of_segment("a Produce request", produce, |of| of.request_cpu_s),
-        fetch_request_ns: of_segment("a request read at the log's end", fetch, |of| {
+        fetch_request_ns: of_segment("a produced request fetched at the log end", fetch, |of| {
             of.request_cpu_s
         }),
         partition_ns_per_s: median_with_zeros(
             units,
-            "broker CPU of an idle partition",
+            "broker CPU per idle partition",
             1e9,
             |report| Some(report.costs.partition_cores),
         ),
         cold_ns_per_gb: median(
             units,
             &format!(
-                "broker CPU of reading from the start, {:.0} % from the disk",
+                "broker CPU for fetches from the log start, {:.0} % from disk",
                 from_disk * 100.0
             ),
             1e9,
             UnitCostReport::cold_s_per_gb,
         ),
-        partition_memory_bytes: median(units, "memory of a partition", 1.0, |report| {
+        partition_memory_bytes: median(units, "memory per partition", 1.0, |report| {
             Some(report.partition_memory_bytes())
         }),
         ..Measured::default()
     };
     if from_disk < COLD_FROM_DISK {
         measured.remarks.push(format!(
-            "c_cold may not be of a disk: only {:.0} % of what was read came from it.",
+            "c_cold may be too low: only {:.0} % of the fetched bytes came from disk.",
             from_disk * 100.0
         ));
     }

@@ -9,6 +9,7 @@ use super::notation::{bytes_per_s, count, share};
 use super::print::{Row, broker_rows, consequence_rows, count_rows, demand_rows};
 use super::walkthrough::{self, Line, Part, Walkthrough};
 use crate::input::quantity::Percent;
+use crate::output::counted;
 use crate::output::page::{charts, page, remarks, row};
 
 /// Constraints beside the count that one would buy: the ones that ask for the most.
@@ -20,47 +21,50 @@ pub fn estimate(estimate: &Estimate) -> String {
     let chosen = count(estimate.chosen_brokers.value);
     let body = html! {
         p {
-            (capitalised(estimate.binding.name())) " decides. With " (chosen) " brokers each one's share and what follows from it "
-            "stand below; every input says where it comes from."
+            (capitalised(estimate.binding.name())) " is the limiting resource. The details below assume "
+            (counted(&chosen, "broker")) ". Each input shows its source."
         }
         h2 { "Brokers" }
         @for (what, brokers) in count_rows(estimate) { (row(&what, &count(brokers), "")) }
         (figure(demand.ingest_bytes_per_s.value, &estimate_curves(estimate)))
         (constraints(estimate))
-        (rows(&format!("With {chosen} brokers"), &consequence_rows(estimate)))
+        (rows(&format!("With {}", counted(&chosen, "broker")), &consequence_rows(estimate)))
         (rows("Load", &demand_rows(estimate)))
         (rows("One broker", &broker_rows(estimate)))
         (remarks(&estimate.remarks))
     };
-    page(&format!("{chosen} brokers for {ingest}"), &body)
+    page(
+        &format!("{} for {ingest}", counted(&chosen, "broker")),
+        &body,
+    )
 }
 
 pub fn walkthrough(walkthrough: &Walkthrough) -> String {
     let part = &walkthrough.text;
     let headroom = walkthrough.headroom_percent;
-    let mut curves = part_curves(part, headroom, "a broker writes");
+    let mut curves = part_curves(part, headroom, "assumed");
     if let Some(measured) = &walkthrough.measured {
-        curves.extend(part_curves(measured, headroom, "measured,"));
+        curves.extend(part_curves(measured, headroom, "measured"));
     }
     let ingest = walkthrough::demand(1).ingest_bytes_per_s.value;
     let body = html! {
-        (lines("In the text", &part.in_the_text))
-        (lines("What it leaves out", &part.left_out))
+        (lines("Calculation", &part.in_the_text))
+        (lines("Failures and headroom", &part.left_out))
         (figure(ingest, &curves))
         @if let Some(measured) = &walkthrough.measured {
-            h2 { "Measured" }
+            h2 { "Measured inputs" }
             (row(
-                "a broker writes",
+                "disk write rate per broker",
                 &bytes_per_s(measured.disk_bytes_per_s.value as f64),
                 &measured.disk_bytes_per_s.source.to_string(),
             ))
             (remarks(&measured.remarks))
-            (lines("The same with measured figures", &measured.in_the_text))
-            (lines("What the text leaves out, measured", &measured.left_out))
+            (lines("Calculation with measured inputs", &measured.in_the_text))
+            (lines("Failures and headroom, with measured inputs", &measured.left_out))
             (lines("CPU", &measured.cpu))
         }
     };
-    page("The walkthrough's estimate", &body)
+    page("The reference estimate", &body)
 }
 
 fn rows(title: &str, rows: &[Row]) -> Markup {
@@ -78,7 +82,7 @@ fn lines(title: &str, lines: &[Line]) -> Markup {
                 Some(remark) => format!("{} ({remark})", line.formula),
                 None => line.formula.clone(),
             };
-            (row(line.what, &line.shown, &note))
+            (row(line.label, &line.shown, &note))
         }
     }
 }
@@ -88,14 +92,15 @@ fn constraints(estimate: &Estimate) -> Markup {
     html! {
         h2 { "Constraints" }
         p {
-            "I is the ingest at its peak after compression, R the copies, F the reader groups, Q the Produce requests, T the retention, P the partitions."
+            "I is the peak ingest after compression, R the replication factor, F the consumer groups, Q the Produce requests \
+             per second, T the retention time and P the partitions."
         }
         div class="wide" { table {
             tr {
                 th {}
-                th class="number" { "cluster needs" } th class="number" { "broker has" }
-                th class="number" { "at 100 %" } th class="number" { "at " (estimate.headroom_percent) }
-                th class="number" { "used at " (chosen) } th class="number" { "one lost" } th { "formula" }
+                th class="number" { "total demand" } th class="number" { "capacity per broker" }
+                th class="number" { "brokers at 100 %" } th class="number" { "brokers at " (estimate.headroom_percent) }
+                th class="number" { "utilization with " (chosen) } th class="number" { "with one lost" } th { "formula" }
             }
             @for constraint in &estimate.constraints {
                 tr class=[(constraint.resource == estimate.binding).then_some("binds")] {
@@ -117,8 +122,8 @@ fn figure(ingest_bytes_per_s: u64, curves: &[Curve<'_>]) -> Markup {
     let svg = chart::brokers_against_ingest(ingest_bytes_per_s, curves);
     let names: Vec<&str> = curves.iter().map(|curve| curve.name.as_str()).collect();
     html! {
-        (charts::figure("Brokers against ingest", &svg, &names))
-        p class="soft" { "The vertical line is the load asked for, " (bytes_per_s(ingest_bytes_per_s as f64)) "." }
+        (charts::figure("Brokers by ingest rate", &svg, &names))
+        p class="soft" { "The vertical line marks the requested load, " (bytes_per_s(ingest_bytes_per_s as f64)) "." }
     }
 }
 
@@ -128,7 +133,7 @@ fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
     let at = |ingest| Constraint::all(&estimate.demand.at_ingest(ingest), &estimate.broker);
     let copies = estimate.demand.copies.value;
     let mut curves = vec![Curve {
-        name: format!("brokers at {headroom} with one lost"),
+        name: format!("brokers at {headroom} utilization with one broker lost"),
         brokers: Box::new(move |ingest| {
             BrokerCounts::of(&at(ingest), copies, headroom).at_headroom_one_lost
         }),
@@ -149,7 +154,7 @@ fn estimate_curves(estimate: &Estimate) -> Vec<Curve<'_>> {
             .collect();
         let index = alike[0].0;
         curves.push(Curve {
-            name: format!("for {} at 100 %", names.join(" or ")),
+            name: format!("brokers for {} at 100 %", names.join(" or ")),
             brokers: Box::new(move |ingest| at(ingest)[index].brokers(Percent::ALL)),
             bold: false,
         });
@@ -167,12 +172,12 @@ fn part_curves<'a>(part: &Part, headroom: Percent, who: &str) -> Vec<Curve<'a>> 
     };
     vec![
         Curve {
-            name: format!("{who} {rate}: at {headroom} with one lost"),
+            name: format!("{who} {rate} per broker: at {headroom} with one broker lost"),
             brokers: Box::new(move |ingest| counts(ingest).at_headroom_one_lost),
             bold: true,
         },
         Curve {
-            name: format!("{who} {rate}: at 100 %"),
+            name: format!("{who} {rate} per broker: at 100 %"),
             brokers: Box::new(move |ingest| counts(ingest).at_full),
             bold: false,
         },

@@ -7,6 +7,7 @@ use super::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, seconds, 
 use super::source::Source;
 use super::walkthrough::{Line, Part, Walkthrough};
 use crate::output::columns::{Column, Columns};
+use crate::output::counted;
 
 /// Name, value and where it comes from.
 pub type Row = (&'static str, String, String);
@@ -30,7 +31,7 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
     let rate = |value: u64| bytes_per_s(value as f64);
     vec![
         row(
-            "ingest, on average",
+            "average ingest",
             rate(demand.ingest_bytes_per_s.value),
             &demand.ingest_bytes_per_s.source,
         ),
@@ -45,28 +46,32 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             &demand.compression_ratio.source,
         ),
         row(
-            "message",
+            "message size",
             bytes(demand.message_bytes.value as f64),
             &demand.message_bytes.source,
         ),
-        row("copies", count(demand.copies.value), &demand.copies.source),
+        row(
+            "replication factor",
+            count(demand.copies.value),
+            &demand.copies.source,
+        ),
         row(
             "retention",
             seconds(demand.retention_s.value as f64),
             &demand.retention_s.source,
         ),
         row(
-            "reader groups",
+            "consumer groups",
             count(demand.reader_groups.value),
             &demand.reader_groups.source,
         ),
         row(
-            "of them reading from disk",
+            "groups that read from disk",
             count(demand.cold_reader_groups.value),
             &demand.cold_reader_groups.source,
         ),
         row(
-            "Produce request",
+            "Produce request size",
             bytes(demand.request_bytes.value as f64),
             &demand.request_bytes.source,
         ),
@@ -76,7 +81,7 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             &demand.topic_ingest_bytes_per_s.source,
         ),
         row(
-            "one consumer server",
+            "rate of one consumer",
             rate(demand.consumer_bytes_per_s.value),
             &demand.consumer_bytes_per_s.source,
         ),
@@ -86,12 +91,12 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             &demand.partitions.source,
         ),
         row(
-            "segment",
+            "segment size",
             bytes(demand.segment_bytes.value as f64),
             &demand.segment_bytes.source,
         ),
         row(
-            "newest kept in memory",
+            "newest data kept in memory",
             seconds(demand.cached_s.value as f64),
             &demand.cached_s.source,
         ),
@@ -105,7 +110,7 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
     let row = |name, value: String, source: &Source| (name, value, source.to_string());
     vec![
         row(
-            "disk",
+            "disk write rate",
             bytes_per_s(broker.disk_bytes_per_s.value as f64),
             &broker.disk_bytes_per_s.source,
         ),
@@ -115,7 +120,7 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             &broker.disk_bytes.source,
         ),
         row(
-            "network, each way",
+            "network, each direction",
             bytes_per_s(broker.nic_bytes_per_s.value as f64),
             &broker.nic_bytes_per_s.source,
         ),
@@ -126,12 +131,12 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             &broker.memory_bytes.source,
         ),
         row(
-            "copies of partitions",
+            "replica limit",
             count(broker.partitions_max.value),
             &broker.partitions_max.source,
         ),
         row(
-            "memory of such a copy",
+            "memory per replica",
             bytes(broker.partition_memory_bytes.value as f64),
             &broker.partition_memory_bytes.source,
         ),
@@ -181,7 +186,7 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             &costs.fetch_request_ns.source,
         ),
         row(
-            "c_partition, each second",
+            "c_partition, per second",
             cpu_us(costs.partition_ns_per_s.value),
             &costs.partition_ns_per_s.source,
         ),
@@ -208,20 +213,19 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
     let refill = &estimate.refill;
     let group = &estimate.consumer_group;
     let database = &estimate.database_model;
-    let brokers = count(estimate.chosen_brokers.value);
     let retention = seconds(estimate.demand.retention_s.value as f64);
     let than_kept = if refill.longer_than_retention {
-        format!("LONGER than the {retention} kept")
+        format!("LONGER than the retention of {retention}")
     } else {
-        format!("not longer than the {retention} kept")
+        format!("within the retention of {retention}")
     };
     let beside = match refill.seconds_beside_new_writes {
-        Some(time) => format!("{} beside its share of the new writes", seconds(time)),
-        None => "never beside its share of the new writes".to_owned(),
+        Some(time) => format!("{} while the broker also takes new writes", seconds(time)),
+        None => "it never finishes while the broker also takes new writes".to_owned(),
     };
     vec![
         (
-            "to refill a broker",
+            "time to rebuild a broker",
             seconds(refill.seconds),
             format!(
                 "{} at {}, {than_kept}; {beside}",
@@ -233,29 +237,29 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
             "partitions of the busiest topic",
             count(group.partitions),
             format!(
-                "a consumer group needs {} servers, one for each partition; each of {brokers} brokers leads {}",
-                count(group.partitions_needed),
+                "a consumer group needs {}, one per partition; each broker leads {}",
+                counted(count(group.partitions_needed), "consumer"),
                 group.leaders_per_broker()
             ),
         ),
         (
-            "a segment fills in",
+            "time to fill a segment",
             seconds(group.segment_seconds),
             format!(
-                "at {} a partition",
+                "at {} per partition",
                 bytes_per_s(group.partition_bytes_per_s)
             ),
         ),
         (
-            "moving a partition copies",
+            "size of a partition",
             bytes(group.partition_bytes),
-            "all that is kept of it".to_owned(),
+            "a reassignment moves this much data".to_owned(),
         ),
         (
-            "counted as a database",
-            format!("{} servers", count(database.servers)),
+            "if sized like a database",
+            format!("{}", counted(count(database.servers), "server")),
             format!(
-                "{} copies/s / {} writes/s: {}",
+                "{} replica writes/s / {} writes/s per server: {}",
                 number(database.writes_per_s),
                 count(database.server_writes_per_s),
                 database.verdict
@@ -273,15 +277,16 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
     let n = count(chosen.value);
     writeln!(
         out,
-        "\nConstraints: what the cluster needs, brokers that takes, and how much of {n} is used"
+        "\nConstraints: brokers needed per resource, and utilization with {}",
+        counted(&n, "broker")
     )?;
     write_constraints(out, estimate, columns)?;
-    writeln!(out, "  {} binds.", estimate.binding.name())?;
+    writeln!(out, "  Limiting resource: {}.", estimate.binding.name())?;
     writeln!(
         out,
-        "  I ingest at its peak after compression, R copies, F reader groups, Q Produce requests, T retention, P partitions."
+        "  I peak ingest after compression, R replication factor, F consumer groups, Q Produce requests/s, T retention, P partitions."
     )?;
-    writeln!(out, "\nBrokers, never fewer than copies")?;
+    writeln!(out, "\nBrokers needed (at least the replication factor)")?;
     let counts = count_rows(estimate).into_iter();
     let counts = counts.map(|(what, brokers)| vec![format!("  {what}"), count(brokers)]);
     write!(
@@ -289,7 +294,7 @@ fn write_estimate(out: &mut String, estimate: &Estimate, columns: Columns) -> fm
         "{}",
         columns.table(&[Column::Name, Column::Figure], counts)
     )?;
-    writeln!(out, "\nWith {n} brokers ({})", chosen.source)?;
+    writeln!(out, "\nWith {} ({})", counted(&n, "broker"), chosen.source)?;
     write_rows(out, &consequence_rows(estimate), columns)?;
     write_remarks(out, &estimate.remarks)
 }
@@ -311,8 +316,8 @@ fn write_constraints(out: &mut String, estimate: &Estimate, columns: Columns) ->
     });
     let head = vec![
         String::new(),
-        "needs".to_owned(),
-        "broker has".to_owned(),
+        "demand".to_owned(),
+        "per broker".to_owned(),
         "at 100 %".to_owned(),
         format!("at {}", estimate.headroom_percent),
         "used".to_owned(),
@@ -325,7 +330,7 @@ fn write_constraints(out: &mut String, estimate: &Estimate, columns: Columns) ->
     writeln!(out, "{}", columns.table(&laid_out, figures))?;
     let formulas = estimate.constraints.iter().map(|constraint| {
         let binds = match constraint.resource == estimate.binding {
-            true => "  <- binds",
+            true => "  <- limit",
             false => "",
         };
         vec![
@@ -359,9 +364,9 @@ fn write_remarks(out: &mut String, remarks: &[String]) -> fmt::Result {
 }
 
 fn write_walkthrough(out: &mut String, walkthrough: &Walkthrough, columns: Columns) -> fmt::Result {
-    writeln!(out, "The walkthrough's estimate")?;
+    writeln!(out, "The reference estimate")?;
     write_lines(out, &walkthrough.text.in_the_text, columns)?;
-    writeln!(out, "\nWhat it leaves out")?;
+    writeln!(out, "\nFailures and headroom")?;
     write_lines(out, &walkthrough.text.left_out, columns)?;
     match &walkthrough.measured {
         Some(part) => write_measured(out, part, columns),
@@ -370,10 +375,10 @@ fn write_walkthrough(out: &mut String, walkthrough: &Walkthrough, columns: Colum
 }
 
 fn write_measured(out: &mut String, part: &Part, columns: Columns) -> fmt::Result {
-    writeln!(out, "\nThe same with measured figures")?;
+    writeln!(out, "\nThe estimate with measured inputs")?;
     writeln!(
         out,
-        "  a broker writes {} ({})",
+        "  disk write rate per broker: {} ({})",
         bytes_per_s(part.disk_bytes_per_s.value as f64),
         part.disk_bytes_per_s.source
     )?;
@@ -381,7 +386,7 @@ fn write_measured(out: &mut String, part: &Part, columns: Columns) -> fmt::Resul
         writeln!(out, "  {remark}")?;
     }
     write_lines(out, &part.in_the_text, columns)?;
-    writeln!(out, "\nWhat the text leaves out, with measured figures")?;
+    writeln!(out, "\nFailures and headroom, with measured inputs")?;
     write_lines(out, &part.left_out, columns)?;
     write_lines(out, &part.cpu, columns)
 }
@@ -392,7 +397,7 @@ fn write_lines(out: &mut String, lines: &[Line], columns: Columns) -> fmt::Resul
             Some(remark) => format!("= {}\n({remark})", line.formula),
             None => format!("= {}", line.formula),
         };
-        vec![format!("  {}", line.what), line.shown.clone(), formula]
+        vec![format!("  {}", line.label), line.shown.clone(), formula]
     });
     let laid_out = [Column::Name, Column::Figure, Column::Prose];
     write!(out, "{}", columns.table(&laid_out, rows))

@@ -31,10 +31,10 @@ pub struct Reports {
 impl fmt::Display for Source {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Flag => f.write_str("given by a flag"),
+            Self::Flag => f.write_str("set by a flag"),
             Self::Default => f.write_str("default, assumed"),
-            Self::Derived => f.write_str("from the other inputs"),
-            Self::Text => f.write_str("the text"),
+            Self::Derived => f.write_str("derived from other inputs"),
+            Self::Text => f.write_str("the reference estimate"),
             Self::Report(reports) => match reports.files.as_slice() {
                 [file] => write!(f, "measured: {}, {}", reports.what, file.display()),
                 files => write!(

@@ -126,7 +126,7 @@ impl<'a> Copies<'a> {
     fn run_spread(&mut self, shape: &Shape) -> Result<(Used, Stretch), UnitCostsError> {
         self.quiet.wait()?;
         let used = self.run(&Shape {
-            name: format!("{}, {COPIES} copies", shape.name),
+            name: format!("{}, replication factor {COPIES}", shape.name),
             copies: COPIES,
             ..shape.clone()
         })?;

@@ -7,22 +7,22 @@ use crate::results::report::OccupiedError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum UnitCostsError {
-    #[error("--{flag} must be more than 0")]
+    #[error("--{flag} must be greater than 0")]
     Zero { flag: &'static str },
     #[error(transparent)]
     Occupied(#[from] OccupiedError),
-    #[error("the run '{name}' cannot be made: {reason}")]
+    #[error("cannot start run '{name}': {reason}")]
     CommandLine { name: String, reason: String },
-    #[error("the run '{name}': {source}")]
+    #[error("run '{name}': {source}")]
     Run { name: String, source: RunError },
     #[error(
-        "this broker took {takes_mb_per_s:.1} MB/s as fast as it went, which is too little to tell a byte's cost from a request's: it, or its machine, is busy \
-         with something else"
+        "the broker's maximum rate was {takes_mb_per_s:.1} MB/s, too low to separate the cost of bytes from the cost of \
+         requests; the broker or its machine is busy with other work"
     )]
     TakesTooLittle { takes_mb_per_s: f64 },
     #[error(
-        "--rate {asked_mb_per_s:.1}MB/s is too much: this broker takes {takes_mb_per_s:.1} MB/s in batches of {batch} beside a consumer, and \
-         paced runs need room; at most --rate {most_mb_per_s:.0}MB/s, or leave --rate out"
+        "--rate {asked_mb_per_s:.1}MB/s is too high: with batches of {batch} and one consumer, the broker's maximum is \
+         {takes_mb_per_s:.1} MB/s; use at most --rate {most_mb_per_s:.0}MB/s, or omit --rate"
     )]
     RateTooHigh {
         asked_mb_per_s: f64,
@@ -31,23 +31,22 @@ pub enum UnitCostsError {
         batch: Bytes,
     },
     #[error(
-        "the run '{name}' is of no use, nor was it when it was repeated: the broker took {took_mb_per_s:.1} of {offered_mb_per_s:.1} MB/s; --rate sets a \
-         lower rate"
+        "run '{name}' missed its rate twice: the broker acknowledged {took_mb_per_s:.1} of {offered_mb_per_s:.1} MB/s; lower --rate"
     )]
     RateMissed {
         name: String,
         took_mb_per_s: f64,
         offered_mb_per_s: f64,
     },
-    #[error("the run '{name}' is of no use: {reason}")]
+    #[error("run '{name}' is unusable: {reason}")]
     NotValid { name: String, reason: String },
     #[error(
-        "the broker's CPU time and memory are not known: it is not a process of this machine that may be read; --broker-pid names one"
+        "cannot measure the broker's CPU and memory: found no readable broker process on this machine; set --broker-pid"
     )]
     NoCpu,
     #[error(transparent)]
     Client(#[from] ClientError),
-    #[error("ended early")]
+    #[error("interrupted")]
     Interrupted,
 }
 

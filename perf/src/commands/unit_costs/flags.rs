@@ -15,39 +15,39 @@ pub struct UnitCostsArgs {
     /// The whole command line, for the report
     #[arg(skip)]
     pub argv: Vec<String>,
-    /// Address of the broker; it should have nothing else to do. With three or more on this machine their CPU is added up, and what copies cost
-    /// is measured too
+    /// Bootstrap server; the broker should be otherwise idle. With three or more local brokers, their CPU time is summed and
+    /// replication costs are measured too
     #[arg(long, short, default_value_t = bootstrap::unnamed(), value_parser = bootstrap::parse)]
     pub bootstrap: String,
-    /// Process of the broker on this machine [default: who listens on the bootstrap port]
+    /// Process id of the local broker [default: the process that listens on the bootstrap port]
     #[arg(long)]
     pub broker_pid: Option<u32>,
-    /// What producers send in all paced runs. CPU for each byte and request falls as a broker gets busier, so that costs
-    /// hold near the rate that they were measured at. A short run before all others shows what the broker takes in the smallest
-    /// batches, beside a consumer; a rate that leaves it no room is refused [default: 50MB/s, or half of that if it is less]
+    /// Produce rate of the fixed-rate runs. Costs fall as a broker gets busier, so choose a rate close to the one you plan for. A
+    /// first short run finds the broker's maximum with small batches, and a rate above 90 % of that maximum is rejected [default:
+    /// 50MB/s, or half of the maximum if that is less]
     #[arg(long, value_parser = quantity::bytes_per_s)]
     pub rate: Option<u64>,
-    /// How long each of the runs and idle windows is measured
+    /// Measurement time of each run and each idle period
     #[arg(long, default_value = "5s", value_parser = quantity::duration)]
     pub duration: Duration,
-    /// How long the log that is read cold is written, as fast as it goes; it should grow beyond what the broker and its
-    /// machine hold in memory [default: twice the duration]
+    /// How long to write at the maximum rate before the cold read; the log should outgrow the broker's cache and the page cache
+    /// [default: twice --duration]
     #[arg(long, value_parser = quantity::duration)]
     pub fill_duration: Option<Duration>,
-    /// Load before that which does not count
+    /// Unmeasured load before each measurement
     #[arg(long, default_value = "1s", value_parser = quantity::duration)]
     pub warmup: Duration,
-    /// Partitions of the loaded topic
+    /// Partitions of the topic under load
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=10_000))]
     pub partitions: u32,
-    /// Partitions that are created to see what idle ones cost, and deleted afterwards. What memory they hold shows on a
-    /// broker that was just started: one that did this before has memory at hand
+    /// Temporary partitions for measuring the cost of an idle partition. Their memory shows only on a freshly started broker,
+    /// because a broker reuses freed memory
     #[arg(long, default_value_t = 1000, value_parser = value_parser!(u32).range(1..=100_000))]
     pub idle_partitions: u32,
-    /// Write the report to this file
+    /// Write the JSON report to this file
     #[arg(long)]
     pub json: Option<PathBuf>,
-    /// Write report.json, report.html and report.txt into this directory, which is new, or empty
+    /// Write report.json, report.html and report.txt to this directory, which must be new or empty
     #[arg(long)]
     pub out: Option<PathBuf>,
 }

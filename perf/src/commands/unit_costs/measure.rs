@@ -61,7 +61,7 @@ pub fn measure(
             "batches of {}{}",
             Bytes(batch_bytes),
             if has_consumer {
-                ", read by a consumer"
+                ", with a consumer"
             } else {
                 ""
             }
@@ -82,7 +82,7 @@ pub fn measure(
     quiet.wait()?;
     let (partitions, written) = Partitions { flags, interrupt }.measure()?;
     let (filled, fill) = run(&Shape {
-        name: "as fast as it goes, then read back".to_owned(),
+        name: "maximum rate, then read back".to_owned(),
         rate_bytes_per_s: None,
         duration: flags
             .fill_duration
@@ -100,7 +100,7 @@ pub fn measure(
         .collect::<Result<Vec<_>, UnitCostsError>>()?;
     let of_check = Shape {
         name: format!(
-            "check: batches of {}, read by a consumer",
+            "check: batches of {}, with a consumer",
             Bytes(CHECK_BATCH_BYTES)
         ),
         ..paced(CHECK_BATCH_BYTES, true)
@@ -140,7 +140,10 @@ pub fn measure(
 fn probe(flags: &UnitCostsArgs) -> Shape {
     let [.., smallest] = BATCH_BYTES;
     Shape {
-        name: format!("what the broker takes in batches of {}", Bytes(smallest)),
+        name: format!(
+            "finding the maximum rate with batches of {}",
+            Bytes(smallest)
+        ),
         rate_bytes_per_s: None,
         duration: flags.duration.min(PROBE_DURATION),
         batch_bytes: smallest,
@@ -161,7 +164,7 @@ fn paced_rate(
     let (probe, _) = stretch::run(flags, shape, interrupt)?;
     let rate = rate_of(flags.rate, probe.produced_mb_per_s)?;
     eprintln!(
-        "paced runs at {:.1} MB/s, of {:.1} MB/s that it takes",
+        "fixed-rate runs use {:.1} MB/s; the maximum is {:.1} MB/s",
         rate as f64 / 1e6,
         probe.produced_mb_per_s
     );
@@ -258,7 +261,7 @@ fn fit_over(
         .collect();
     fit(&points).ok_or_else(|| UnitCostsError::NotValid {
         name: what.to_owned(),
-        reason: "its runs do not tell the cost of bytes from that of requests; --duration makes them longer".to_owned(),
+        reason: "the runs do not separate the cost of bytes from the cost of requests; increase --duration".to_owned(),
     })
 }
 
@@ -301,18 +304,18 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         .filter(|_| parts.replication.is_none())
         .map(|cost| Absent {
             cost,
-            reason: "it takes three brokers on this machine, and no --broker-pid".to_owned(),
+            reason: "needs three brokers on this machine, and no --broker-pid".to_owned(),
         })
         .collect();
     let mut remarks = Vec::new();
     match parts.reads.iter().find(|read| read.what == ReadFrom::Start) {
         None => absent.push(Absent {
             cost: "c_cold",
-            reason: "the log could not be read from its start".to_owned(),
+            reason: "could not read the log from its start".to_owned(),
         }),
         Some(read) if read.from_disk < COLD_FROM => remarks.push(format!(
-            "c_cold may not be of a disk: for {:.0} % of what was read from the start the broker read its disk, the rest came from memory \
-             (its own or the page cache), or its disk reads are not told; a longer --fill-duration makes it colder.",
+            "c_cold may be too low: only {:.0} % of the bytes fetched from the log start came from disk. The rest came from a \
+             cache, or the broker's disk reads are not visible. Increase --fill-duration to exceed the cache.",
             read.from_disk * 100.0
         )),
         Some(_) => {}
@@ -324,28 +327,27 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         .fold(0.0, f64::max);
     if others > OTHERS_NOTED {
         remarks.push(format!(
-            "Other programs used up to {:.0} % of this machine's cores: the costs are those of a busy machine.",
+            "Other processes used up to {:.0} % of this machine's CPU, which may have raised the costs.",
             others * 100.0
         ));
     }
     if !last.provenance.tool.is_optimised() {
         remarks.push(
-            "corelog-perf was built without optimisation; it may have paced badly.".to_owned(),
+            "This is a debug build of corelog-perf, so its pacing may be inaccurate.".to_owned(),
         );
     }
     let check = &parts.check;
     let reason = (!check.holds).then(|| {
         format!(
-            "the mixed load cost {:+.0} % against what its parts add up to, {:.0} % are allowed",
+            "the CPU cost of the mixed load differs from the prediction by {:+.0} %; the limit is {:.0} %",
             check.difference * 100.0,
             check.difference_allowed * 100.0
         )
     });
     let missed = parts.replication.as_ref().filter(|it| !it.holds());
-    let reason =
-        reason
-            .or(missed
-                .map(|_| "the mixed load with copies is not what its parts add up to".to_owned()));
+    let reason = reason.or(missed.map(|_| {
+        "the cost of the replicated mixed load differs too much from the prediction".to_owned()
+    }));
     let mut provenance = last.provenance;
     provenance.argv.clone_from(&flags.argv);
     UnitCostsReport {
@@ -475,7 +477,7 @@ mod tests {
         assert!(!rate_of(None, 0.5).unwrap_err().is_usage());
         let text = refused.to_string();
         assert!(
-            text.contains("takes 22.0 MB/s") && text.contains("--rate 19MB/s"),
+            text.contains("maximum is 22.0 MB/s") && text.contains("--rate 19MB/s"),
             "{text}"
         );
     }

@@ -5,30 +5,31 @@ use maud::{Markup, html};
 use super::print::{copy_verdicts, cost_rows, text, verdict};
 use super::report::UnitCostsReport;
 use crate::output::columns::Columns;
+use crate::output::counted;
 use crate::output::page::{page as framed, remarks, row};
 use crate::results::report::number;
 
 pub fn page(report: &UnitCostsReport) -> String {
     let machine = &report.provenance.machine;
     let body = html! {
-        @if let Some(reason) = &report.reason { p class="bad" { "Not valid: " (reason) ". Repeat it when nothing else runs on the machine, with a longer --duration, on a broker that was just started." } }
+        @if let Some(reason) = &report.reason { p class="bad" { "Not valid: " (reason) ". Repeat the measurement on an idle machine, with a longer --duration and a freshly started broker." } }
         p {
-            "CPU and memory of one broker by what it does, from short runs of known loads at "
+            "A broker's CPU and memory cost per unit of work, measured in short runs at "
             (report.workload.producer_rates.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")) "."
         }
         p class="soft" {
-            (machine.cpu_model) ", " (machine.cores) " cores, kernel " (machine.kernel) "."
+            (machine.cpu_model) ", " (counted(machine.cores, "core")) ", kernel " (machine.kernel) "."
         }
         (remarks(&report.remarks))
         h2 { "Costs" }
         @for (name, value, source) in cost_rows(report) { (row(name, &value, &source)) }
         h2 { "Check" }
-        p class=[(!report.check.holds).then_some("bad")] { "A mixed load that is in no fit: " (verdict(&report.check)) "." }
+        p class=[(!report.check.holds).then_some("bad")] { "CPU for a mixed load that was not used to fit the model: " (verdict(&report.check)) "." }
         @for part in &report.check.parts { (row(part.what, &format!("{} cores", number(part.cores)), "")) }
         @for line in report.replication.iter().flat_map(copy_verdicts) { p { (line) "." } }
         (runs(report))
         details { summary { "The report as text" } pre { (text(report, Columns::OF_A_FILE)) } }
-        h2 { "Settings" }
+        h2 { "Command" }
         pre { (report.provenance.argv.join(" ")) }
     };
     framed(
@@ -44,7 +45,7 @@ fn runs(report: &UnitCostsReport) -> Markup {
             tr {
                 th { "run" } th class="number" { "MB/s" } th class="number" { "requests/s" }
                 th class="number" { "read MB/s" } th class="number" { "fetches/s" } th class="number" { "broker cores" }
-                th class="number" { "RSS MB" } th class="number" { "others" }
+                th class="number" { "RSS MB" } th class="number" { "CPU of other processes" }
             }
             @for stretch in &report.stretches {
                 tr {
@@ -59,7 +60,7 @@ fn runs(report: &UnitCostsReport) -> Markup {
                 }
             }
         } }
-        h3 { "Each as a command" }
+        h3 { "Command of each run" }
         @for stretch in &report.stretches { pre { (stretch.argv.join(" ")) } }
     }
 }

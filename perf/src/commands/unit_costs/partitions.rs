@@ -9,6 +9,7 @@ use super::stretch::{self, Shape, Stretch, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
+use crate::output::counted;
 use crate::setup::run_flags::RunArgs;
 
 /// From the creation of partitions to the window: the broker has then done what creation asks for.
@@ -27,7 +28,10 @@ impl Partitions<'_> {
     pub fn measure(&self) -> Result<(PartitionCosts, Stretch), UnitCostsError> {
         let topic = format!("corelog-perf-idle-{:08x}", rand::random::<u32>());
         let written = Shape {
-            name: format!("{} partitions written to", self.flags.idle_partitions),
+            name: format!(
+                "writing to {}",
+                counted(self.flags.idle_partitions, "partition")
+            ),
             // Only that every partition is reached matters, not how fast.
             rate_bytes_per_s: None,
             duration: self.flags.duration,
@@ -39,7 +43,7 @@ impl Partitions<'_> {
             copies: 1,
         };
         let arguments = run_arguments(self.flags, &written)?;
-        let before = self.window("no load", &arguments, self.flags.duration)?;
+        let before = self.window("idle broker", &arguments, self.flags.duration)?;
         let cluster = Cluster::connect(&self.flags.bootstrap)?;
         cluster.create_topic(&topic, self.flags.idle_partitions, 1, &[])?;
         let measured = self.with_topic(&cluster, &topic, &arguments, &written);
@@ -68,8 +72,12 @@ impl Partitions<'_> {
         written: &Shape,
     ) -> Result<(IdleWindow, Stretch), UnitCostsError> {
         cluster.await_topic(topic, written.partitions)?;
-        self.window("partitions settle", arguments, SETTLE)?;
-        let name = format!("{} idle partitions", written.partitions);
+        self.window(
+            "waiting for the new partitions to settle",
+            arguments,
+            SETTLE,
+        )?;
+        let name = format!("{}", counted(written.partitions, "idle partition"));
         let idle = self.window(&name, arguments, self.flags.duration)?;
         let (stretch, _) = stretch::run(self.flags, written, self.interrupt)?;
         Ok((idle, stretch))

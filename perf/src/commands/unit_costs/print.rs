@@ -7,6 +7,7 @@ use super::cost::{BYTES_DIFFERENCE_ALLOWED, Check};
 use super::report::{ReadFrom, ReplicationCosts, UnitCostsReport};
 use crate::input::quantity::Bytes;
 use crate::output::columns::{Column, Columns};
+use crate::output::counted;
 use crate::results::report::number;
 
 /// Name, value and where it comes from.
@@ -24,7 +25,7 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
     let per_gb = |cpu_s: f64| format!("{} CPU-s/GB", number(cpu_s));
     let per_request = |cpu_s: f64| format!("{} us", number(cpu_s * 1e6));
     let partitions = &report.partitions;
-    let of_partitions = |what: &str| format!("{} partitions {what}", partitions.count);
+    let of_partitions = |what: &str| format!("{} {what}", counted(partitions.count, "partition"));
     let mut rows = Vec::new();
     for (per_byte, each, segments, fit, large) in [
         (
@@ -46,21 +47,21 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
             per_byte,
             per_gb(large),
             format!(
-                "as measured in requests of {}, their cost included",
+                "measured with requests of {}, including the per-request cost",
                 Bytes(report.at_large_batches.batch_bytes)
             ),
         ));
         for segment in segments {
             let from = Bytes(segment.request_bytes_min);
             let note = format!(
-                "beside {}, requests from {from} on",
+                "plus {} per request, for requests of {from} or more",
                 per_request(segment.request_cpu_s)
             );
             rows.push((per_byte, per_gb(segment.cpu_s_per_gb), note));
         }
         let [of_gb, of_request] = fit.unit_costs;
         let note = format!(
-            "beside {}: one line for all sizes, {:.0} % off at most",
+            "plus {}, in one linear fit over all sizes (error up to {:.0} %)",
             per_gb(of_gb),
             fit.residual_max * 100.0
         );
@@ -74,7 +75,7 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
             },
             per_gb(read.broker_cpu_s_per_gb),
             format!(
-                "at {} MB/s, the broker read {:.0} % as much from its disk",
+                "at {} MB/s; disk reads were {:.0} % of the fetched bytes",
                 number(read.mb_per_s),
                 read.from_disk * 100.0
             ),
@@ -83,7 +84,7 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
     rows.extend([
         (
             if report.replication.is_some() {
-                "idle brokers, all"
+                "all idle brokers"
             } else {
                 "idle broker"
             },
@@ -110,7 +111,7 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
             of_partitions("created"),
         ),
         (
-            "partition, memory",
+            "active partition, memory",
             format!(
                 "{} KB",
                 number(partitions.written_memory_bytes as f64 / 1e3)
@@ -135,7 +136,7 @@ fn copy_rows(report: &UnitCostsReport) -> Vec<Row> {
             (
                 name,
                 format!("{:.3} {unit}", figure(it)),
-                format!("{whose}, in batches of {}", Bytes(it.batch_bytes)),
+                format!("{whose}, with batches of {}", Bytes(it.batch_bytes)),
             )
         };
         report
@@ -146,14 +147,16 @@ fn copy_rows(report: &UnitCostsReport) -> Vec<Row> {
             .collect::<Vec<_>>()
     };
     [
-        rows("c_send", "CPU-s/GB", "to each follower", |it| {
+        rows("c_send", "CPU-s/GB", "leader CPU per follower", |it| {
             it.send_cpu_s_per_gb
         }),
-        rows("c_follow", "CPU-s/GB", "of each follower", |it| {
+        rows("c_follow", "CPU-s/GB", "CPU of each follower", |it| {
             it.follow_cpu_s_per_gb
         }),
-        rows("written", "B/B", "by each copy", |it| it.written_per_byte),
-        rows("between brokers", "B/B", "for each follower", |it| {
+        rows("written", "B/B", "by each replica", |it| {
+            it.written_per_byte
+        }),
+        rows("between brokers", "B/B", "per follower", |it| {
             it.wire_per_byte
         }),
     ]
@@ -162,9 +165,9 @@ fn copy_rows(report: &UnitCostsReport) -> Vec<Row> {
 
 /// The check with copies, a sentence for each figure.
 pub fn copy_verdicts(replication: &ReplicationCosts) -> Vec<String> {
-    let bytes = replication.byte_checks.iter().map(|it| format!("Bytes {} for each of payload: predicted {:.3}, measured {:.3}: {:+.1} %, {} the {:.0} % allowed", it.what, it.predicted, it.measured, it.difference * 100.0, within(it.holds), BYTES_DIFFERENCE_ALLOWED * 100.0));
+    let bytes = replication.byte_checks.iter().map(|it| format!("Bytes {} per payload byte: predicted {:.3}, measured {:.3}: {:+.1} %, {} the limit of {:.0} %", it.what, it.predicted, it.measured, it.difference * 100.0, within(it.holds), BYTES_DIFFERENCE_ALLOWED * 100.0));
     let cpu = format!(
-        "Check with copies on {} brokers: {}",
+        "Check with replication on {} brokers: {}",
         replication.brokers,
         verdict(&replication.check)
     );
@@ -178,7 +181,7 @@ fn within(holds: bool) -> &'static str {
 /// Measured against predicted, in one sentence.
 pub fn verdict(check: &Check) -> String {
     format!(
-        "predicted {} cores, measured {}: {:+.1} %, {} the {:.0} % allowed",
+        "predicted {} cores, measured {}: {:+.1} %, {} the limit of {:.0} %",
         number(check.predicted_cores),
         number(check.measured_cores),
         check.difference * 100.0,
@@ -226,7 +229,7 @@ fn write_all(out: &mut String, report: &UnitCostsReport, columns: Columns) -> st
         writeln!(out, "NOT VALID: {reason}.")?;
         writeln!(
             out,
-            "  What to do: repeat it when nothing else runs on the machine, with a longer --duration, on a broker that was just started."
+            "  What to do: repeat the measurement on an idle machine, with a longer --duration and a freshly started broker."
         )?;
     }
     Ok(())

@@ -89,7 +89,7 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     flag("audit", "watermark".to_owned());
     flag("baseline-seconds", "0s".to_owned());
     if shape.copies > 1 {
-        flag("replication", shape.copies.to_string());
+        flag("replication-factor", shape.copies.to_string());
         flag("acks", "all".to_owned());
     }
     if !shape.reads_back {
@@ -116,7 +116,7 @@ pub fn run(
 ) -> Result<(Stretch, Report), UnitCostsError> {
     match run_once(flags, shape, interrupt) {
         Err(UnitCostsError::RateMissed { .. }) => {
-            eprintln!("{}: it missed its rate, once more", shape.name);
+            eprintln!("{}: missed its rate, repeating the run", shape.name);
             run_once(flags, shape, interrupt)
         }
         done => done,
@@ -151,12 +151,12 @@ fn stretch(shape: &Shape, report: &Report) -> Result<Stretch, UnitCostsError> {
         });
     }
     if report.audit.outcome != AuditOutcome::Passed {
-        return Err(not_valid("its audit did not pass".to_owned()));
+        return Err(not_valid("the audit did not pass".to_owned()));
     }
     let step = report
         .steps
         .first()
-        .ok_or_else(|| not_valid("it has no step".to_owned()))?;
+        .ok_or_else(|| not_valid("no load was measured".to_owned()))?;
     if let Some(offered) = step.offered_mb_per_s
         && step.acked_mb_per_s < RATE_MET * offered
     {
@@ -235,12 +235,12 @@ mod tests {
         let (mut report, _) = sample::report();
         report.steps.remove(0);
         let reason = |report: &Report| stretch(&shape(), report).unwrap_err().to_string();
-        assert!(reason(&report).contains("CPU time and memory are not known"));
+        assert!(reason(&report).contains("cannot measure the broker's CPU and memory"));
         report.steps[0].acked_mb_per_s = 5.0;
         assert!(reason(&report).contains("5.0 of 10.0 MB/s"));
         report.audit.outcome = AuditOutcome::Failed;
         assert!(reason(&report).contains("audit"));
         report.complete = false;
-        assert_eq!(reason(&report), "ended early");
+        assert_eq!(reason(&report), "interrupted");
     }
 }

@@ -8,25 +8,27 @@ use super::wire::WireError;
 /// What goes wrong with a worker, as the coordinator sees it.
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
-    #[error("no worker answers at {address}: {source}")]
+    #[error("cannot connect to a worker at {address}: {source}")]
     Connect { address: String, source: io::Error },
-    #[error("what listens at {address} does not answer as a worker: {source}")]
+    #[error("the server at {address} is not a corelog-perf worker: {source}")]
     NoWorker { address: String, source: WireError },
-    #[error("the worker {address} is {theirs}, and this is {ours}: both must be the same")]
+    #[error(
+        "worker {address} runs {theirs}, but the coordinator runs {ours}; both must be the same build"
+    )]
     OtherVersion {
         address: String,
         theirs: Box<ToolVersion>,
         ours: Box<ToolVersion>,
     },
-    #[error("the worker {address} refused: {reason}")]
+    #[error("worker {address} refused the run: {reason}")]
     Refused { address: String, reason: String },
-    #[error("the worker {address} cannot put the load on: {reason}")]
+    #[error("worker {address} cannot start the load: {reason}")]
     CannotPrepare { address: String, reason: String },
-    #[error("the worker {address} was lost: {source}")]
+    #[error("lost worker {address}: {source}")]
     Lost { address: String, source: WireError },
-    #[error("the worker {address} said what was not asked for")]
+    #[error("worker {address} sent an unexpected message")]
     OutOfTurn { address: String },
-    #[error("the worker {address}: {source}")]
+    #[error("worker {address}: {source}")]
     Ledger {
         address: String,
         source: DamagedLedger,

@@ -28,7 +28,7 @@ pub struct LedgerPart {
 type AckedStep = (i64, u64, Option<i64>);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the ledger of producer {} is damaged: {reason}", producer.0)]
+#[error("the ack records of producer {} are corrupt: {reason}", producer.0)]
 pub struct DamagedLedger {
     producer: ProducerNumber,
     reason: &'static str,
@@ -145,7 +145,7 @@ impl LedgerParts {
             .ledger
             .streams
             .get_mut(part.partition)
-            .ok_or_else(|| damaged("it has too many partitions"))?;
+            .ok_or_else(|| damaged("too many partitions"))?;
         stream.sent_count = part.sent_count;
         let mut end = End::default();
         if let Some(last) = stream.acked().last() {
@@ -163,7 +163,7 @@ impl LedgerParts {
         for step in part.acked {
             let acked = end
                 .entry_of(step)
-                .ok_or_else(|| damaged("its numbers are out of range"))?;
+                .ok_or_else(|| damaged("a value is out of range"))?;
             stream.append_acked(acked);
         }
         for (start, end) in part.refused {

@@ -85,7 +85,7 @@ fn serve(stream: TcpStream, occupancy: &Occupancy) {
         Err(_) => return,
     };
     match Session::serve(stream, &name, occupancy) {
-        Ok(()) => say(&name, "the run is over"),
+        Ok(()) => say(&name, "run finished"),
         Err(end) => say(&name, &end.to_string()),
     }
 }
@@ -100,5 +100,5 @@ fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
             Err(error) => last_error = Some(error),
         }
     }
-    Err(last_error.unwrap_or_else(|| io::Error::other("the name has no address")))
+    Err(last_error.unwrap_or_else(|| io::Error::other("the host name does not resolve")))
 }

@@ -14,7 +14,7 @@ const WAIT_MAX: Duration = Duration::from_secs(1);
 pub struct Occupancy(Arc<Mutex<Option<String>>>);
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it is busy with a run of {by}")]
+#[error("the worker is busy with a run from {by}")]
 pub struct Occupied {
     by: String,
 }
@@ -64,7 +64,7 @@ mod tests {
         let first = occupancy.take("a").expect("it is free");
         assert_eq!(
             occupancy.take("b").expect_err("it is not free").to_string(),
-            "it is busy with a run of a"
+            "the worker is busy with a run from a"
         );
         drop(first);
         assert!(occupancy.take("b").is_ok());

@@ -17,6 +17,7 @@ use super::wire::{
 };
 use crate::load::crew::{Crew, CrewControl, CrewNews, LoadOrder};
 use crate::load::live::Totals;
+use crate::output::counted;
 use crate::probe::clock::Clock;
 use crate::results::report::provenance::Machine;
 
@@ -25,11 +26,11 @@ use crate::results::report::provenance::Machine;
 pub enum SessionEnd {
     #[error("refused: {0}")]
     Refused(String),
-    #[error("over: {0}")]
+    #[error("run aborted: {0}")]
     Wire(#[from] WireError),
-    #[error("over: it said what was out of turn")]
+    #[error("run aborted: the coordinator sent an unexpected message")]
     OutOfTurn,
-    #[error("the system did not give what a session needs: {0}")]
+    #[error("cannot set up the session: {0}")]
     System(#[from] std::io::Error),
 }
 
@@ -63,14 +64,16 @@ impl Session {
                 .take(name)
                 .map_err(|occupied| occupied.to_string())
         } else {
-            Err(format!("it is {ours}, and the coordinator is {theirs}"))
+            Err(format!(
+                "the worker runs {ours}, but the coordinator runs {theirs}"
+            ))
         };
         writer.write(&GreetingAnswer {
             worker: ours,
             refused: taken.as_ref().err().cloned(),
         })?;
         let _place = taken.map_err(SessionEnd::Refused)?;
-        say(name, "a run begins");
+        say(name, "run started");
         let clock = Clock::start();
         writer.write(&WorkerHost {
             hostname: rustix::system::uname()
@@ -90,7 +93,7 @@ impl Session {
         };
         let end = session.follow();
         if session.is_at_work() {
-            say(name, "the coordinator is gone: the load is stopped");
+            say(name, "lost the coordinator; stopping the load");
         }
         session.end_load();
         end
@@ -111,7 +114,7 @@ impl Session {
                 Ok(ToWorker::Begin { start_ns }) => self.begin(start_ns)?,
                 Ok(ToWorker::Stop) => {
                     if let Stage::AtWork { control, .. } = &self.stage {
-                        say(&self.name, "the load is stopped");
+                        say(&self.name, "stopping the load");
                         control.stop();
                     }
                 }
@@ -135,14 +138,18 @@ impl Session {
         // The crew before has sent its end, so this does not wait.
         self.end_load();
         let length = match order.has_backlog {
-            true => "until their backlog is drained and measured".to_owned(),
+            true => "until the backlog is drained and measured".to_owned(),
             false => format!("for {:.0} s", order.window.end_ns as f64 / 1e9),
         };
         let (producers, consumers) = (order.producers.len(), order.consumers.len());
         let consumers = consumers + order.members.len();
         say(
             &self.name,
-            &format!("{producers} producers and {consumers} consumers {length}"),
+            &format!(
+                "running {} and {} {length}",
+                counted(producers, "producer"),
+                counted(consumers, "consumer")
+            ),
         );
         let clock = self.clock.with_origin_unix_ns(origin_unix_ns);
         let answer = match Crew::gather(order, clock) {
@@ -151,7 +158,7 @@ impl Session {
                 FromWorker::Ready
             }
             Err(error) => {
-                say(&self.name, &format!("cannot put the load on: {error}"));
+                say(&self.name, &format!("cannot start the load: {error}"));
                 FromWorker::CannotPrepare {
                     reason: error.to_string(),
                 }
@@ -213,8 +220,10 @@ fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: 
     say(
         name,
         &format!(
-            "load ended: {} records confirmed, {} failed, {} consumed",
-            totals.acked_records, totals.failed_records, totals.consumed_records
+            "load finished: {} acknowledged, {} failed, {} consumed",
+            counted(totals.acked_records, "record"),
+            totals.failed_records,
+            totals.consumed_records
         ),
     );
     let ledgers = std::mem::take(&mut load.ledgers);
@@ -227,7 +236,7 @@ fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: 
             writer.write(&FromWorker::Ended(Box::new(Ended { load, cpu, machine })))
         });
     if let Err(error) = sent {
-        say(name, &format!("the results could not be sent: {error}"));
+        say(name, &format!("cannot send the results: {error}"));
     }
 }
 

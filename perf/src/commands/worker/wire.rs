@@ -27,15 +27,15 @@ const PREFIX_BYTES: usize = 4;
 
 #[derive(Debug, thiserror::Error)]
 pub enum WireError {
-    #[error("it closed the connection")]
+    #[error("the peer closed the connection")]
     Closed,
-    #[error("it was silent for {} s", SILENCE_MAX.as_secs())]
+    #[error("the peer sent nothing for {} s", SILENCE_MAX.as_secs())]
     Silent,
-    #[error("the connection broke: {0}")]
+    #[error("the connection failed: {0}")]
     Io(io::Error),
-    #[error("a frame of {got} bytes, where at most {max} are allowed")]
+    #[error("a frame of {got} bytes exceeds the limit of {max}")]
     TooLarge { got: usize, max: usize },
-    #[error("what it sent is not understood: {0}")]
+    #[error("cannot decode the peer's message: {0}")]
     Malformed(#[from] serde_json::Error),
 }
 

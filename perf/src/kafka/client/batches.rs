@@ -19,13 +19,13 @@ const CONTROL_BIT: i16 = 0x20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BatchError {
-    #[error("the batch at offset {base_offset} has format {magic}, not 2")]
+    #[error("the batch at offset {base_offset} has magic {magic}, not 2")]
     Magic { base_offset: i64, magic: i8 },
-    #[error("the batch at offset {base_offset} fails its CRC")]
+    #[error("the batch at offset {base_offset} has an invalid CRC")]
     Crc { base_offset: i64 },
     #[error("the batch at offset {base_offset} cannot be decompressed")]
     Compressed { base_offset: i64 },
-    #[error("the records of the batch at offset {base_offset} do not fill it as its header says")]
+    #[error("the records of the batch at offset {base_offset} do not match its header")]
     Records { base_offset: i64 },
 }
 

@@ -1,5 +1,6 @@
 //! What a run asks of the cluster before and after the load: topics, leaders, offsets, settings, a producer id.
 
+use crate::output::counted;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::sleep;
@@ -286,8 +287,8 @@ impl Cluster {
                 Some(topic) if topic.leaders.len() == partitions as usize => return Ok(topic),
                 Some(topic) if topic.leaders.len() > partitions as usize => {
                     let reason = format!(
-                        "has {} partitions where {partitions} are wanted",
-                        topic.leaders.len()
+                        "has {}, but the run needs {partitions}",
+                        counted(topic.leaders.len(), "partition")
                     );
                     return Err(ClientError::Topic {
                         topic: name.to_owned(),
@@ -296,7 +297,8 @@ impl Cluster {
                 }
                 _ if Instant::now() > deadline => {
                     let reason = format!(
-                        "had no {partitions} partitions with leaders after {} s",
+                        "did not get a leader for each of its {} within {} s",
+                        counted(partitions, "partition"),
                         timeout.as_secs()
                     );
                     return Err(ClientError::Topic {
@@ -313,7 +315,7 @@ impl Cluster {
     pub fn existing_topic(&self, name: &str) -> Result<Topic, ClientError> {
         topic_now(&mut self.open()?, name)?.ok_or_else(|| ClientError::Topic {
             topic: name.to_owned(),
-            reason: "is not there, or not all of its partitions have leaders".to_owned(),
+            reason: "does not exist, or has a partition without a leader".to_owned(),
         })
     }
 

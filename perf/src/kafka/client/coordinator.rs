@@ -1,5 +1,6 @@
 //! A group's coordinator: the classic protocol of consumer groups, and the offsets that they commit.
 
+use crate::output::counted;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -174,8 +175,8 @@ pub fn committed_offsets(
     match offsets.iter().map(|(partition, _)| *partition).eq(asked) {
         true => Ok(offsets),
         false => Err(connection.protocol(format!(
-            "OffsetFetch: {} partitions, and not those that were asked for",
-            offsets.len()
+            "OffsetFetch: the response's {} did not match the request",
+            counted(offsets.len(), "partition")
         ))),
     }
 }
@@ -276,7 +277,7 @@ impl Coordinator {
         }
         let unreadable = |reason: String| self.connection.protocol(format!("SyncGroup: {reason}"));
         if assignment.remaining() < 2 {
-            return Err(unreadable("an assignment of one byte".to_owned()));
+            return Err(unreadable("the assignment is truncated".to_owned()));
         }
         assignment.advance(2);
         let assignment =
@@ -352,8 +353,9 @@ impl Coordinator {
         message
             .encode(&mut bytes, CONSUMER_PROTOCOL_VERSION)
             .map_err(|error| {
-                self.connection
-                    .protocol(format!("a message to members cannot be encoded: {error}"))
+                self.connection.protocol(format!(
+                    "cannot encode a consumer protocol message: {error}"
+                ))
             })?;
         Ok(bytes.freeze())
     }

@@ -1,5 +1,6 @@
 //! ListOffsets: where a partition begins, where it ends, and where it had come to at a time.
 
+use crate::output::counted;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
@@ -63,8 +64,8 @@ pub fn list_offsets(
     match wanted.into_iter().eq(offsets.keys()) {
         true => Ok(offsets),
         false => Err(connection.protocol(format!(
-            "ListOffsets: {} partitions, and not those that were asked for",
-            offsets.len()
+            "ListOffsets: the response's {} did not match the request",
+            counted(offsets.len(), "partition")
         ))),
     }
 }

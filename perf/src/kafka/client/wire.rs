@@ -1,7 +1,7 @@
 //! A cursor over received bytes that cannot read beyond their end.
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the bytes end where more were declared")]
+#[error("the message is shorter than its declared length")]
 pub struct Truncated;
 
 #[derive(Clone, Copy, Debug)]

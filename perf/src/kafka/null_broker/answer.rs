@@ -58,17 +58,17 @@ const SERVED: [(ApiKey, i16, i16); 9] = [
 
 #[derive(Debug, thiserror::Error)]
 pub enum AnswerError {
-    #[error("a request's header is cut short")]
+    #[error("the request header is truncated")]
     Header(#[from] Truncated),
-    #[error("API key {key} in version {version} is not served")]
+    #[error("API key {key} version {version} is not supported")]
     NotServed { key: i16, version: i16 },
-    #[error("a request with API key {key} in version {version} does not decode: {reason}")]
+    #[error("cannot decode a request with API key {key} version {version}: {reason}")]
     Decode {
         key: i16,
         version: i16,
         reason: String,
     },
-    #[error("an answer does not encode: {0}")]
+    #[error("cannot encode a response: {0}")]
     Encode(String),
 }
 

@@ -22,6 +22,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::input::interrupt::Interrupt;
+use crate::output::counted;
 use crate::probe::cpu::this_thread_cpu_seconds;
 use session::Session;
 use topics::Topics;
@@ -63,10 +64,10 @@ impl fmt::Display for Totals {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
-            "{} connections, {} requests, {} records, {:.1} MB received",
-            self.connections.load(Relaxed),
-            self.requests.load(Relaxed),
-            self.records.load(Relaxed),
+            "{}, {}, {}, {:.1} MB received",
+            counted(self.connections.load(Relaxed), "connection"),
+            counted(self.requests.load(Relaxed), "request"),
+            counted(self.records.load(Relaxed), "record"),
             self.received_bytes.load(Relaxed) as f64 / 1e6
         )
     }
@@ -95,7 +96,7 @@ impl NullBroker {
                     of_session.open_sessions.fetch_add(1, Relaxed);
                     let serve = move || {
                         if let Err(end) = session.serve() {
-                            eprintln!("corelog-perf null-broker: a connection ended: {end}");
+                            eprintln!("corelog-perf null-broker: connection closed: {end}");
                         }
                         let cpu_ns = (this_thread_cpu_seconds() * 1e9) as u64;
                         of_session.ended_sessions_cpu_ns.fetch_add(cpu_ns, Relaxed);

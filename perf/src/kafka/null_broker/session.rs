@@ -24,7 +24,7 @@ const SIZE_PREFIX_BYTES: usize = 4;
 pub enum SessionEnd {
     #[error(transparent)]
     Io(#[from] io::Error),
-    #[error("a frame of {0} bytes; at most {FRAME_BYTES_MAX} are taken")]
+    #[error("a frame of {0} bytes exceeds the limit of {FRAME_BYTES_MAX}")]
     FrameTooLarge(usize),
     #[error(transparent)]
     Answer(#[from] AnswerError),

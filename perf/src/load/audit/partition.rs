@@ -102,7 +102,7 @@ impl<'a> PartitionAudit<'a> {
                 Anomaly::OffsetHole,
                 missing,
                 Some(offset),
-                format!("offset {offset} follows where {} was due", self.next_offset),
+                format!("found offset {offset}, expected {}", self.next_offset),
             );
         }
         self.next_offset = offset + 1;
@@ -161,7 +161,7 @@ impl<'a> PartitionAudit<'a> {
                     Anomaly::RefusedButPresent,
                     1,
                     Some(offset),
-                    format!("{name} was refused"),
+                    format!("{name} was rejected by the broker"),
                 );
             }
             None => self.findings.records_unacked_but_present += 1,
@@ -173,7 +173,7 @@ impl<'a> PartitionAudit<'a> {
         for (producer, stream) in std::mem::take(&mut self.streams) {
             for range in stream.lost() {
                 let detail = format!(
-                    "records {} to {} of producer {} were acked and are not there",
+                    "records {} to {} of producer {} were acked but are missing",
                     range.start,
                     range.end - 1,
                     producer.0

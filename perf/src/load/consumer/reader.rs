@@ -208,7 +208,7 @@ impl Reader {
                 positions.push(served);
             } else if !part.records.is_empty() {
                 unreadable = Some(format!(
-                    "partition {} at offset {} holds no whole record batch",
+                    "partition {} returned no complete record batch at offset {}",
                     part.partition, position.next_offset
                 ));
             }

@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, ValueEnum, Deserialize)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum KeyDistributor {
-    /// None; full batches go to the partitions in turn
+    /// No keys; full batches go to the partitions round-robin
     #[value(name = "none")]
     NoKey,
-    /// One key after the other
+    /// Cycle through the keys in order
     #[value(name = "round-robin")]
     KeyRoundRobin,
     /// Every key equally often, in random order
     Uniform,
-    /// Few keys very often: the hot key of real loads
+    /// Skewed: a few hot keys occur very often
     Zipf,
 }
 

@@ -35,7 +35,7 @@ pub enum LinkError {
     Io(#[from] io::Error),
     #[error("the broker closed the connection")]
     Closed,
-    #[error("not an answer to a Produce request: {0}")]
+    #[error("invalid Produce response: {0}")]
     Protocol(String),
 }
 
@@ -189,11 +189,11 @@ impl Link {
             let request = self
                 .in_flight
                 .pop_front()
-                .ok_or_else(|| LinkError::Protocol("an answer to nothing".to_owned()))?;
+                .ok_or_else(|| LinkError::Protocol("no request is in flight".to_owned()))?;
             let correlation_id = i32::from_be_bytes(*correlation_id);
             if correlation_id != request.correlation_id {
                 return Err(LinkError::Protocol(format!(
-                    "answer {correlation_id} where {} was due",
+                    "correlation id {correlation_id}, expected {}",
                     request.correlation_id
                 )));
             }

@@ -286,7 +286,7 @@ impl Producer {
                 && let Some(since_ns) = link.waiting_since_ns()
                 && now_ns.saturating_sub(since_ns) > timeout.as_nanos() as u64
             {
-                self.broke(broker, "no answer within request.timeout.ms");
+                self.broke(broker, "no response within request.timeout.ms");
             }
         }
     }
@@ -325,7 +325,7 @@ impl Producer {
         }
         for broker in silent {
             if self.routes.led_count(broker) == 0 {
-                self.broke(broker, "the broker fell silent and was replaced");
+                self.broke(broker, "the leader stopped responding and was replaced");
             }
         }
         self.next_look_up_ns = self.clock.now_ns()

@@ -46,11 +46,13 @@ const START_SECONDS: [Name; 1] = [Name::plain("process_start_time_seconds")];
 
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    #[error("'{0}' is not a URL as http://10.0.0.1:9644/metrics; only http is spoken")]
+    #[error(
+        "'{0}' is not an http URL such as http://10.0.0.1:9644/metrics (https is not supported)"
+    )]
     Url(String),
-    #[error("no metrics from {url}: {reason}")]
+    #[error("cannot read metrics from {url}: {reason}")]
     NoPage { url: String, reason: String },
-    #[error("{url} has no process_cpu_seconds_total: it is not the metrics page of a process")]
+    #[error("{url} does not export process_cpu_seconds_total")]
     NoCpu { url: String },
 }
 

@@ -83,7 +83,7 @@ impl CpuSnapshot {
         if process.is_zombie {
             return Err(io::Error::new(
                 io::ErrorKind::NotFound,
-                format!("process {} has ended", pid.0),
+                format!("process {} has exited", pid.0),
             ));
         }
         let mut threads = BTreeMap::new();
@@ -264,7 +264,7 @@ fn parse_stat(stat: &str) -> io::Result<Stat> {
     let malformed = || {
         io::Error::new(
             io::ErrorKind::InvalidData,
-            format!("not a line of /proc/PID/stat: {stat:?}"),
+            format!("cannot parse /proc/PID/stat: {stat:?}"),
         )
     };
     let (open, close) = (

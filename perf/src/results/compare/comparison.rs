@@ -12,7 +12,7 @@ pub enum CompareError {
     #[error(transparent)]
     Report(#[from] StoredError),
     #[error(
-        "{first} and {second} differ in {what}: {of_first} and {of_second}; such figures do not compare (--anyway shows them)"
+        "{first} and {second} are not comparable: they differ in {what} ({of_first} and {of_second}); use --anyway to compare them regardless"
     )]
     Conditions {
         first: String,
@@ -21,9 +21,7 @@ pub enum CompareError {
         of_first: String,
         of_second: String,
     },
-    #[error(
-        "--fail-on {metric} cannot be checked: {missing}; it bounds what both sides have measured"
-    )]
+    #[error("cannot check --fail-on {metric}: {missing}; every side must have the metric")]
     NotMeasured { metric: Metric, missing: String },
 }
 
@@ -189,12 +187,12 @@ impl Comparison {
             let not_measured = |missing: String| Err(CompareError::NotMeasured { metric, missing });
             let mut rows = self.rows.iter().filter(|row| row.metric == metric);
             if !self.rows.iter().any(|row| row.metric == metric) {
-                return not_measured("no run has it".to_owned());
+                return not_measured("no run measured it".to_owned());
             }
             let missing = rows.find_map(|row| {
                 let side = row.cells.iter().position(Option::is_none)?;
                 Some(format!(
-                    "{} has it not of '{}'",
+                    "{} has no value for '{}'",
                     self.sides[side].name, row.stretch
                 ))
             });
@@ -355,7 +353,7 @@ mod tests {
             (
                 "/workload/producerConfig/linger.ms",
                 json!("50"),
-                "producer: linger.ms",
+                "producer config: linger.ms",
             ),
             ("/workload/topics", json!(2), "topics"),
         ] {

@@ -95,12 +95,12 @@ pub struct FailOn {
 }
 
 pub fn parse_fail_on(text: &str) -> Result<FailOn, String> {
-    let not_one = || format!("'{text}' is not METRIC:PERCENT%, as in p99:10%");
+    let not_one = || format!("'{text}' is not METRIC:PERCENT%, such as p99:10%");
     let (name, percent) = text.split_once(':').ok_or_else(not_one)?;
     let metric = Metric::ALL.into_iter().find(|it| it.name() == name);
     let metric = metric.ok_or_else(|| {
         let names = Metric::ALL.map(Metric::name).join(", ");
-        format!("'{name}' is no metric; there are {names}")
+        format!("unknown metric '{name}'; valid metrics are {names}")
     })?;
     let percent: f64 = percent
         .strip_suffix('%')

@@ -45,7 +45,7 @@ pub struct Unlike {
 
 /// What is compared with nothing else than itself: the name that a reader knows, and where it stands in a report.
 const CONDITIONS: [(&str, &str); 24] = [
-    ("processor", "/provenance/machine/cpu_model"),
+    ("CPU model", "/provenance/machine/cpu_model"),
     ("cores", "/provenance/machine/cores"),
     ("memory", "/provenance/machine/memory_bytes"),
     ("disk", "/provenance/storage/device"),
@@ -62,8 +62,8 @@ const CONDITIONS: [(&str, &str); 24] = [
     ("producers", "/workload/producersPerTopic"),
     ("subscriptions", "/workload/subscriptionsPerTopic"),
     ("consumers", "/workload/consumerPerSubscription"),
-    ("producer", "/workload/producerConfig"),
-    ("consumer", "/workload/consumerConfig"),
+    ("producer config", "/workload/producerConfig"),
+    ("consumer config", "/workload/consumerConfig"),
     ("backlog", "/workload/consumerBacklogSizeGB"),
     ("drain ratio", "/workload/backlogDrainRatio"),
     ("replay consumers", "/workload/replayConsumers"),
@@ -153,7 +153,11 @@ impl Side {
             return;
         };
         if !step.generator.valid {
-            let reason = step.generator.reason.as_deref().unwrap_or("it was late");
+            let reason = step
+                .generator
+                .reason
+                .as_deref()
+                .unwrap_or("the load generator lagged");
             self.left_out.push(format!(
                 "{}: latencies of run {} at {}: {reason}",
                 self.name, self.run_count, self.rates[number]

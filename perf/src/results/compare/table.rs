@@ -20,17 +20,17 @@ pub fn text(comparison: &Comparison, columns: Columns) -> String {
 fn write_head(out: &mut String, comparison: &Comparison) -> std::fmt::Result {
     for (number, side) in comparison.sides.iter().enumerate() {
         let runs = match side.runs {
-            0 => "no run that counts".to_owned(),
+            0 => "no valid run".to_owned(),
             1 => "one run".to_owned(),
-            count => format!("the median of {count} runs, with the least and the most"),
+            count => format!("median of {count} runs, with minimum and maximum"),
         };
         writeln!(out, "{}: {} ({runs})", letter(number), side.name)?;
     }
     for left_out in comparison.sides.iter().flat_map(|side| &side.left_out) {
-        writeln!(out, "left out: {left_out}")?;
+        writeln!(out, "excluded: {left_out}")?;
     }
     for differing in &comparison.differing {
-        writeln!(out, "not the same: {differing}")?;
+        writeln!(out, "conditions differ: {differing}")?;
     }
     writeln!(out)
 }

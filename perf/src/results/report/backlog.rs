@@ -12,7 +12,7 @@ pub fn sentence(step: &StepReport, backlog: &BacklogReport) -> String {
     let size = number(backlog.asked_gb);
     match (backlog.built_gb, backlog.build_s, backlog.drain_s) {
         (Some(built_gb), Some(build_s), Some(drain_s)) => format!(
-            "At {rate} a backlog of {} GB was built in {} s and drained in {} s, at {} MB/s while producers went on.",
+            "At {rate} a backlog of {} GB was built in {} s and drained in {} s, at {} MB/s while the producers continued.",
             number(built_gb),
             number(build_s),
             number(drain_s),
@@ -34,7 +34,7 @@ pub fn sentence(step: &StepReport, backlog: &BacklogReport) -> String {
 fn given_up(backlog: &BacklogReport) -> String {
     backlog.given_up_gb.map_or_else(String::new, |unread_gb| {
         let unread = number(unread_gb);
-        format!(": given up with {unread} GB unread, for at its pace it would have taken more than a day")
+        format!(": abandoned with {unread} GB unread, because it would have taken more than a day")
     })
 }
 
@@ -132,6 +132,6 @@ mod tests {
             given_up_gb: Some(1.5),
             ..drained()
         };
-        assert!(text(Loop::Open, backlog).contains("NOT DRAINED: given up with 1.50 GB unread"));
+        assert!(text(Loop::Open, backlog).contains("NOT DRAINED: abandoned with 1.50 GB unread"));
     }
 }

@@ -66,12 +66,12 @@ impl Display for BaselineLines<'_> {
 fn write_disk(out: &mut Formatter<'_>, disk: &DiskBaseline) -> fmt::Result {
     writeln!(
         out,
-        "disk at {}: O_DIRECT {}; a prepared file of {} MB, overwritten and read in sequence",
+        "disk at {}: O_DIRECT {}; sequential overwrites and reads of a {} MB file",
         disk.directory.display(),
         if disk.o_direct {
             "on"
         } else {
-            "REFUSED, so this is the page cache"
+            "NOT SUPPORTED, so this measures the page cache"
         },
         disk.file_bytes / 1_000_000
     )?;
@@ -114,7 +114,7 @@ fn write_disk(out: &mut Formatter<'_>, disk: &DiskBaseline) -> fmt::Result {
 fn write_appends(out: &mut Formatter<'_>, appends: &PacedAppends) -> fmt::Result {
     writeln!(
         out,
-        "  appends of {} KiB, {} a second, synced every {} KiB: {}",
+        "  appends of {} KiB, {} per second, synced every {} KiB: {}",
         appends.append_bytes / 1024,
         appends.appends_per_s,
         appends.synced_every_bytes / 1024,
@@ -123,7 +123,7 @@ fn write_appends(out: &mut Formatter<'_>, appends: &PacedAppends) -> fmt::Result
     match &appends.wake_up {
         Some(wake_up) => writeln!(
             out,
-            "  a thread that sleeps until then is woken late by: {}",
+            "  wake-up delay of a sleeping thread: {}",
             quantiles(wake_up)
         ),
         None => Ok(()),

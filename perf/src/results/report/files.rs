@@ -18,7 +18,7 @@ const TEXT_FILE: &str = "report.txt";
 const NS_PER_MS: f64 = 1e6;
 
 #[derive(Debug, thiserror::Error)]
-#[error("the report could not be written to {path}: {source}")]
+#[error("cannot write the report to {path}: {source}")]
 pub struct WriteError {
     path: PathBuf,
     source: io::Error,
@@ -64,7 +64,7 @@ pub fn write_text(text: &str, path: &Path) -> Result<(), WriteError> {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("there is no report of a run in {directory}: {source}")]
+#[error("cannot read a report in {directory}: {source}")]
 pub struct NoReport {
     directory: PathBuf,
     source: io::Error,
@@ -80,7 +80,7 @@ pub fn read_text(directory: &Path) -> Result<String, NoReport> {
 
 #[derive(Debug, thiserror::Error)]
 pub enum OccupiedError {
-    #[error("--out {}: there is something in it already, and no report is written over another: name a new directory", .0.display())]
+    #[error("--out {}: the directory is not empty, and reports are never overwritten; choose a new directory", .0.display())]
     Occupied(PathBuf),
     #[error("--out {}: {source}", path.display())]
     Io { path: PathBuf, source: io::Error },
@@ -178,7 +178,10 @@ mod tests {
         let file = folder.path().join("report.json");
         fs::write(&file, "old").expect("it is written");
         let refused = check_free(folder.path()).expect_err("occupied");
-        assert!(refused.to_string().contains("written over"), "{refused}");
+        assert!(
+            refused.to_string().contains("never overwritten"),
+            "{refused}"
+        );
         assert!(check_free(&file).is_err());
     }
 }

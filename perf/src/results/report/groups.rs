@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::{Report, StepReport, number};
 use crate::load::consumer::group::Consumption;
+use crate::output::counted;
 use crate::probe::histogram::LatencySummary;
 
 /// Of all groups together.
@@ -30,9 +31,9 @@ pub struct GroupsReport {
 /// How the consumers got their partitions, in words.
 pub fn assignment(name: &str) -> String {
     match name {
-        "fixed" => "each consumer has its partitions for good, and commits nothing".to_owned(),
+        "fixed" => "consumers have fixed partitions and commit no offsets".to_owned(),
         assignor => format!(
-            "each subscription is a consumer group of the classic protocol, partitions by '{assignor}'"
+            "each subscription is a consumer group (classic protocol, '{assignor}' assignor)"
         ),
     }
 }
@@ -50,14 +51,14 @@ pub fn write_step(out: &mut String, step: &StepReport) -> std::fmt::Result {
     };
     writeln!(
         out,
-        "At {rate}, groups: {} with {} members of {} to {} partitions; {} rebalances{}; {} commits{}.",
-        groups.groups,
-        groups.members,
+        "At {rate}: {}, {} with {} to {} partitions each; {}{}; {}{}.",
+        counted(groups.groups, "consumer group"),
+        counted(groups.members, "member"),
         groups.partitions_per_member_min,
         groups.partitions_per_member_max,
-        groups.rebalances,
-        with_p99("a member's pause", &groups.rebalance_pause),
-        groups.commits,
+        counted(groups.rebalances, "rebalance"),
+        with_p99("pause per member", &groups.rebalance_pause),
+        counted(groups.commits, "commit"),
         with_p99("latency", &groups.commit_latency)
     )
 }
@@ -68,7 +69,7 @@ pub fn write_consumption(out: &mut String, report: &Report) -> std::fmt::Result 
     match &report.audit.consumption {
         None if has_groups => writeln!(
             out,
-            "Consumption: not known; what the groups were handed was not compared with the log."
+            "Consumption: unknown; the records that the groups received could not be compared with the log."
         ),
         None => Ok(()),
         Some(it) => {
@@ -90,13 +91,15 @@ pub fn sentence(it: &Consumption) -> String {
     } = it;
     match (skipped, unread) {
         (0, 0) => format!(
-            "Consumption: each of {records} records was handed to a member of its group; {repeated} more than once"
+            "Consumption: the groups received all {records} records, {repeated} of them more than once"
         ),
         (0, unread) => format!(
-            "Consumption: of {records} records {unread} at the logs' ends were not reached in time, every other was handed to a member; {repeated} more than once"
+            "Consumption: the groups received all of the {records} records except the last {unread}, which they did not reach \
+             in time; {repeated} arrived more than once"
         ),
         (skipped, unread) => format!(
-            "CONSUMPTION FAILED: of {records} records {skipped} were handed to no member although later ones were; {unread} were not reached, {repeated} handed out more than once"
+            "CONSUMPTION FAILED: the groups skipped {skipped} of {records} records; {unread} were not reached in time, and \
+             {repeated} arrived more than once"
         ),
     }
 }

@@ -16,6 +16,8 @@ const APPEND: &str = "a 16 KiB disk append";
 /// What a stretch reached is called by the stretch itself in `what`.
 const THROUGHPUT: &str = "throughput";
 
+/// Programs look figures up by `what`, so JSON keeps this name. Readers see "concurrent replay".
+const REPLAY: &str = "replay beside it";
 const BROKER_CPU: &str = "broker CPU";
 const BROKER_CPU_BEYOND: &str = "broker CPU beyond the null broker";
 
@@ -65,7 +67,7 @@ impl Ratio {
         Self {
             what: format!("{stretch}: {figure}"),
             stretch: stretch.to_owned(),
-            figure: figure.to_owned(),
+            figure: figure.replace(REPLAY, "concurrent replay"),
             value,
             unit,
             baseline,
@@ -262,7 +264,7 @@ impl Headline {
                     "backlog drain",
                     step.backlog.as_ref().and_then(|it| it.drain_mb_per_s),
                 ),
-                ("replay beside it", step.replay_mb_per_s),
+                (REPLAY, step.replay_mb_per_s),
             ];
             for (what, mb_per_s) in beside {
                 if let Some(mb_per_s) = mb_per_s {

@@ -75,25 +75,25 @@ impl fmt::Display for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let percent = |share: &f64| share * 100.0;
         match self {
-            Self::Offer => f.write_str("the broker took all that was offered"),
+            Self::Offer => f.write_str("the broker kept up with the offered load"),
             Self::Generator { thread, busy } => write!(
                 f,
-                "the load generator was the limit: its thread {thread} was busy for {:.0} % of the time",
+                "the load generator was the bottleneck: its thread {thread} was {:.0} % busy",
                 percent(busy)
             ),
             Self::Processor { busy } => write!(
                 f,
-                "the processor was the limit: the machine's cores were busy for {:.0} % of the time",
+                "the CPU was the bottleneck: the machine's cores were {:.0} % busy",
                 percent(busy)
             ),
             Self::Disk { share } => write!(
                 f,
-                "the disk was the limit: {:.0} % of what it writes without a broker",
+                "the disk was the bottleneck: throughput reached {:.0} % of the disk baseline",
                 percent(share)
             ),
             Self::Waiting { processor_busy } => write!(
                 f,
-                "neither processor ({:.0} % busy) nor disk nor generator was used up: the load waited for answers",
+                "the CPU ({:.0} % busy), the disk and the load generator were not saturated: the producers waited for responses",
                 percent(processor_busy)
             ),
         }

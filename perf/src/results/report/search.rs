@@ -83,12 +83,12 @@ impl TryReport {
 
     pub fn verdict(&self) -> String {
         match (self.kind, self.held, &self.reason) {
-            (TryKind::ClosedLoop, ..) => "closed loop, to know where to begin".to_owned(),
-            (TryKind::Try, Some(true), _) => "held".to_owned(),
-            (TryKind::Confirmation, Some(true), _) => "held, at full length".to_owned(),
-            (_, Some(false), Some(reason)) => format!("did not hold: {reason}"),
-            (_, Some(false), None) => "did not hold".to_owned(),
-            (_, None, _) => "ended early".to_owned(),
+            (TryKind::ClosedLoop, ..) => "closed loop, to find the starting rate".to_owned(),
+            (TryKind::Try, Some(true), _) => "passed".to_owned(),
+            (TryKind::Confirmation, Some(true), _) => "passed at full duration".to_owned(),
+            (_, Some(false), Some(reason)) => format!("failed: {reason}"),
+            (_, Some(false), None) => "failed".to_owned(),
+            (_, None, _) => "interrupted".to_owned(),
         }
     }
 }
@@ -111,16 +111,14 @@ impl SearchReport {
                     .filter(|tried| tried.rate == not_held && tried.held == Some(false))
                     .find_map(|tried| tried.reason.as_deref())
                     .map_or_else(String::new, |reason| format!(": {reason}"));
-                format!("The {title} is {rate}; {not_held} did not hold{why}.")
+                format!("The {title} is {rate}; {not_held} failed{why}.")
             }
-            (Some(rate), None) => format!(
-                "The {title} that was tried is {rate}; no higher one was found that does not hold."
-            ),
+            (Some(rate), None) => format!("The {title} is at least {rate}; no higher rate failed."),
             (None, _) => format!(
                 "The {title} was not found: {}.",
                 self.reason
                     .as_deref()
-                    .unwrap_or("the search was ended early")
+                    .unwrap_or("the search was interrupted")
             ),
         }
     }
@@ -129,14 +127,14 @@ impl SearchReport {
 pub fn write(out: &mut String, search: &SearchReport, columns: Columns) -> std::fmt::Result {
     writeln!(
         out,
-        "{} Tries of {} s after {} s of warm-up:",
+        "{} Trials of {} s, each after {} s of warm-up:",
         search.conclusion(),
         search.try_duration_seconds,
         search.try_warmup_seconds
     )?;
     let head = [
         "  offered",
-        "confirmed MB/s",
+        "acked MB/s",
         "p50 ms",
         "p99 ms",
         "p99.9 ms",
@@ -172,8 +170,8 @@ mod tests {
         let (report, _) = sample::search_report();
         let text = text(&report, Columns::WIDE);
         for line in [
-            "The highest rate with p99 <= 5 ms is 10.0 MB/s; 20.0 MB/s did not hold: p99 was 9.9 ms, not <= 5 ms.",
-            "held, at full length",
+            "The highest rate with p99 <= 5 ms is 10.0 MB/s; 20.0 MB/s failed: p99 was 9.9 ms, not <= 5 ms.",
+            "passed at full duration",
         ] {
             assert!(text.contains(line), "{text}");
         }
@@ -187,10 +185,10 @@ mod tests {
         let (mut report, _) = sample::search_report();
         let search = report.search.as_mut().expect("a search");
         (search.found, search.found_mb_per_s) = (None, None);
-        search.reason = Some("not even 1 MB/s held".to_owned());
+        search.reason = Some("even 1 MB/s failed".to_owned());
         let text = text(&report, Columns::WIDE);
         assert!(
-            text.contains("was not found: not even 1 MB/s held."),
+            text.contains("was not found: even 1 MB/s failed."),
             "{text}"
         );
         let headline =

@@ -19,7 +19,7 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     }
     writeln!(
         out,
-        "driver {driver}; payload {}; keys {}; warm-up {warmup_s} s, then {duration_s} s for each rate: {}",
+        "driver {driver}; payload {}; keys {}; warm-up {warmup_s} s, then {duration_s} s at each rate: {}",
         load.payload,
         keys(load),
         load.producer_rates.join(", "),
@@ -30,7 +30,8 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     if let Some(size_gb) = load.consumer_backlog_size_gb {
         writeln!(
             out,
-            "consumers pause after the warm-up until {} GB are unread, then drain {} % of it, before the {duration_s} s begin",
+            "after the warm-up, consumers pause until {} GB are unread and then drain {} % of the backlog; the load then \
+             continues for {duration_s} s",
             number(size_gb * f64::from(1 << 30) / 1e9),
             load.backlog_drain_ratio.unwrap_or(1.0) * 100.0
         )?;
@@ -38,11 +39,11 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     if let (Some(consumers), Some(from)) = (load.replay_consumers, load.replay_from) {
         let how = match load.replay_once {
             Some(true) => "once",
-            _ => "over and over",
+            _ => "repeatedly",
         };
         writeln!(
             out,
-            "replay consumers of each topic: {consumers}, from {from}, {how}"
+            "replay consumers per topic: {consumers}, from {from}, {how}"
         )?;
     }
     for (of, settings) in [

@@ -13,12 +13,12 @@ use super::{SCHEMA, SCHEMA_VERSION};
 pub enum StoredError {
     #[error("{path}: {source}", path = path.display())]
     Io { path: PathBuf, source: io::Error },
-    #[error("{path}: not JSON of a report: {source}", path = path.display())]
+    #[error("{path}: not a JSON report: {source}", path = path.display())]
     Json {
         path: PathBuf,
         source: serde_json::Error,
     },
-    #[error("{path}: its schema is {found}, not {wanted}", path = path.display())]
+    #[error("{path}: the schema is {found}, expected {wanted}", path = path.display())]
     Schema {
         path: PathBuf,
         found: String,
@@ -153,13 +153,19 @@ impl StoredReport {
         let text = |pointer: &str| self.at(pointer).as_str();
         let failure = text("/failure");
         if self.at("/complete") != true || failure.is_some() {
-            return Some(failure.unwrap_or("it was ended early").to_owned());
+            return Some(failure.unwrap_or("it was interrupted").to_owned());
         }
         if self.at("/valid") == false {
-            return Some(text("/reason").unwrap_or("it says so").to_owned());
+            return Some(
+                text("/reason")
+                    .unwrap_or("the report gives no reason")
+                    .to_owned(),
+            );
         }
         match text("/audit/outcome") {
-            Some(outcome @ ("failed" | "incomplete")) => Some(format!("its audit is {outcome}")),
+            Some(outcome @ ("failed" | "incomplete")) => {
+                Some(format!("its audit outcome is '{outcome}'"))
+            }
             _ => None,
         }
     }
@@ -170,6 +176,6 @@ impl StoredReport {
             .iter()
             .find(|step| step.pointer("/generator/valid") == Some(&Value::Bool(false)))?;
         let reason = late.pointer("/generator/reason").and_then(Value::as_str);
-        Some(reason.unwrap_or("the generator was late").to_owned())
+        Some(reason.unwrap_or("the load generator lagged").to_owned())
     }
 }

@@ -7,6 +7,7 @@ use super::{AuditOutcome, Loop, Report, StepReport, WorkloadReport};
 use super::{backlog, groups, search, settings, workers};
 use crate::baseline::DiskOutcome;
 use crate::output::columns::{Column, Columns};
+use crate::output::counted;
 
 /// From which share of the machine's cores on other work is worth a remark.
 const OTHERS_NOTED: f64 = 0.1;
@@ -45,7 +46,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     if !report.provenance.tool.is_optimised() {
         writeln!(
             out,
-            "NOTE: corelog-perf was built without optimisation; its own cost is not meaningful"
+            "NOTE: this is a debug build of corelog-perf, so the client's CPU cost is not meaningful"
         )?;
     }
     if !report.complete {
@@ -55,7 +56,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
             report
                 .failure
                 .as_deref()
-                .unwrap_or("the run was ended early")
+                .unwrap_or("the run was interrupted")
         )?;
     }
     writeln!(out)?;
@@ -74,7 +75,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     for replay in report.reads.iter().filter_map(|read| read.replay.as_ref()) {
         writeln!(
             out,
-            "Read from {}, in MB/s of record batches; passes to the end: {}.",
+            "Read from {}; rates count whole record batches; complete passes: {}.",
             replay.from, replay.passes
         )?;
     }
@@ -85,7 +86,7 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
         if let Some(drift) = drift {
             writeln!(
                 out,
-                "The {name} baseline moved by {:+.0} % over the run.",
+                "The {name} baseline changed by {:+.0} % during the run.",
                 drift * 100.0
             )?;
         }
@@ -106,7 +107,7 @@ fn write_what_is_read(out: &mut String, load: &WorkloadReport) -> std::fmt::Resu
     let from = from.map_or_else(String::new, |from| from.to_string());
     writeln!(
         out,
-        "{}: {} topic{} of {} partition{}, read from {from} by {consumers} consumer{}, nothing produced",
+        "{}: {} topic{} with {} partition{}, read from {from} by {consumers} consumer{}, nothing produced",
         load.topic,
         load.topics,
         plural(load.topics),
@@ -119,7 +120,8 @@ fn write_what_is_read(out: &mut String, load: &WorkloadReport) -> std::fmt::Resu
 fn write_load(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     writeln!(
         out,
-        "{}: {} topic{} of {} partition{}, {}-byte records, batches of at most {} bytes, linger {} ms, acks={}, {} producer{}, {} subscription{} of {} consumer{}",
+        "{}: {} topic{} with {} partition{}, {}-byte records, batches of at most {} bytes, linger {} ms, acks={}, {} \
+         producer{}, {} subscription{} with {} consumer{}",
         load.name,
         load.topics,
         plural(load.topics),
@@ -151,9 +153,9 @@ pub(super) fn plural(count: u32) -> &'static str {
 fn durability(report: &Report) -> String {
     let durability = &report.workload.durability;
     let synced = match durability.synced_before_ack {
-        Some(true) => "a confirmed record is on stable storage (fdatasync before the ack)",
-        Some(false) => "a confirmed record is not necessarily synced (no fdatasync before the ack)",
-        None => "the broker does not tell whether it syncs before the ack",
+        Some(true) => "an acknowledged record is on stable storage (fdatasync before the ack)",
+        Some(false) => "an acknowledged record may not be synced yet (no fdatasync before the ack)",
+        None => "the broker does not report whether it syncs before the ack",
     };
     format!(
         "replication factor {}, {synced}",
@@ -204,7 +206,7 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
     {
         writeln!(
             out,
-            "At max the load waits for the broker, so its latency (p50 {} ms, p99 {} ms) is a closed loop's and not comparable.",
+            "At max, producers wait for the broker (closed loop), so do not compare this latency with others: p50 {} ms, p99 {} ms.",
             number(latency.p50_ms),
             number(latency.p99_ms)
         )?;
@@ -217,7 +219,7 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
         };
         writeln!(
             out,
-            "At {rate}, producer to consumer{open}: p50 {} ms, p99 {} ms, p99.9 {} ms, max {} ms; consumed {} MB/s{}.",
+            "At {rate}, end-to-end latency{open}: p50 {} ms, p99 {} ms, p99.9 {} ms, max {} ms; consumed {} MB/s{}.",
             number(latency.p50_ms),
             number(latency.p99_ms),
             number(latency.p999_ms),
@@ -251,15 +253,16 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
     if step.unsent_records > 0 {
         writeln!(
             out,
-            "At {rate} the broker did not keep up: {} records never got their turn; latencies are lower bounds.",
-            step.unsent_records
+            "At {rate} the broker did not keep up: {} could not be sent, so the latencies are lower bounds.",
+            counted(step.unsent_records, "record")
         )?;
     }
     let machine = &step.cpu.machine;
     if machine.others > OTHERS_NOTED || machine.steal > OTHERS_NOTED {
         writeln!(
             out,
-            "At {rate} other programs used {:.0} % of this machine's cores, other guests {:.0} %: compare ratios, not figures.",
+            "At {rate} other processes used {:.0} % of this machine's CPU and other virtual machines {:.0} %: compare the \
+             ratios, not the absolute values.",
             machine.others * 100.0,
             machine.steal * 100.0
         )?;
@@ -267,7 +270,7 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
     if let Some(factor) = step.write_amplification {
         writeln!(
             out,
-            "At {rate} the brokers wrote {} bytes to disks for each byte acked.",
+            "At {rate} the brokers wrote {} bytes to disk per acknowledged byte.",
             number(factor)
         )?;
     }
@@ -278,7 +281,7 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
     if let (Some(replayed), Some(passes)) = (step.replay_mb_per_s, step.replay_passes) {
         writeln!(
             out,
-            "At {rate}, replayed beside it: {} MB/s of record batches, {passes} passes to the end.",
+            "At {rate}, concurrent replay: {} MB/s of record batches; complete passes: {passes}.",
             number(replayed)
         )?;
     }
@@ -286,28 +289,36 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
     for (error, count) in &step.replay_errors {
         writeln!(
             out,
-            "ERROR at {rate}: a replay failed {count} times: {error}"
+            "ERROR at {rate}: a replay failed {}: {error}",
+            counted(count, "time")
         )?;
     }
     for (error, records) in &step.errors {
-        writeln!(out, "ERROR at {rate}: {records} records: {error}")?;
+        writeln!(
+            out,
+            "ERROR at {rate}: {}: {error}",
+            counted(records, "record")
+        )?;
     }
     for (error, count) in &step.consumer_errors {
         writeln!(
             out,
-            "ERROR at {rate}: a consumer failed {count} times: {error}"
+            "ERROR at {rate}: a consumer failed {}: {error}",
+            counted(count, "time")
         )?;
     }
     for (reason, count) in &step.consumer_retries {
         writeln!(
             out,
-            "At {rate}: consumers retried {count} requests: {reason}"
+            "At {rate}: consumers retried {}: {reason}",
+            counted(count, "request")
         )?;
     }
     for (reason, records) in &step.resent {
         writeln!(
             out,
-            "At {rate}: {records} records were sent again: {reason}"
+            "At {rate}: producers retried {}: {reason}",
+            counted(records, "record")
         )?;
     }
     Ok(())
@@ -318,7 +329,7 @@ fn uncertain(step: &StepReport) -> String {
     step.end_to_end_uncertainty_ms
         .map_or_else(String::new, |uncertainty_ms| {
             let uncertainty = number(uncertainty_ms);
-            format!("; the workers' clocks were compared, so each is right to {uncertainty} ms")
+            format!("; the workers' clocks add an uncertainty of {uncertainty} ms")
         })
 }
 
@@ -329,7 +340,7 @@ fn write_brokers(out: &mut String, step: &StepReport) -> std::fmt::Result {
         match (&broker.not_measured, &broker.used) {
             (Some(reason), _) => writeln!(
                 out,
-                "At {} the broker ({}) is not measured: {reason}.",
+                "At {} the broker ({}) was not measured: {reason}.",
                 step.rate, broker.source
             )?,
             (None, Some(used)) if brokers.len() > 1 => writeln!(
@@ -351,44 +362,46 @@ fn write_audit(out: &mut String, report: &Report) -> std::fmt::Result {
         (AuditOutcome::NotRun, _) if report.workload.producers_per_topic == 0 => {
             writeln!(out, "Audit: not run; nothing was produced.")
         }
-        (AuditOutcome::NotRun, _) => writeln!(out, "Audit: not run; nothing is proven about loss."),
+        (AuditOutcome::NotRun, _) => writeln!(out, "Audit: not run; data loss was not checked."),
         (AuditOutcome::Incomplete, Some(findings)) => writeln!(
             out,
-            "Audit: NOT COMPLETE ({}); {} of the {} records read back are of producers about which nothing is proven.",
-            audit.failure.as_deref().unwrap_or("ended early"),
+            "Audit: NOT COMPLETE ({}); {} of the {} records read back came from lost producers and could not be checked.",
+            audit.failure.as_deref().unwrap_or("interrupted"),
             findings.records_of_lost_producers,
             findings.records_read
         ),
         (AuditOutcome::Incomplete, None) => {
             writeln!(
                 out,
-                "Audit: NOT COMPLETE ({}); nothing is proven about loss.",
-                audit.failure.as_deref().unwrap_or("ended early")
+                "Audit: NOT COMPLETE ({}); data loss was not checked.",
+                audit.failure.as_deref().unwrap_or("interrupted")
             )
         }
         (AuditOutcome::Passed, Some(findings)) => writeln!(
             out,
-            "Audit: passed. {} records confirmed, {} read back: none lost, doubled, reordered or changed.",
-            findings.records_acked, findings.records_read
+            "Audit: passed. {} acknowledged, {} read back: none lost, duplicated, reordered or corrupted.",
+            counted(findings.records_acked, "record"),
+            findings.records_read
         ),
         (AuditOutcome::Passed, None) => {
             writeln!(
                 out,
-                "Audit: {} records confirmed, and the logs grew by at least as many (they were not read).",
-                audit.records_acked
+                "Audit: {} acknowledged, and the logs grew by at least as many (the records were not read back).",
+                counted(audit.records_acked, "record")
             )
         }
         (AuditOutcome::Failed, None) => {
             writeln!(
                 out,
-                "AUDIT FAILED: {} records confirmed, but the logs grew by {:?}.",
-                audit.records_acked, audit.offsets_advanced
+                "AUDIT FAILED: {} acknowledged, but the logs grew by {}.",
+                counted(audit.records_acked, "record"),
+                audit.offsets_advanced.unwrap_or(0)
             )
         }
         (AuditOutcome::Failed, Some(findings)) => {
             writeln!(out, "AUDIT FAILED:")?;
             for (anomaly, count) in &findings.anomalies {
-                writeln!(out, "  {anomaly:?}: {count} records")?;
+                writeln!(out, "  {anomaly:?}: {}", counted(count, "record"))?;
             }
             for finding in &findings.first_findings {
                 let offset = finding

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::{GeneratorReport, Report, StepReport, number};
+use crate::output::counted;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::provenance::Machine;
@@ -54,13 +55,16 @@ pub fn write(out: &mut String, report: &Report) -> std::fmt::Result {
     for worker in &report.provenance.workers {
         write!(
             out,
-            "worker {} ({}, {} cores, kernel {})",
-            worker.address, worker.hostname, worker.machine.cores, worker.machine.kernel
+            "worker {} ({}, {}, kernel {})",
+            worker.address,
+            worker.hostname,
+            counted(worker.machine.cores, "core"),
+            worker.machine.kernel
         )?;
         if let Some(clock) = &worker.clock {
             write!(
                 out,
-                ": its wall clock {:+.3} ms, known to {} ms",
+                ": clock offset {:+.3} ms, uncertainty {} ms",
                 clock.wall_clock_ahead_ms,
                 number(clock.uncertainty_ms)
             )?;
@@ -75,7 +79,7 @@ pub fn write_step(out: &mut String, step: &StepReport) -> std::fmt::Result {
     for worker in &step.workers {
         write!(
             out,
-            "At {}, worker {}: confirmed {} MB/s",
+            "At {}, worker {}: acknowledged {} MB/s",
             step.rate,
             worker.address,
             number(worker.acked_mb_per_s)

@@ -37,10 +37,10 @@ fn write_all(out: &mut String) -> std::fmt::Result {
         )?;
     }
     out.write_str(
-        "\nt x p: topics, each of so many partitions. bytes: of a record. P: producers of a\n\
-         topic. SxC: subscriptions of a topic, each of so many consumers. msg/s: over all\n\
-         topics, k a thousand, max as many as are taken. batch: bytes that the load is\n\
-         usually sent in; --batch-bytes or a driver's batch.size says otherwise.\n",
+        "\nt x p: topics x partitions per topic. bytes: record size. P: producers per\n\
+         topic. SxC: subscriptions per topic x consumers per subscription. msg/s: total\n\
+         rate (k is 1,000; max is as fast as the broker accepts). batch: default batch\n\
+         size in bytes; --batch-bytes or a driver's batch.size overrides it.\n",
     )
 }
 

@@ -120,9 +120,9 @@ impl RateSearch {
     pub fn next(&mut self, outcome: &Outcome) -> Option<Trial> {
         let late = matches!(outcome.miss, Some(Miss::GeneratorNotValid { .. }));
         match self.stage {
-            Stage::ClosedLoop if outcome.acked_per_s < 1.0 => {
-                self.end_without("not even a closed loop had anything confirmed".to_owned())
-            }
+            Stage::ClosedLoop if outcome.acked_per_s < 1.0 => self.end_without(
+                "the broker acknowledged no records, even in a closed loop".to_owned(),
+            ),
             Stage::ClosedLoop => {
                 let per_s = readable(outcome.acked_per_s * FIRST_TRY_SHARE);
                 Some(self.first_try(per_s))
@@ -144,12 +144,12 @@ impl RateSearch {
                             Some((per_s, miss)) => {
                                 let rate = self.unit.rate(*per_s);
                                 let advice = match late {
-                                    true => "it needs more of this machine to itself",
-                                    false => "--rate search:RATE begins elsewhere",
+                                    true => "the load generator needs more CPU on this machine",
+                                    false => "set another starting rate with --rate search:RATE",
                                 };
-                                format!("not even {rate} held: {miss}; {advice}")
+                                format!("even {rate} failed: {miss}; {advice}")
                             }
-                            None => "nothing was tried".to_owned(),
+                            None => "no trial was run".to_owned(),
                         };
                         self.end_without(reason)
                     }
@@ -179,7 +179,7 @@ impl RateSearch {
                 Some(miss) => {
                     let rate = self.unit.rate(per_s);
                     self.end_without(format!(
-                        "short tries held, but not a step of full length, the last at {rate}: {miss}"
+                        "short trials passed, but no full-duration step did; the last ran at {rate}: {miss}"
                     ))
                 }
             },

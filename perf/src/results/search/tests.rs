@@ -107,7 +107,7 @@ fn a_system_that_never_holds_ends_the_search_with_the_reason() {
         panic!("{never:?}")
     };
     assert!(reason.contains("p99 was 20.0 ms"), "{reason}");
-    assert!(reason.contains("not even"), "{reason}");
+    assert!(reason.contains("MB/s failed"), "{reason}");
 }
 
 #[test]

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::output::counted;
 use crate::results::report::{StepReport, number};
 use crate::setup::offer::{Hold, LatencyBound};
 
@@ -42,13 +43,15 @@ impl fmt::Display for Miss {
         match self {
             Self::GeneratorNotValid { reason } => f.write_str(reason),
             Self::Errors { first } => write!(f, "records failed: {first}"),
-            Self::Unsent { records } => write!(f, "{records} records never got their turn"),
+            Self::Unsent { records } => {
+                write!(f, "{} could not be sent", counted(records, "record"))
+            }
             Self::Behind {
                 offered_mb_per_s,
                 acked_mb_per_s,
             } => write!(
                 f,
-                "only {} of {} MB/s were confirmed",
+                "only {} of {} MB/s were acknowledged",
                 number(*acked_mb_per_s),
                 number(*offered_mb_per_s)
             ),
@@ -61,10 +64,10 @@ impl fmt::Display for Miss {
                 number(*consumed_mb_per_s),
                 number(*acked_mb_per_s)
             ),
-            Self::NoLatency => f.write_str("no record was confirmed"),
+            Self::NoLatency => f.write_str("no record was acknowledged"),
             Self::Latency { bound, got_ms } => write!(
                 f,
-                "{} was {} ms, not <= {} ms",
+                "{} was {} ms, above the limit of {} ms",
                 bound.quantile.name(),
                 number(*got_ms),
                 bound.max_ms()
@@ -132,7 +135,7 @@ impl Judge {
         }
         let reason = step.generator.reason.clone();
         Some(Miss::GeneratorNotValid {
-            reason: reason.unwrap_or_else(|| "the generator was late".to_owned()),
+            reason: reason.unwrap_or_else(|| "the load generator lagged".to_owned()),
         })
     }
 }

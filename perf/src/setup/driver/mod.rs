@@ -39,10 +39,7 @@ const SWITCHES_OFF: [(&str, &str); 3] = [
         "useTransactions",
         "corelog-perf does not support transactions",
     ),
-    (
-        "sync",
-        "corelog-perf never waits for an ack before the next record is due",
-    ),
+    ("sync", "corelog-perf does not support synchronous sends"),
     (
         "skipCreateTopic",
         "remove it and name the existing topic with --topic",
@@ -177,7 +174,9 @@ impl Driver {
         driver.not_applied.extend(consumer.finish(&producer)?);
         // The load retries without limit or not at all.
         if let Some(1..RETRIES_UNLIMITED) = driver.producer.retries {
-            driver.not_applied.insert("the limit of retries".to_owned());
+            driver
+                .not_applied
+                .insert("the number of retries".to_owned());
         }
         if file.count("batchSize")?.is_some_and(|records| records > 1) {
             driver.not_applied.insert("batchSize".to_owned());
@@ -193,7 +192,7 @@ fn check_class(file: &SettingsFile) -> Result<(), FileError> {
     };
     let lowercase = class.to_lowercase();
     let reason = if !lowercase.contains("kafka") && !lowercase.contains("redpanda") {
-        "corelog-perf speaks Kafka's protocol only"
+        "corelog-perf supports only the Kafka protocol"
     } else if lowercase.contains(".tx.") {
         "corelog-perf does not support transactions"
     } else {
@@ -273,11 +272,11 @@ consumerConfig: |
         let message = |text| driver(text).unwrap_err().to_string();
         assert_eq!(
             message("producerConfig: 'lingr.ms=1'"),
-            "kafka.yaml: 'producerConfig: lingr.ms' is not known, did you mean 'linger.ms'?"
+            "kafka.yaml: unknown key 'producerConfig: lingr.ms', did you mean 'linger.ms'?"
         );
         assert_eq!(
             message("consumerConfig: 'linger.ms=1'"),
-            "kafka.yaml: 'consumerConfig: linger.ms' is not known"
+            "kafka.yaml: unknown key 'consumerConfig: linger.ms'"
         );
     }
 

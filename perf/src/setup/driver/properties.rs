@@ -66,7 +66,7 @@ impl<'a> Properties<'a> {
     }
 
     pub fn text(&mut self, name: &'static str) -> Result<Option<String>, FileError> {
-        self.take(name, "a text", |value| Some(value.to_owned()))
+        self.take(name, "a string", |value| Some(value.to_owned()))
     }
 
     pub fn whole(&mut self, name: &'static str) -> Result<Option<u64>, FileError> {

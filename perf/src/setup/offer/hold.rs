@@ -99,11 +99,11 @@ impl fmt::Display for Hold {
 
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum HoldError {
-    #[error("'{0}' is not keep-up or QUANTILE:TIME, as in p99:10ms")]
+    #[error("'{0}' is not keep-up or QUANTILE:TIME, such as p99:10ms")]
     Form(String),
-    #[error("'{0}' is no quantile that can be held; there are p50, p90, p99, p99.9 and max")]
+    #[error("unknown quantile '{0}'; use p50, p90, p99, p99.9 or max")]
     Quantile(String),
-    #[error("the latency in '{0}' must be more than 0 and at most {LATENCY_MAX_S} s")]
+    #[error("the latency in '{0}' must be greater than 0 and at most {LATENCY_MAX_S} s")]
     Latency(String),
     #[error(transparent)]
     Quantity(#[from] QuantityError),
@@ -144,13 +144,13 @@ mod tests {
         assert_eq!(bound.to_string(), "p99.9 <= 2.5 ms");
         assert_eq!("keep-up".parse(), Ok(Hold::KeepUp));
         let message = |text: &str| text.parse::<Hold>().unwrap_err().to_string();
-        assert!(message("p98:10ms").contains("there are p50, p90, p99, p99.9 and max"));
+        assert!(message("p98:10ms").contains("use p50, p90, p99, p99.9 or max"));
         assert!(message("p99:10").contains("no unit"));
-        assert!(message("p99:0ms").contains("more than 0"));
+        assert!(message("p99:0ms").contains("greater than 0"));
         assert!(message("p99:2h").contains("at most 60 s"));
         assert!(message("p99:ms").contains("number"));
         for form in ["p99", "10ms", ""] {
-            assert!(message(form).contains("as in p99:10ms"), "{form}");
+            assert!(message(form).contains("such as p99:10ms"), "{form}");
         }
     }
 }

@@ -29,10 +29,10 @@ pub enum RateTerm {
 
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum RateTermError {
-    #[error("'{0}' is no rate; there are {TERM_EXAMPLES}")]
+    #[error("'{0}' is not a rate; use a value such as {TERM_EXAMPLES}")]
     Unknown(String),
     #[error(
-        "'search:{0}': a search begins at a rate in bytes or messages a second, as in search:50MB/s"
+        "'search:{0}': the starting rate must be in bytes or messages per second, such as search:50MB/s"
     )]
     SearchStart(String),
     #[error(transparent)]
@@ -164,10 +164,10 @@ mod tests {
             per_s: 50_000,
         };
         assert_eq!("search:50kmsg/s".parse(), Ok(RateTerm::Search(Some(start))));
-        assert!(message("search:20%").contains("as in search:50MB/s"));
-        assert!(message("search:max").contains("as in search:50MB/s"));
+        assert!(message("search:20%").contains("such as search:50MB/s"));
+        assert!(message("search:max").contains("such as search:50MB/s"));
         assert!(message("search:200").contains("no unit"));
-        assert!(message("search:0MB/s").contains("more than zero"));
+        assert!(message("search:0MB/s").contains("greater than zero"));
     }
 
     #[test]

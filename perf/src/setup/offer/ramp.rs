@@ -11,17 +11,19 @@ pub const STEPS_MAX: u32 = 100;
 
 #[derive(Debug, PartialEq, thiserror::Error)]
 pub enum RampError {
-    #[error("'ramp:{0}' is not ramp:FROM..TO or ramp:FROM..TO:STEPS, as in ramp:50MB/s..400MB/s:8")]
+    #[error(
+        "'ramp:{0}' is not ramp:FROM..TO or ramp:FROM..TO:STEPS, such as ramp:50MB/s..400MB/s:8"
+    )]
     Form(String),
     #[error(
-        "'ramp:{0}': both ends of a ramp are in bytes a second, in messages a second, or in percent of max"
+        "'ramp:{0}': both ends must have the same kind of unit: bytes per second, messages per second or percent of max"
     )]
     Units(String),
-    #[error("'ramp:{0}' does not rise")]
+    #[error("'ramp:{0}': the end must be higher than the start")]
     Falls(String),
-    #[error("'ramp:{0}': the number of rates is not from 2 to {STEPS_MAX}")]
+    #[error("'ramp:{0}': the number of steps must be from 2 to {STEPS_MAX}")]
     Steps(String),
-    #[error("'ramp:{0}': there are not so many different rates between its ends")]
+    #[error("'ramp:{0}': the range is too narrow for that many steps")]
     TooFine(String),
     #[error(transparent)]
     Quantity(#[from] QuantityError),
@@ -116,12 +118,12 @@ mod tests {
 
     #[test]
     fn a_ramp_that_falls_mixes_units_or_lacks_one_is_refused() {
-        assert!(message("400MB/s..50MB/s").contains("does not rise"));
-        assert!(message("50MB/s..50MB/s").contains("does not rise"));
+        assert!(message("400MB/s..50MB/s").contains("higher than the start"));
+        assert!(message("50MB/s..50MB/s").contains("higher than the start"));
         assert!(message("50MB/s..4000msg/s").contains("both ends"));
         assert!(message("50MB/s..max").contains("both ends"));
         assert!(message("50..400MB/s").contains("no unit"));
-        assert!(message("0MB/s..400MB/s").contains("more than zero"));
+        assert!(message("0MB/s..400MB/s").contains("greater than zero"));
         for form in [
             "50MB/s",
             "50MB/s..",
@@ -135,6 +137,6 @@ mod tests {
             let message = message(&format!("1MB/s..2MB/s:{steps}"));
             assert!(message.contains("from 2 to 100"), "{message}");
         }
-        assert!(message("1msg/s..3msg/s:8").contains("not so many"));
+        assert!(message("1msg/s..3msg/s:8").contains("too narrow"));
     }
 }

@@ -46,7 +46,7 @@ impl LoadPlan {
             ("topics", self.topics == 0),
             ("partitions", self.partitions == 0),
             ("in-flight", self.in_flight_max == 0),
-            ("replication", self.replication == 0),
+            ("replication factor", self.replication == 0),
             ("fetch size", self.fetch.response_bytes_max == 0),
             ("partition fetch size", self.fetch.partition_bytes_max == 0),
         ];

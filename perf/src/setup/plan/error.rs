@@ -4,6 +4,7 @@ use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX};
 use crate::input::settings_file::FileError;
 use crate::load::keys::KeyDistributor;
 use crate::load::record::STAMP_BYTES;
+use crate::output::counted;
 use crate::setup::workload::WorkloadError;
 
 #[derive(Debug, thiserror::Error)]
@@ -12,35 +13,35 @@ pub enum PlanError {
     Workload(#[from] WorkloadError),
     #[error(transparent)]
     Driver(#[from] FileError),
-    #[error("{name} must be more than 0")]
+    #[error("{name} must be greater than 0")]
     Zero { name: &'static str },
     #[error(
-        "messages of {got} bytes are too small: {STAMP_BYTES} bytes carry a record's sequence and checksum"
+        "a message size of {got} bytes is too small: the audit needs {STAMP_BYTES} bytes for a sequence number and a checksum"
     )]
     MessageTooSmall { got: u64 },
-    #[error("{name}: {got} is too many or too large, at most {max}")]
+    #[error("{name}: {got} exceeds the maximum of {max}")]
     TooLarge {
         name: &'static str,
         got: u64,
         max: u64,
     },
-    #[error("idempotence needs acks=all, as in --idempotence --acks all")]
+    #[error("idempotence needs acks=all; add --acks all")]
     IdempotenceNeedsAcksAll,
     #[error(
-        "idempotence allows at most {IDEMPOTENT_IN_FLIGHT_MAX} requests under way, not {got}; --in-flight sets them"
+        "idempotence allows at most {IDEMPOTENT_IN_FLIGHT_MAX} requests in flight, not {got}; lower --in-flight"
     )]
     IdempotenceInFlight { got: usize },
-    #[error("idempotence needs retries, and the driver sets retries=0")]
+    #[error("idempotence needs retries, but the driver sets retries=0")]
     IdempotenceNeedsRetries,
     #[error("--rate {percent}% needs 'max' before it, as in --rate max,{percent}%")]
     PercentWithoutMax { percent: f64 },
-    #[error("--rate search stands alone: a run searches or offers rates, not both")]
+    #[error("--rate search cannot be combined with other rates")]
     SearchNotAlone,
     #[error(
-        "--{flag} has an effect only with a search, as in --rate search --hold p99:10ms; this run offers {offered}"
+        "--{flag} applies only to a search, as in --rate search --hold p99:10ms; this run's rate is {offered}"
     )]
     WithoutSearch { flag: &'static str, offered: String },
-    #[error("--{flag} has no effect with keys of kind {distributor:?}")]
+    #[error("--{flag} has no effect with the key distribution {distributor:?}")]
     WithoutKeys {
         flag: &'static str,
         distributor: KeyDistributor,
@@ -50,27 +51,26 @@ pub enum PlanError {
         flag: &'static str,
         reason: &'static str,
     },
-    #[error("a backlog needs consumers that pause and then drain it; --consumers sets them")]
+    #[error("a backlog needs consumers to drain it; set --consumers")]
     BacklogWithoutConsumers,
-    #[error("a backlog is built at a fixed rate, not in a search; --rate sets it")]
+    #[error("a backlog needs a fixed rate, not a search; set --rate")]
     BacklogWithSearch,
-    #[error("--producers 0 reads a topic that is there; --topic names it")]
+    #[error("--producers 0 reads an existing topic; set --topic")]
     ReadsWithoutTopic,
-    #[error("--producers 0 needs consumers that read; --replay-consumers sets them")]
+    #[error("--producers 0 needs replay consumers; set --replay-consumers")]
     ReadsWithoutConsumers,
     #[error("--backlog-drain-ratio must be from 0 to 1, not {0}")]
     BacklogDrainRatio(f64),
-    #[error("--zipf-exponent must be more than 0 and at most {ZIPF_EXPONENT_MAX}, not {0}")]
+    #[error("--zipf-exponent must be greater than 0 and at most {ZIPF_EXPONENT_MAX}, not {0}")]
     ZipfExponent(f64),
     #[error("the broker address '{0}' is not HOST:PORT")]
     Bootstrap(String),
     #[error("the worker address '{0}' is not HOST:PORT")]
     Worker(String),
-    #[error("the worker {0} is named twice")]
+    #[error("worker {0} is listed twice")]
     WorkerTwice(String),
     #[error(
-        "{workers} workers need at least as many producers over all topics, not {producers}; --producers sets those of a topic"
-    )]
+        "each worker needs a producer, but the run has {workers} workers and {}; increase --producers", counted(.producers, "producer"))]
     MoreWorkersThanProducers { workers: usize, producers: u64 },
     #[error("--random-bytes-ratio must be from 0 to 1, not {0}")]
     RandomBytesRatio(f64),

@@ -74,8 +74,7 @@ impl RunArgs {
     }
 
     fn refuse_what_only_groups_need(&self) -> Result<Option<GroupSettings>, PlanError> {
-        let without_groups =
-            "where consumers are in no group; --group-assignment puts them into one";
+        let without_groups = "without consumer groups; set --group-assignment";
         let flags = [
             ("commit-interval", self.commit_interval.is_some()),
             ("rebalance-every", self.rebalance_every.is_some()),

@@ -250,7 +250,7 @@ impl RunArgs {
         match flags.into_iter().find(|(_, is_given)| *is_given) {
             Some((flag, _)) => Err(PlanError::WithoutEffect {
                 flag,
-                reason: "with --producers 0, which reads a topic that is there with --replay-consumers",
+                reason: "with --producers 0, which only reads an existing topic",
             }),
             None if self.topic.is_none() => Err(PlanError::ReadsWithoutTopic),
             None => Ok(()),
@@ -307,8 +307,8 @@ impl RunArgs {
             response_bytes_max: within("fetch size", fetch_bytes, FETCH_BYTES_MAX)? as i32,
             partition_bytes_max: within("partition fetch size", partition_bytes, FETCH_BYTES_MAX)?
                 as i32,
-            response_bytes_min: within("least fetch size", bytes_min, FETCH_BYTES_MAX)? as i32,
-            wait_ms_max: within("fetch wait", wait_ms, FETCH_WAIT_MS_MAX)? as i32,
+            response_bytes_min: within("fetch.min.bytes", bytes_min, FETCH_BYTES_MAX)? as i32,
+            wait_ms_max: within("fetch.max.wait.ms", wait_ms, FETCH_WAIT_MS_MAX)? as i32,
             request_timeout: self.request_timeout(driver.request_timeout)?,
         })
     }

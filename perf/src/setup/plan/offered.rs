@@ -31,7 +31,7 @@ impl RunArgs {
             .unwrap_or(TRY_DURATION_DEFAULT.min(duration));
         if try_duration.is_zero() {
             return Err(PlanError::Zero {
-                name: "try duration",
+                name: "trial duration",
             });
         }
         let hold = self.hold.unwrap_or(Hold::KeepUp);

@@ -57,7 +57,7 @@ pub struct Workload {
 #[derive(Debug, thiserror::Error)]
 pub enum WorkloadError {
     #[error(
-        "there is no workload '{name}'{}; `corelog-perf workloads` lists them, and a path ends in .yaml or has a '/'",
+        "unknown workload '{name}'{}; `corelog-perf workloads` lists the built-in ones, and a file path must end in .yaml or contain a '/'",
         did_you_mean(*.suggestion)
     )]
     Unknown {
@@ -65,7 +65,7 @@ pub enum WorkloadError {
         suggestion: Option<&'static str>,
     },
     #[error(
-        "'{0}' is for hundreds of gigabytes; name the load without the backlog and say its size, as in {shown} --backlog 2GB",
+        "'{0}' builds a backlog of hundreds of gigabytes; use the plain workload and set a size, as in {shown} --backlog 2GB",
         shown = built_in::without_backlog(.0)
     )]
     Backlog(String),

@@ -58,7 +58,7 @@ fn zero_negative_and_unitless_values_are_refused_with_their_flag() {
         }
     }
     for flag in [
-        "--copies",
+        "--replication-factor",
         "--readers",
         "--partitions",
         "--brokers",
@@ -96,10 +96,10 @@ fn a_time_of_zero_is_refused_with_its_flag() {
 
 #[test]
 fn a_missing_value_is_named() {
-    assert!(refused(&[]).starts_with("--ingest is missing"));
-    assert!(refused(&["--ingest", "1GB/s"]).starts_with("--disk-space is missing"));
+    assert!(refused(&[]).starts_with("--ingest is required"));
+    assert!(refused(&["--ingest", "1GB/s"]).starts_with("--disk-space is required"));
     let messages = ["--ingest", "1Mmsg/s", "--disk-space", "20TB"];
-    assert!(refused(&messages).starts_with("--message-size is missing"));
+    assert!(refused(&messages).starts_with("--message-size is required"));
 }
 
 #[test]
@@ -117,8 +117,8 @@ fn a_rate_that_only_a_run_knows_is_no_ingest() {
 fn values_that_contradict_each_other_are_refused_with_both_flags() {
     for (more, flags) in [
         (
-            ["--copies", "4", "--brokers", "3"],
-            ["--copies", "--brokers"],
+            ["--replication-factor", "4", "--brokers", "3"],
+            ["--replication-factor", "--brokers"],
         ),
         (
             ["--topic-ingest", "2GB/s", "--readers", "1"],
@@ -148,7 +148,7 @@ fn values_that_contradict_each_other_are_refused_with_both_flags() {
 #[test]
 fn the_walkthrough_has_a_load_and_brokers_of_its_own() {
     for more in [["--ingest", "1GB/s"], ["--disk-rate", "1GB/s"]] {
-        let (code, error) = refused_by_parser(&["--walkthrough", more[0], more[1]]);
+        let (code, error) = refused_by_parser(&["--reference", more[0], more[1]]);
         assert_eq!(code, 2);
         assert!(error.contains(more[0]), "{error}");
     }
@@ -161,7 +161,7 @@ fn the_largest_values_do_not_overflow() {
         "1000TB/s",
         "--peak-factor",
         "100",
-        "--copies",
+        "--replication-factor",
         "100",
         "--readers",
         "10000",

@@ -135,14 +135,14 @@ fn too_few_brokers_are_named_so() {
         too_few
             .remarks
             .iter()
-            .any(|remark| remark.contains("5 brokers are too few"))
+            .any(|remark| remark.contains("--brokers 5 is too few"))
     );
     let just_enough = estimate(&with(&["--brokers", "6"]));
     assert!(
         just_enough
             .remarks
             .iter()
-            .any(|remark| remark.contains("when one is lost"))
+            .any(|remark| remark.contains("after the loss of one broker"))
     );
 }
 
@@ -189,7 +189,7 @@ fn the_text_prints_each_constraint_and_what_binds() {
         "CPU",
         "partitions",
         "memory",
-        "disk bandwidth binds.",
+        "Limiting resource: disk bandwidth.",
         "at 70 % with one broker lost",
     ] {
         assert!(text.contains(part), "'{part}' is not in the text");
@@ -198,7 +198,7 @@ fn the_text_prints_each_constraint_and_what_binds() {
 
 #[test]
 fn the_text_is_no_wider_than_the_terminal() {
-    for flags in [&TEXT[..], &["--walkthrough"]] {
+    for flags in [&TEXT[..], &["--reference"]] {
         let text = sized(flags)
             .unwrap()
             .text(crate::output::columns::Columns::OF_A_FILE);

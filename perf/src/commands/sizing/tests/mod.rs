@@ -34,7 +34,7 @@ fn estimate(arguments: &[&str]) -> Estimate {
 }
 
 fn walkthrough(arguments: &[&str]) -> Walkthrough {
-    match sized(&[&["--walkthrough"], arguments].concat()).expect("it can be sized") {
+    match sized(&[&["--reference"], arguments].concat()).expect("it can be sized") {
         Sizing::Walkthrough(walkthrough) => *walkthrough,
         Sizing::Estimate(_) => panic!("not the walkthrough"),
     }

@@ -6,7 +6,7 @@ const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "20TB"];
 
 #[test]
 fn a_page_is_one_file_for_phones_and_for_the_night() {
-    for arguments in [&LOAD[..], &["--walkthrough"]] {
+    for arguments in [&LOAD[..], &["--reference"]] {
         let page = sized(arguments).unwrap().html();
         assert!(page.starts_with("<!DOCTYPE html>") && page.ends_with("</html>"));
         assert!(page.contains("prefers-color-scheme: dark"));

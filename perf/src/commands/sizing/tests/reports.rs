@@ -150,14 +150,14 @@ fn a_disk_faster_than_the_network_does_not_help() {
 fn a_report_of_another_schema_is_refused() {
     assert!(refused_with("/schema", json!("another")).contains("schema"));
     assert!(refused_with("/schema_version", json!(2)).contains("version 2"));
-    assert!(refused_with("/steps", json!("none")).contains("not JSON of a report"));
+    assert!(refused_with("/steps", json!("none")).contains("not a JSON report"));
 }
 
 #[test]
 fn a_run_that_is_not_valid_is_refused_with_its_reason() {
     let late = json!({"valid": false, "reason": "it was 5 ms late"});
     assert!(refused_with("/steps/1/generator", late).contains("it was 5 ms late"));
-    assert!(refused_with("/complete", json!(false)).contains("ended early"));
+    assert!(refused_with("/complete", json!(false)).contains("interrupted"));
     assert!(refused_with("/audit/outcome", json!("failed")).contains("audit"));
     assert!(refused_with("/audit/outcome", json!("incomplete")).contains("audit"));
 }
@@ -176,11 +176,11 @@ fn reports_of_different_loads_are_not_mixed() {
 #[test]
 fn what_is_not_there_or_no_report_is_refused_with_its_path() {
     let directory = tempfile::tempdir().unwrap();
-    assert!(refused(directory.path()).contains("no report in this directory"));
+    assert!(refused(directory.path()).contains("contains no report"));
     let missing = directory.path().join("missing.json");
     assert!(refused(&missing).contains("missing.json"));
     let text = directory.path().join("text.json");
-    fs::write(&text, "not JSON").unwrap();
+    fs::write(&text, "not a JSON report").unwrap();
     assert!(refused(&text).contains("text.json"));
 }
 
@@ -219,5 +219,5 @@ fn a_report_without_anything_for_sizing_is_refused() {
     empty["steps"] = json!([]);
     empty["reads"] = json!([]);
     let path = write(directory.path(), "report.json", &empty);
-    assert!(refused(&path).contains("nothing for sizing"));
+    assert!(refused(&path).contains("no data for sizing"));
 }

@@ -88,7 +88,7 @@ fn requests_partitions_and_cold_readers_cost_cpu() {
     let from = [
         "--from",
         path.to_str().unwrap(),
-        "--copies",
+        "--replication-factor",
         "1",
         "--partitions",
         "1000",
@@ -124,7 +124,7 @@ fn a_message_larger_than_the_request_is_a_request() {
         "1ms",
         "--c-lead",
         "1s/GB",
-        "--copies",
+        "--replication-factor",
         "1",
     ]);
     // 1.0 and 0.5 for the bytes, 500 requests of 1 ms.
@@ -179,12 +179,12 @@ fn a_report_that_is_not_valid_or_of_another_version_is_refused() {
     let path = write(directory.path(), "report.json", &missed);
     let error = sized(&with(&["--from", path.to_str().unwrap()])).unwrap_err();
     assert!(error.to_string().contains("the mixed load cost +40 %"));
-    assert!(refused_with("/schema_version", json!(2)).contains("version 2, not"));
+    assert!(refused_with("/schema_version", json!(2)).contains("version 2, expected"));
     assert!(
         refused_with("/schema", json!("another")).contains("corelog-perf-unit-costs version 1")
     );
-    assert!(refused_with("/complete", json!(false)).contains("ended early"));
-    assert!(refused_with("/costs", json!("none")).contains("not JSON of a report"));
+    assert!(refused_with("/complete", json!(false)).contains("interrupted"));
+    assert!(refused_with("/costs", json!("none")).contains("not a JSON report"));
 }
 
 #[test]

@@ -32,7 +32,7 @@ fn one_gigabyte_a_second_comes_in() {
 fn a_day_stores_100_tb_and_86_4_exactly() {
     assert_eq!(shown("storage a day"), "100 TB");
     assert_eq!(line("storage a day").exact, Some(86.4e12));
-    assert_eq!(remark("storage a day"), "86.4 TB exactly, with 86,400 s");
+    assert_eq!(remark("storage a day"), "86.4 TB with a day of 86,400 s");
 }
 
 #[test]
@@ -40,7 +40,7 @@ fn seven_days_in_three_copies_are_2100_tb_and_1_8_pb_exactly() {
     assert_eq!(shown("kept, one copy"), "700 TB");
     assert_eq!(shown("kept, all copies"), "2,100 TB");
     assert_eq!(line("kept, all copies").exact, Some(1_814.4e12));
-    assert!(remark("kept, all copies").starts_with("1.8 PB exactly"));
+    assert!(remark("kept, all copies").starts_with("1.8 PB with a day of 86,400 s"));
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn six_brokers_at_full_disk_for_the_walkthrough() {
 #[test]
 fn the_database_model_says_600_and_is_named_wrong() {
     assert_eq!(shown("counted as a database"), "600 servers");
-    assert!(remark("counted as a database").starts_with("wrong: "));
+    assert!(remark("counted as a database").starts_with("misleading"));
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn seven_brokers_survive_the_loss_of_one_that_six_do_not() {
     assert_eq!(shown("with one broker lost"), "600 MB/s");
     assert_eq!(
         remark("with one broker lost"),
-        "each, more than the 500 MB/s that a broker takes"
+        "above a broker's limit of 500 MB/s"
     );
     assert_eq!(shown("brokers to survive that"), "7 brokers");
 }
@@ -129,7 +129,7 @@ fn refilling_350_tb_takes_8_1_days_which_is_longer_than_the_7_kept() {
         refill
             .remark
             .unwrap()
-            .starts_with("longer than the 7 days kept")
+            .starts_with("longer than the retention of 7 days")
     );
 }
 
@@ -140,12 +140,12 @@ fn followers_and_readers_take_as_much_out_as_comes_in() {
 
 #[test]
 fn the_text_and_the_json_say_the_same() {
-    let sizing = sized(&["--walkthrough"]).unwrap();
+    let sizing = sized(&["--reference"]).unwrap();
     let text = sizing.text(crate::output::columns::Columns::WIDE);
     let json = serde_json::to_value(&sizing).unwrap();
     for part in ["in_the_text", "left_out"] {
         for line in json["text"][part].as_array().unwrap() {
-            for field in ["what", "shown", "formula", "remark"] {
+            for field in ["label", "shown", "formula", "remark"] {
                 let said = line[field].as_str().unwrap_or_default();
                 assert!(text.contains(said), "{field} '{said}' is not in the text");
             }

@@ -1,4 +1,4 @@
-//! What the text says.
+//! The calculation of the reference estimate.
 
 use super::super::constraint::{BrokerCounts, Constraint};
 use super::super::demand::Demand;
@@ -26,7 +26,7 @@ pub fn lines(
     let each = writes.per_broker(n);
     let limit = limit(writes);
     let floor = if writes.brokers(Percent::ALL) < COPIES {
-        format!(", at least {COPIES} for the copies")
+        format!(", at least the replication factor {COPIES}")
     } else {
         String::new()
     };
@@ -70,7 +70,7 @@ pub fn lines(
         )
         .exactly(day_bytes(DAY_S))
         .remark(format!(
-            "{} exactly, with {} s",
+            "{} with a day of {} s",
             bytes(day_bytes(DAY_S)),
             count(DAY_S)
         )),
@@ -83,7 +83,7 @@ pub fn lines(
         Line::new(
             "kept, all copies",
             format!(
-                "{} x {COPIES} copies",
+                "{} x {COPIES} replicas",
                 bytes(day_bytes(ROUNDED_DAY_S) * days)
             ),
             kept,
@@ -91,27 +91,27 @@ pub fn lines(
         )
         .exactly(exact.kept_bytes() as f64)
         .remark(format!(
-            "{} PB exactly, with {} s",
+            "{} PB with a day of {} s",
             number((exact.kept_bytes() as f64 / 1e14).round() / 10.0),
             count(DAY_S)
         )),
         Line::new(
             "without the copies",
-            format!("{} / {COPIES} copies", bytes(kept)),
+            format!("{} / {COPIES} replicas", bytes(kept)),
             kept / copies,
             "bytes",
         )
-        .remark("what one gets who forgets them"),
+        .remark("the result if replication is overlooked"),
         Line::new(
             "for one day only",
             format!("{} / {RETENTION_DAYS} days", bytes(kept)),
             kept / days,
             "bytes",
         )
-        .remark("what one gets who keeps one day"),
+        .remark("the result with a retention of one day"),
         Line::new(
             "disk writes",
-            format!("{} x {COPIES} copies", bytes_per_s(ingest as f64)),
+            format!("{} x {COPIES} replicas", bytes_per_s(ingest as f64)),
             writes,
             "bytes_per_s",
         ),
@@ -145,11 +145,11 @@ pub fn lines(
             kept / n as f64,
             "bytes",
         )
-        .remark("disk space, not speed, often sets the number of brokers"),
+        .remark("disk space often decides the broker count before bandwidth does"),
         Line::new(
             "partitions of the busiest topic",
             format!(
-                "{} / {} a consumer server",
+                "{} / {} per consumer",
                 bytes_per_s(TOPIC_BYTES_PER_S as f64),
                 bytes_per_s(CONSUMER_BYTES_PER_S as f64)
             ),
@@ -190,7 +190,7 @@ pub fn lines(
             group.partition_bytes,
             "bytes",
         )
-        .remark("what moving one partition to another broker copies"),
+        .remark("a reassignment moves this much data"),
         Line::new(
             "messages written, each broker",
             format!("{} msg/s / {n} brokers", number(database.writes_per_s)),

@@ -1,4 +1,4 @@
-//! What follows from the text's numbers and is not in it.
+//! What the reference estimate leaves out: broker failures, headroom and CPU.
 
 use std::cmp::Ordering;
 
@@ -32,29 +32,25 @@ pub fn lines(
     let (refill, refill_exact) = (of_days(rounded), of_days(exact));
     let left = n - 1;
     let after_loss = writes.per_broker(left);
-    let enough = if after_loss > has {
-        "more than"
-    } else {
-        "within"
-    };
+    let enough = if after_loss > has { "above" } else { "within" };
     let out = rounded.peak_bytes_per_s() * (COPIES - 1 + rounded.reader_groups.value);
     let against_kept = |refill: &Refill| {
         let kept_s = exact.retention_s.value as f64;
         match refill.seconds.total_cmp(&kept_s) {
-            Ordering::Less => format!("shorter than the {RETENTION_DAYS} days kept"),
-            Ordering::Equal => format!("as long as the {RETENTION_DAYS} days kept"),
-            Ordering::Greater => format!("longer than the {RETENTION_DAYS} days kept"),
+            Ordering::Less => format!("shorter than the retention of {RETENTION_DAYS} days"),
+            Ordering::Equal => format!("equal to the retention of {RETENTION_DAYS} days"),
+            Ordering::Greater => format!("longer than the retention of {RETENTION_DAYS} days"),
         }
     };
     let writes = bytes_per_s(writes.cluster_needs as f64);
     vec![
         Line::new(
             "with one broker lost",
-            format!("{writes} / {left} brokers left"),
+            format!("{writes} / {left} remaining brokers"),
             after_loss,
             "bytes_per_s",
         )
-        .remark(format!("each, {enough} the {limit} that a broker takes")),
+        .remark(format!("{enough} a broker's limit of {limit}")),
         Line::new(
             "brokers to survive that",
             format!("{writes} / {limit}, rounded up, + 1"),
@@ -81,7 +77,7 @@ pub fn lines(
         )
         .exactly(refill_exact.seconds)
         .remark(format!(
-            "{}; exactly, {} take {}, {}",
+            "{}; with a day of 86,400 s, {} take {}, {}",
             against_kept(&refill),
             bytes(refill_exact.broker_bytes),
             seconds(refill_exact.seconds),
@@ -90,7 +86,7 @@ pub fn lines(
         Line::new(
             "network out, each broker",
             format!(
-                "{} x ({COPIES} - 1 followers + {} reader group) / {n} brokers",
+                "{} x ({COPIES} - 1 followers + {} consumer group) / {n} brokers",
                 bytes_per_s(rounded.peak_bytes_per_s() as f64),
                 rounded.reader_groups.value
             ),
@@ -98,7 +94,7 @@ pub fn lines(
             "bytes_per_s",
         )
         .remark(format!(
-            "each further group that reads everything adds {}",
+            "each additional consumer group adds {}",
             bytes_per_s(rounded.peak_bytes_per_s() as f64 / n as f64)
         )),
     ]

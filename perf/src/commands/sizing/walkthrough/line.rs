@@ -7,7 +7,10 @@ use super::super::notation::{bytes, bytes_per_s, number, seconds};
 /// One number, how it comes about, and what it means.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct Line {
+    /// The line's key in JSON. Programs look lines up by it, so it never changes.
     pub what: &'static str,
+    /// The name that readers see.
+    pub label: &'static str,
     pub formula: String,
     pub value: f64,
     pub unit: &'static str,
@@ -28,6 +31,7 @@ impl Line {
         };
         Self {
             what,
+            label: label(what),
             formula,
             value,
             unit,
@@ -45,5 +49,33 @@ impl Line {
     pub fn remark(mut self, remark: impl Into<String>) -> Self {
         self.remark = Some(remark.into());
         self
+    }
+}
+
+fn label(what: &'static str) -> &'static str {
+    match what {
+        "messages in a segment" => "messages per segment",
+        "in" => "ingest",
+        "storage a day" => "storage per day",
+        "kept, one copy" => "retained, one replica",
+        "kept, all copies" => "retained, all replicas",
+        "without the copies" => "without replication",
+        "for one day only" => "with one day of retention",
+        "counted as a database" => "if sized like a database",
+        "network in, each broker" => "network in per broker",
+        "disk space, each broker" => "disk space per broker",
+        "into each partition" => "ingest per partition",
+        "a segment fills in" => "time to fill a segment",
+        "kept in each partition" => "retained per partition",
+        "messages written, each broker" => "messages written per broker",
+        "with one broker lost" => "writes per broker, one lost",
+        "brokers to survive that" => "brokers to survive one loss",
+        "brokers at the headroom" => "brokers with headroom",
+        "refilling a lost broker" => "time to rebuild a broker",
+        "network out, each broker" => "network out per broker",
+        "cores of each broker" => "cores per broker",
+        "cores of all brokers" => "cores in total",
+        "c_partition, each second" => "c_partition, per second",
+        other => other,
     }
 }

@@ -1,7 +1,7 @@
-//! The estimate of the message queue walkthrough, line by line from what its interviewer gives, then what follows
-//! from the same numbers and is not in the text.
+//! The reference estimate of `docs/sizing.md`, line by line, followed by the effects of failures and headroom.
+//! Identifiers and JSON fields call it "the walkthrough" or "the text".
 //!
-//! Owns: what the text is given. Must never know: a result; each is computed.
+//! Only the inputs are constants here. Every result is computed.
 
 mod in_the_text;
 mod left_out;
@@ -127,7 +127,7 @@ pub fn writes(demand: &Demand, disk_bytes_per_s: u64) -> Constraint {
 fn limit(writes: &Constraint) -> String {
     let rate = bytes_per_s(writes.broker_has as f64);
     match writes.resource {
-        Resource::NetworkIn => format!("{rate} (its network, slower than its disk)"),
+        Resource::NetworkIn => format!("{rate} (the network, which is slower than the disk)"),
         _ => rate,
     }
 }

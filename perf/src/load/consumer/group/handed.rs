@@ -65,7 +65,7 @@ impl Handed {
                 all.skipped += (stretch.end - stretch.start) as u64;
                 if all.first_skipped.len() < SKIPPED_SHOWN_MAX {
                     all.first_skipped.push(format!(
-                        "group {group}, partition {partition}: offsets {} to {} were handed to no member",
+                        "group {group}, partition {partition}: no member received offsets {} to {}",
                         stretch.start,
                         stretch.end - 1
                     ));
@@ -125,7 +125,7 @@ mod tests {
         all.merge(handed(&[(0, 53..60)]));
         let consumption = all.consumption("g", &[(0, 60)]);
         assert_eq!(counts(&consumption), (60, 0, 0, 3));
-        let shown = "group g, partition 0: offsets 50 to 52 were handed to no member";
+        let shown = "group g, partition 0: no member received offsets 50 to 52";
         assert_eq!(consumption.first_skipped, [shown]);
     }
 

@@ -134,7 +134,7 @@ impl Members {
                 return Err(ClientError::Group {
                     group: group.clone(),
                     reason: format!(
-                        "did not get its members together within {} s",
+                        "did not become stable with all members within {} s",
                         GATHER_TIMEOUT.as_secs()
                     ),
                 });

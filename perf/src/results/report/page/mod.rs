@@ -73,7 +73,7 @@ mod tests {
         }
         let after = html(&report, &histograms);
         let charts = |page: &str| {
-            let begin = page.find("Second by second").expect("the charts");
+            let begin = page.find("<h2>Timeline").expect("the charts");
             page[begin..page.find("<h2>Latency").expect("the next part")].to_owned()
         };
         assert!(charts(&before).contains("<polyline"));
@@ -105,7 +105,7 @@ mod tests {
         let page = html(&report, &histograms);
         let percentiles = page.find("Latency by percentile").expect("the chart");
         assert!(page[percentiles..].contains("10.0 MB/s"));
-        assert!(page.contains("Latency against load"));
+        assert!(page.contains("Latency by offered load"));
     }
 
     #[test]
@@ -125,8 +125,8 @@ mod tests {
         let page = html(&report, &histograms);
         let told = page.find("acks stopped for 3.2 s at 2.5 s").expect("told");
         assert!(told < page.find("<table").expect("a table"));
-        assert!(page.contains("9 records failed (CONNECTION_LOST)"));
-        assert!(page.contains("Shaded:") && !without.contains("Shaded:"));
+        assert!(page.contains("9 failed records (CONNECTION_LOST)"));
+        assert!(page.contains("Shaded periods") && !without.contains("Shaded periods"));
         assert!(page.matches("<rect").count() > without.matches("<rect").count());
     }
 
@@ -135,8 +135,8 @@ mod tests {
         let (report, histograms) = sample::search_report();
         let page = html(&report, &histograms);
         assert!(page.contains("The highest rate with p99 &lt;= 5 ms is 10.0 MB/s"));
-        assert!(page.contains("did not hold: p99 was 9.9 ms"));
-        let chart = &page[page.find("Latency against load").expect("the chart")..];
+        assert!(page.contains("failed: p99 was 9.9 ms"));
+        let chart = &page[page.find("Latency by offered load").expect("the chart")..];
         // A line of one point would be a circle; two points are a line, of the step and of the try that did not hold.
         assert!(chart.contains("<polyline") && !chart.contains("<circle"));
     }

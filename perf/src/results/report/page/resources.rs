@@ -38,13 +38,13 @@ fn stretches(report: &Report) -> Vec<Stretch<'_>> {
 pub fn resources(report: &Report) -> Markup {
     let stretches = stretches(report);
     html! {
-        h2 { "Processors, memory, disks, network" }
+        h2 { "CPU, memory, disk and network" }
         div class="wide" { table {
             tr {
-                th { "stretch" } th { "who" } th class="number" { "CPU-s/GB" } th class="number" { "user s" }
+                th { "step" } th { "process" } th class="number" { "CPU-s/GB" } th class="number" { "user s" }
                 th class="number" { "system s" } th class="number" { "RSS MB" } th class="number" { "peak RSS MB" }
                 th class="number" { "disk written MB" } th class="number" { "disk read MB" }
-                th class="number" { "switches, voluntary" } th class="number" { "involuntary" }
+                th class="number" { "voluntary context switches" } th class="number" { "involuntary" }
             }
             @for stretch in &stretches {
                 @let cpu = stretch.cpu;
@@ -63,10 +63,10 @@ pub fn resources(report: &Report) -> Markup {
         (threads(&stretches))
         div class="wide" { table {
             tr {
-                th { "stretch" } th class="number" { "disk bytes / acked byte" } th class="number" { "client sent MB" }
+                th { "step" } th class="number" { "disk bytes / acked byte" } th class="number" { "client sent MB" }
                 th class="number" { "client received MB" } th { "interface" } th class="number" { "sent MB" }
-                th class="number" { "received MB" } th class="number" { "cores busy" } th class="number" { "by others" }
-                th class="number" { "stolen" }
+                th class="number" { "received MB" } th class="number" { "cores busy" } th class="number" { "by other processes" }
+                th class="number" { "CPU steal" }
             }
             @for stretch in &stretches {
                 @let (network, machine) = (stretch.network, &stretch.cpu.machine);
@@ -118,8 +118,8 @@ fn threads(stretches: &[Stretch<'_>]) -> Markup {
     html! {
         div class="wide" { table {
             tr {
-                th { "stretch" } th { "busiest threads" } th { "of" } th class="number" { "% of a core" } th class="number" { "user %" }
-                th class="number" { "system %" } th class="number" { "switches, voluntary" } th class="number" { "involuntary" }
+                th { "step" } th { "busiest threads" } th { "process" } th class="number" { "% of a core" } th class="number" { "user %" }
+                th class="number" { "system %" } th class="number" { "voluntary context switches" } th class="number" { "involuntary" }
             }
             @for stretch in stretches {
                 @for (who, used) in [("broker", &stretch.cpu.broker), ("client", &stretch.cpu.client)] {

@@ -15,7 +15,7 @@ pub fn tries(search: &SearchReport) -> Markup {
         h2 { "Search for the " (search.title()) }
         div class="wide" { table {
             tr {
-                th { "offered" } th class="number" { "confirmed MB/s" } th class="number" { "p50 ms" }
+                th { "offered" } th class="number" { "acknowledged MB/s" } th class="number" { "p50 ms" }
                 th class="number" { "p99 ms" } th class="number" { "p99.9 ms" } th { "" }
             }
             @for tried in &search.tries {
@@ -32,8 +32,9 @@ pub fn tries(search: &SearchReport) -> Markup {
             }
         } }
         p class="soft" {
-            "The search ends when the lowest rate that did not hold is at most " (search.within_percent)
-            " % above the highest that did. That one is then measured at full length; the figures below are of that step."
+            "The search ends when the lowest failed rate is at most " (search.within_percent)
+            " % above the highest passed rate. The passed rate is then measured for the full duration, and the results below \
+             come from that step."
         }
     }
 }

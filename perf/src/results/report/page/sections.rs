@@ -7,6 +7,7 @@ use maud::{Markup, html};
 use crate::kafka::client::cluster::Settings;
 use crate::load::timeline::Second;
 use crate::output::columns::Columns;
+use crate::output::counted;
 use crate::output::page::charts::{self, Axes, Line};
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::groups;
@@ -33,37 +34,37 @@ pub fn summary(report: &Report) -> Markup {
     html! {
         @if !report.complete {
             p class="bad" {
-                "Partial: " (report.failure.as_deref().unwrap_or("the run was ended early")) "."
+                "Partial: " (report.failure.as_deref().unwrap_or("the run was interrupted")) "."
             }
         }
         @for step in report.steps.iter().filter(|step| !step.generator.valid) {
             p class="bad" {
                 "Not valid at " (step.rate) ": "
-                (step.generator.reason.as_deref().unwrap_or("the generator's own lag distorts the result")) "."
+                (step.generator.reason.as_deref().unwrap_or("the load generator's lag distorts the latencies")) "."
             }
             @if let Some(advice) = &step.generator.advice { p class="remark" { "What to do: " (advice) "." } }
         }
         @for step in &report.steps {
-            @if let Some(ramp) = &step.ramp { p class="remark" { "At " (step.rate) " " (ramp) "." } }
+            @if let Some(ramp) = &step.ramp { p class="remark" { "At " (step.rate) ", " (ramp) "." } }
             @for outage in &step.outages {
-                p class="bad" { "At " (step.rate) " " (outage) "." }
+                p class="bad" { "At " (step.rate) ", " (outage) "." }
             }
         }
         @match audit.outcome {
             AuditOutcome::Passed if audit.findings.is_some() => p {
                 "Audit passed: " (audit.records_acked)
-                " records confirmed and read back, none lost, doubled, reordered or changed."
+                " records acknowledged and read back; none lost, duplicated, reordered or corrupted."
             },
             AuditOutcome::Passed => p {
-                (audit.records_acked) " records confirmed, and the logs grew by at least as many; they were not read back."
+                (audit.records_acked) " records acknowledged, and the logs grew by at least as many; the records were not read back."
             },
             AuditOutcome::NotRun if report.workload.producers_per_topic == 0 => p class="soft" { "Nothing was produced; there is nothing to audit." },
-            AuditOutcome::NotRun => p class="soft" { "No audit: nothing is proven about loss." },
+            AuditOutcome::NotRun => p class="soft" { "No audit: data loss was not checked." },
             AuditOutcome::Incomplete if audit.findings.is_some() => p class="bad" {
-                "The audit is not complete: " (audit.failure.as_deref().unwrap_or("ended early")) "."
+                "The audit is not complete: " (audit.failure.as_deref().unwrap_or("interrupted")) "."
             },
-            AuditOutcome::Incomplete => p class="bad" { "The audit did not end: nothing is proven about loss." },
-            AuditOutcome::Failed => p class="bad" { "The audit failed: see the text of the report below." },
+            AuditOutcome::Incomplete => p class="bad" { "The audit did not finish: data loss was not checked." },
+            AuditOutcome::Failed => p class="bad" { "The audit failed: see the text report at the end of this page." },
         }
         @if let Some(consumption) = &audit.consumption {
             p class=[(consumption.skipped > 0).then_some("bad")] { (groups::sentence(consumption)) "." }
@@ -73,25 +74,25 @@ pub fn summary(report: &Report) -> Markup {
         }
         @for step in &report.steps {
             p {
-                b { (step.rate) ": " (number(step.acked_mb_per_s)) " MB/s confirmed" }
+                b { (step.rate) ": " (number(step.acked_mb_per_s)) " MB/s acknowledged" }
                 @if let (Loop::Open, Some(latency)) = (step.load, &step.publish_latency) {
                     ", p50 " (number(latency.p50_ms)) " ms, p99 " (number(latency.p99_ms)) " ms, p99.9 "
                     (number(latency.p999_ms)) " ms"
                 }
-                @if let Some(rate) = step.replay_mb_per_s { ", " (number(rate)) " MB/s replayed beside it" }
+                @if let Some(rate) = step.replay_mb_per_s { ", " (number(rate)) " MB/s of concurrent replay" }
                 "; " (Limit::of(step, &baselines)) "."
             }
         }
         p class="soft" {
             "Broker " (report.provenance.broker.bootstrap) ", "
-            (report.workload.partitions_per_topic) " partitions, " (report.workload.message_size) "-byte records, acks="
+            (counted(report.workload.partitions_per_topic, "partition")) ", " (report.workload.message_size) "-byte records, acks="
             (report.workload.durability.acks) ", "
             @match report.workload.durability.synced_before_ack {
                 Some(true) => "synced (fdatasync) before the ack",
                 Some(false) => "not synced before the ack",
                 None => "unknown whether synced before the ack",
             }
-            "; " (report.provenance.machine.cores) " cores, kernel " (report.provenance.machine.kernel) "."
+            "; " (counted(report.provenance.machine.cores, "core")) ", kernel " (report.provenance.machine.kernel) "."
         }
     }
 }
@@ -99,9 +100,9 @@ pub fn summary(report: &Report) -> Markup {
 /// The figures to quote, each beside its baseline.
 pub fn figures(report: &Report) -> Markup {
     html! {
-        h2 { "Figures" }
+        h2 { "Results" }
         div class="wide" { table class="figures" {
-            tr { th { "what" } th class="number" { "value" } th class="number" { "ratio" } th class="against" { "against" } }
+            tr { th { "metric" } th class="number" { "value" } th class="number" { "ratio" } th class="against" { "baseline" } }
             @for HeadlineRow { stretch, figure, ratio } in report.headline.rows() {
                 @if let Some(stretch) = stretch { tr { th class="stretch" colspan="4" { (stretch) } } }
                 @let against = ratio.against();
@@ -115,7 +116,7 @@ pub fn figures(report: &Report) -> Markup {
         } }
         @for (name, drift) in [("disk", report.headline.disk_drift), ("loopback", report.headline.network_drift)] {
             @if let Some(drift) = drift {
-                p class="soft" { "The " (name) " baseline moved by " (format!("{:+.0}", drift * 100.0)) " % over the run." }
+                p class="soft" { "The " (name) " baseline changed by " (format!("{:+.0}", drift * 100.0)) " % during the run." }
             }
         }
     }
@@ -127,7 +128,7 @@ pub fn throughput(report: &Report) -> Markup {
             |second: &Second| (second.consumed_mb_per_s > 0.0).then_some(second.consumed_mb_per_s);
         let lines = [
             over_time(step, "offered", |second| second.offered_mb_per_s),
-            over_time(step, "confirmed", |second| Some(second.acked_mb_per_s)),
+            over_time(step, "acknowledged", |second| Some(second.acked_mb_per_s)),
             over_time(step, "consumed", consumed),
             over_time(step, "replayed", |second| second.replay_mb_per_s),
         ];
@@ -151,7 +152,7 @@ pub fn throughput(report: &Report) -> Markup {
             points: seconds.map(|it| (it.at_s, it.mb_per_s)).collect(),
         };
         let axes = Axes {
-            x: "s since the start, warm-up included",
+            x: "seconds since the start, including warm-up",
             y: "MB/s",
             shaded: &[],
         };
@@ -163,10 +164,10 @@ pub fn throughput(report: &Report) -> Markup {
     });
     let charts = throughput.chain(latency).chain(replays);
     html! {
-        h2 { "Second by second" }
+        h2 { "Timeline" }
         div class="charts" { @for chart in charts { (chart) } }
         @if report.steps.iter().any(|step| !step.outages.is_empty()) {
-            p class="soft" { "Shaded: no acks, or errors." }
+            p class="soft" { "Shaded periods had errors or no acks." }
             (outages(report))
         }
         @if !report.reads.is_empty() {
@@ -174,7 +175,7 @@ pub fn throughput(report: &Report) -> Markup {
                 tr { th { "read" } th class="number" { "MB/s" } th class="number" { "records" } th class="number" { "broker CPU-s/GB" } }
                 @for read in &report.reads {
                     tr {
-                        td { (read.kind.name()) @if !read.reached_end { " (not to the end)" } }
+                        td { (read.kind.name()) @if !read.reached_end { " (did not reach the log end)" } }
                         td class="number" { (number(read.mb_per_s)) }
                         td class="number" { (read.records) }
                         td class="number" { @if let Some(cost) = read.cpu.broker_cpu_s_per_gb { (number(cost)) } }
@@ -210,7 +211,7 @@ fn second_by_second(
     lines: impl IntoIterator<Item = Line>,
 ) -> Markup {
     let axes = Axes {
-        x: "s since the start, warm-up included",
+        x: "seconds since the start, including warm-up",
         y: unit,
         shaded: &shaded(step),
     };
@@ -232,7 +233,7 @@ fn shaded(step: &StepReport) -> Vec<Range<f64>> {
 fn outages(report: &Report) -> Markup {
     html! {
         div class="wide" { table {
-            tr { th { "rate" } th class="number" { "from s" } th class="number" { "for s" } th { "what" } }
+            tr { th { "rate" } th class="number" { "start, s" } th class="number" { "duration, s" } th { "outage" } }
             @for step in &report.steps {
                 @for outage in &step.outages {
                     tr {
@@ -262,7 +263,7 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
     if by_load.is_empty() {
         return html! {
             h2 { "Latency" }
-            p class="soft" { "No rate was fixed: a closed loop hides the waiting, and its latency is not shown." }
+            p class="soft" { "This run had no fixed rate. Closed-loop latency omits queueing time, so it is not shown." }
         };
     }
     let line = |index: usize, kind: &str, name: String| {
@@ -309,10 +310,10 @@ pub fn latency(report: &Report, histograms: &[RawHistogram]) -> Markup {
     ];
     html! {
         h2 { "Latency" }
-        p class="soft" { "From the moment a record was meant to be sent to its confirmation; waiting in the generator counts." }
+        p class="soft" { "Measured from a record's intended send time to its ack, including any wait in the load generator." }
         div class="charts" {
             (charts::percentiles("Latency by percentile", &curves))
-            (charts::lines_log_y("Latency against load", axes, &over_load))
+            (charts::lines_log_y("Latency by offered load", axes, &over_load))
         }
     }
 }
@@ -353,7 +354,7 @@ fn curve(raw: &RawHistogram) -> Vec<(f64, f64)> {
 pub fn baselines(report: &Report) -> Markup {
     html! {
         h2 { "Baselines of this machine" }
-        @for (when, baseline) in [("before", &report.baseline_before), ("after", &report.baseline_after)] {
+        @for (when, baseline) in [("Before", &report.baseline_before), ("After", &report.baseline_after)] {
             @if let Some(baseline) = baseline {
                 h3 { (when) " the load" }
                 pre { (BaselineLines::of(baseline)) }
@@ -383,7 +384,7 @@ pub fn settings(report: &Report) -> Markup {
             @for (name, value) in &load.producer_config { (row(name, value)) }
             @for (name, value) in &load.topic_config { (row(&format!("topic: {name}"), value)) }
         } }
-        @for (title, settings) in [("Settings of the broker", &provenance.broker.settings), ("Settings of the topic", &provenance.broker.topic_settings)] {
+        @for (title, settings) in [("Broker configs", &provenance.broker.settings), ("Topic configs", &provenance.broker.topic_settings)] {
             @if let Some(settings) = settings { (details(title, settings)) }
         }
         details { summary { "The report as text" } pre { (text(report, Columns::OF_A_FILE)) } }
@@ -395,7 +396,7 @@ fn details(title: &str, settings: &Settings) -> Markup {
         details {
             summary { (title) }
             div class="wide" { table {
-                @for (name, value) in settings { (row(name, value.as_deref().unwrap_or("not told"))) }
+                @for (name, value) in settings { (row(name, value.as_deref().unwrap_or("not reported"))) }
             } }
         }
     }

@@ -2,6 +2,7 @@
 
 use maud::{Markup, html};
 
+use crate::output::counted;
 use crate::results::report::{Report, number};
 
 /// Nothing without workers.
@@ -14,13 +15,13 @@ pub fn workers(report: &Report) -> Markup {
         h2 { "Workers" }
         div class="wide" { table {
             tr {
-                th { "worker" } th { "machine" } th class="number" { "wall clock ms" } th class="number" { "known to ms" }
+                th { "worker" } th { "machine" } th class="number" { "clock offset, ms" } th class="number" { "uncertainty, ms" }
                 th class="number" { "CPU-s/GB" } th class="number" { "generator lag p99 ms" }
             }
             @for worker in workers {
                 tr {
                     td { (worker.address) }
-                    td { (worker.hostname) ", " (worker.machine.cores) " cores, kernel " (worker.machine.kernel) }
+                    td { (worker.hostname) ", " (counted(worker.machine.cores, "core")) ", kernel " (worker.machine.kernel) }
                     td class="number" { @if let Some(clock) = &worker.clock { (format!("{:+.3}", clock.wall_clock_ahead_ms)) } }
                     td class="number" { @if let Some(clock) = &worker.clock { (number(clock.uncertainty_ms)) } }
                     td class="number" { @if let Some(cost) = worker.cpu_s_per_gb { (number(cost)) } }
@@ -30,7 +31,7 @@ pub fn workers(report: &Report) -> Markup {
         } }
         div class="wide" { table {
             tr {
-                th { "rate" } th { "worker" } th class="number" { "confirmed MB/s" } th class="number" { "consumed MB/s" }
+                th { "rate" } th { "worker" } th class="number" { "acknowledged MB/s" } th class="number" { "consumed MB/s" }
                 th class="number" { "CPU-s/GB" } th class="number" { "machine busy %" } th { "busiest threads (share of a core)" }
             }
             @for step in &report.steps {

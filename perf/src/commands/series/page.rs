@@ -4,9 +4,10 @@ use maud::{Markup, html};
 
 use super::SeriesReport;
 use super::report::CaseReport;
+use crate::output::counted;
 use crate::output::page::charts::{Axes, Line, lines};
 use crate::output::page::page;
-use crate::results::compare::{Cell, Metric, section};
+use crate::results::compare::{Cell, Metric, metric_cell, ratio_cell, section};
 use crate::results::report::number;
 
 /// Fewer points make no curve.
@@ -27,46 +28,49 @@ pub fn html(report: &SeriesReport) -> String {
         cases => format!("{} cases", cases.len()),
     };
     let body = html! {
-        @if !report.complete { p class="bad" { "Partial: the series was ended early." } }
+        @if !report.complete { p class="bad" { "Partial: the series was interrupted." } }
         @if let Some(warning) = report.unsteady_warning() { p class="bad" { (warning) } }
         @for note in &report.notes { p { (note) } }
         @for case in &report.cases {
             @for failure in &case.failures { p class="bad" { (case.name) ": " (failure) } }
         }
         p class="soft" {
-            (report.runs) " runs of each case on each cluster, by turns; " (report.machine.cores) " cores, kernel "
+            (counted(report.runs, "run")) " per case and cluster; " (counted(report.machine.cores, "core")) ", kernel "
             (report.machine.kernel) ". "
             code { (report.argv.join(" ")) }
         }
         @if report.cases.len() > 1 { (overview(report)) }
-        @for case in &report.cases { (case_section(case)) }
+        @for (index, case) in report.cases.iter().enumerate() { (case_section(index, case)) }
     };
     page(&heading, &body)
 }
 
-/// Medians of both clusters and their ratio.
+/// Each cluster's median and their ratio. Cases and steps are heading rows, so that the numbers fit on a phone.
 fn overview(report: &SeriesReport) -> Markup {
+    let contenders = report
+        .cases
+        .first()
+        .map_or(&[][..], |case| &case.contenders);
+    let width = contenders.len() + 2;
     html! {
         h2 { "Overview" }
-        div class="wide" { table {
-            tr {
-                th { "case" } th { "stretch" } th { "metric" }
-                @if let Some(case) = report.cases.first() {
+        @if let [first, .., last] = contenders {
+            p class="soft" { "Medians. The ratio is " (last.name) " divided by " (first.name) "." }
+        }
+        div class="wide" { table class="compared" {
+            @for (number, case) in report.cases.iter().enumerate() {
+                tr class="case" {
+                    th { a href={ "#" (anchor(number)) } { (case.name) } }
                     @for contender in &case.contenders { th class="number" { (contender.name) } }
+                    th { "ratio" }
                 }
-                th class="number" { "ratio" } th { "verdict" }
-            }
-            @for case in &report.cases {
-                @for row in case.comparison.rows.iter().filter(|row| OVERVIEW.contains(&row.metric)) {
-                    tr {
-                        td { (case.name) } td { (row.stretch) } td { (row.metric) ", " (row.unit) }
-                        @for cell in &row.cells { td class="number" { (median(cell)) } }
-                        @match row.cells.last().and_then(|cell| cell.as_ref()?.against_first) {
-                            Some(difference) => {
-                                td class="number" { b { (format!("{:.2}", difference.ratio)) } }
-                                td { (difference.verdict.in_words()) }
-                            }
-                            None => { td {} td {} }
+                @for step in case.comparison.rows.chunk_by(|one, other| one.stretch == other.stretch) {
+                    tr { td class="step" colspan=(width) { (step[0].stretch) } }
+                    @for row in step.iter().filter(|row| OVERVIEW.contains(&row.metric)) {
+                        tr {
+                            (metric_cell(row))
+                            @for cell in &row.cells { td class="number" { (median(cell)) } }
+                            (ratio_cell(row.cells.last().and_then(Option::as_ref)))
                         }
                     }
                 }
@@ -75,14 +79,19 @@ fn overview(report: &SeriesReport) -> Markup {
     }
 }
 
+fn anchor(case_index: usize) -> String {
+    format!("case-{}", case_index + 1)
+}
+
 fn median(cell: &Option<Cell>) -> String {
     cell.as_ref()
         .map_or_else(|| "-".to_owned(), |cell| number(cell.median))
 }
 
-fn case_section(case: &CaseReport) -> Markup {
+/// `scripts/pack-results` replaces the links to the runs when it archives them.
+fn case_section(index: usize, case: &CaseReport) -> Markup {
     html! {
-        h2 { (case.name) }
+        h2 id=(anchor(index)) { (case.name) }
         @if !case.what.is_empty() { p { (case.what) } }
         p { code { "corelog-perf run " (case.run.join(" ")) } }
         @for contender in &case.contenders {
@@ -141,9 +150,9 @@ fn latency_against_load(case: &CaseReport, metric: Metric) -> Markup {
         return html! {};
     }
     let axes = Axes {
-        x: "confirmed MB/s",
+        x: "acknowledged MB/s",
         y: "ms",
         shaded: &[],
     };
-    lines(&format!("{metric} against load"), axes, &curves)
+    lines(&format!("{metric} latency by throughput"), axes, &curves)
 }

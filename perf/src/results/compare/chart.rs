@@ -7,11 +7,12 @@ use plotters::style::text_anchor::{HPos, Pos, VPos};
 use super::comparison::{Comparison, Difference, Verdict};
 use crate::output::page::charts::GRID;
 
-const WIDTH: u32 = 640;
+/// Narrow enough to be read on a phone.
+const WIDTH: u32 = 440;
 const ROW_HEIGHT: u32 = 20;
 const AXIS_HEIGHT: u32 = 24;
 /// Left of the bars.
-const NAME_WIDTH: i32 = 300;
+const NAME_WIDTH: i32 = 130;
 /// Right of the bars.
 const VALUE_WIDTH: i32 = 60;
 const FONT: (&str, u32) = ("sans-serif", 13);
@@ -23,23 +24,32 @@ const WORSE: RGBColor = RGBColor(210, 60, 60);
 
 type DrawError<'a> = DrawingAreaErrorKind<<SVGBackend<'a> as DrawingBackend>::ErrorType>;
 
+/// One line of the chart: a metric with its bar, or the heading of a step.
 struct Bar {
     name: String,
-    difference: Difference,
+    difference: Option<Difference>,
 }
 
 /// The bars of one side against the first; None where nothing compares.
 pub fn ratios(comparison: &Comparison, side: usize) -> Option<String> {
-    let bars: Vec<Bar> = comparison
-        .rows
-        .iter()
-        .filter_map(|row| {
-            Some(Bar {
-                name: format!("{} {}", row.stretch, row.metric),
-                difference: row.cells[side].as_ref()?.against_first?,
-            })
-        })
-        .collect();
+    let mut bars = Vec::new();
+    let mut step = None;
+    for row in &comparison.rows {
+        let difference = row.cells[side].as_ref().and_then(|cell| cell.against_first);
+        if difference.is_none() {
+            continue;
+        }
+        if step.replace(&row.stretch) != Some(&row.stretch) {
+            bars.push(Bar {
+                name: row.stretch.clone(),
+                difference: None,
+            });
+        }
+        bars.push(Bar {
+            name: row.metric.to_string(),
+            difference,
+        });
+    }
     if bars.is_empty() {
         return None;
     }
@@ -53,7 +63,8 @@ fn draw<'a>(svg: &'a mut String, bars: &[Bar]) -> Result<(), DrawError<'a>> {
     let root = SVGBackend::with_string(svg, (WIDTH, height)).into_drawing_area();
     let farthest = bars
         .iter()
-        .map(|bar| bar.difference.ratio.max(1.0 / bar.difference.ratio))
+        .filter_map(|bar| bar.difference)
+        .map(|difference| difference.ratio.max(1.0 / difference.ratio))
         .fold(2.0, f64::max)
         .min(RATIO_MAX);
     let half = f64::from(WIDTH as i32 - NAME_WIDTH - VALUE_WIDTH) / 2.0;
@@ -74,17 +85,21 @@ fn draw<'a>(svg: &'a mut String, bars: &[Bar]) -> Result<(), DrawError<'a>> {
     for (number, bar) in bars.iter().enumerate() {
         let top = number as i32 * ROW_HEIGHT as i32;
         let middle = top + ROW_HEIGHT as i32 / 2;
-        let (one, other) = (x_of(1.0), x_of(bar.difference.ratio));
+        let Some(difference) = bar.difference else {
+            root.draw_text(&bar.name, &to_the_right, (0, middle))?;
+            continue;
+        };
+        let (one, other) = (x_of(1.0), x_of(difference.ratio));
         let corners = [
             (one.min(other), top + 3),
             (one.max(other), top + ROW_HEIGHT as i32 - 3),
         ];
         root.draw(&Rectangle::new(
             corners,
-            colour(bar.difference.verdict).filled(),
+            colour(difference.verdict).filled(),
         ))?;
         root.draw_text(&bar.name, &to_the_left, (NAME_WIDTH - 8, middle))?;
-        let value = format!("{:.2}", bar.difference.ratio);
+        let value = format!("{:.2}", difference.ratio);
         root.draw_text(
             &value,
             &to_the_right,

@@ -14,6 +14,6 @@ mod table;
 
 pub use comparison::{Cell, Comparison};
 pub use metric::{FailOn, Metric, parse_fail_on};
-pub use page::{page, section};
+pub use page::{metric_cell, page, ratio_cell, section};
 pub use side::Side;
 pub use table::text;

@@ -18,25 +18,29 @@ pub fn section(comparison: &Comparison) -> Markup {
     html! {
         @for (number, side) in comparison.sides.iter().enumerate() {
             p { b { (letter(number)) ": " (side.name) } ", "
-                @match side.runs { 1 => "one run", runs => { (runs) " runs: the median, with the least and the most" } }
+                @match side.runs { 0 => "no valid run",
+                    1 => "one run", runs => { (runs) " runs: median (minimum and maximum)" } }
             }
-            @for left_out in &side.left_out { p class="bad" { "Left out: " (left_out) } }
+            @for left_out in &side.left_out { p class="bad" { "Excluded: " (left_out) } }
         }
-        @for differing in &comparison.differing { p class="soft" { "Not the same: " (differing) } }
-        div class="wide" { table {
+        @for differing in &comparison.differing { p class="soft" { "Conditions differ: " (differing) } }
+        div class="wide" { table class="compared" {
             tr {
-                th { "stretch" } th { "metric" } th { "unit" }
+                th { "metric" }
                 @for side in 0..comparison.sides.len() {
                     th class="number" { (letter(side)) }
-                    @if side > 0 { th class="number" { (letter(side)) "/A" } th { "verdict" } }
+                    @if side > 0 { th { (letter(side)) "/A" } }
                 }
             }
-            @for row in &comparison.rows { (table_row(row)) }
+            @for step in comparison.rows.chunk_by(|one, other| one.stretch == other.stretch) {
+                tr { td class="step" colspan=(2 * comparison.sides.len()) { (step[0].stretch) } }
+                @for row in step { (table_row(row)) }
+            }
         } }
         @for side in 1..comparison.sides.len() {
             @if let Some(svg) = ratios(comparison, side) {
                 figure {
-                    h3 { (letter(side)) " by A, beyond the runs' own spread green where better and red where worse" }
+                    h3 { (letter(side)) " relative to A (green is better, red is worse, grey is inconclusive)" }
                     (PreEscaped(svg))
                 }
             }
@@ -47,33 +51,34 @@ pub fn section(comparison: &Comparison) -> Markup {
 fn table_row(row: &Row) -> Markup {
     html! {
         tr {
-            td { (row.stretch) } td { (row.metric) } td class="soft" { (row.unit) }
+            (metric_cell(row))
             @for (side, cell) in row.cells.iter().enumerate() {
                 td class="number" { @if let Some(cell) = cell { (value(cell)) } @else { "-" } }
-                @if side > 0 {
-                    @match cell.as_ref().and_then(|cell| cell.against_first) {
-                        Some(difference) => {
-                            td class="number" { (format!("{:.2}", difference.ratio)) }
-                            td class=(if difference.verdict == Verdict::Worse { "bad" } else { "" }) {
-                                (difference.verdict.in_words())
-                            }
-                        }
-                        None => { td {} td {} }
-                    }
-                }
+                @if side > 0 { (ratio_cell(cell.as_ref())) }
             }
         }
     }
 }
 
-fn value(cell: &Cell) -> String {
-    match cell.values.len() {
-        1 => number(cell.median),
-        _ => format!(
-            "{} ({} to {})",
-            number(cell.median),
-            number(cell.min),
-            number(cell.max)
-        ),
+pub fn metric_cell(row: &Row) -> Markup {
+    html! { td { (row.metric) " " small { (row.unit) } } }
+}
+
+/// The ratio to the first side, and the verdict.
+pub fn ratio_cell(cell: Option<&Cell>) -> Markup {
+    html! {
+        td {
+            @if let Some(difference) = cell.and_then(|cell| cell.against_first) {
+                b { (format!("{:.2}", difference.ratio)) } " "
+                small class=[(difference.verdict == Verdict::Worse).then_some("bad")] { (difference.verdict.in_words()) }
+            }
+        }
+    }
+}
+
+fn value(cell: &Cell) -> Markup {
+    html! {
+        (number(cell.median))
+        @if cell.values.len() > 1 { " " small { "(" (number(cell.min)) "\u{2013}" (number(cell.max)) ")" } }
     }
 }

@@ -4,7 +4,9 @@ import collections
 
 from .plan import BATCH_BYTES, COPIES, MESSAGE_BYTES, RACKS, TEXT_BYTES_PER_S
 
-Section = collections.namedtuple("Section", "title says rows")
+Section = collections.namedtuple("Section", "title says rows charts", defaults=[()])
+# `bars`: a name, the predicted and the measured value.
+Chart = collections.namedtuple("Chart", "title unit bars")
 
 BYTES_ALLOWED, CPU_ALLOWED = 0.05, 0.15
 # A refill may be faster than predicted.
@@ -20,17 +22,32 @@ MISSED = " MISSED"
 FIGURES = {
     "leaders": ("leaders", "", 0),
     "followers": ("followers", "", 0),
-    "taken_in": ("from producers", "bytes_per_s", BYTES_ALLOWED),
+    "taken_in": ("produce traffic", "bytes_per_s", BYTES_ALLOWED),
     "disk_writes": ("disk writes", "bytes_per_s", BYTES_ALLOWED),
     "network_in": ("network in", "bytes_per_s", BYTES_ALLOWED),
     "network_out": ("network out", "bytes_per_s", BYTES_ALLOWED),
     "storage": ("storage growth", "bytes_per_s", BYTES_ALLOWED),
     "cpu": ("CPU, cores", "", CPU_ALLOWED),
 }
+CHARTED = ("disk_writes", "network_out", "cpu")
+# What readers see instead of keys of report.json.
+DISKS = {"the text's disk": "reference disk"}
+LINES = {
+    "in": "ingest",
+    "storage a day": "storage per day",
+    "kept, one copy": "retained, one replica",
+    "kept, all copies": "retained, all replicas",
+    "without the copies": "without replication",
+    "for one day only": "with one day of retention",
+    "brokers": "brokers at 500 MB/s each",
+    "counted as a database": "servers if sized like a database",
+    "network in, each broker": "network in per broker",
+    "disk space, each broker": "disk space per broker",
+}
 STRETCHES = {
-    "whole": ("Sections 6 and 9: what each broker does", "A leader takes its partitions from producers and sends them to two followers and a consumer."),
-    "one killed": ("Section 10: a broker is killed", "Another copy of each of its partitions leads. No copy is moved, so nobody writes more."),
-    "rack lost": ("A rack is lost", "Every partition has lost one of its three copies, and two are enough for acks=all."),
+    "whole": ("All brokers running", "Each leader receives records from producers and sends them to two followers and one consumer."),
+    "one killed": ("One broker killed", "Followers take over its partitions. No replica is reassigned, so no broker writes more than before."),
+    "rack lost": ("One rack killed", "Every partition has lost one of its three replicas. The other two are enough for acks=all."),
 }
 
 
@@ -66,7 +83,7 @@ class Findings:
         # Bytes and records are the same on any machine, so a miss is a failure. Times depend on the hour, so theirs is a doubt.
         self.failures, self.doubts, self.sections = [], [], []
         if facts["partial"]:
-            self.failures.append(f"PARTIAL: {facts['partial']}. This is what was measured until then, and nothing is proved.")
+            self.failures.append(f"PARTIAL: {facts['partial']}. The results below are incomplete and prove nothing.")
         if facts["loads"]:
             self.tell_audit()
         if "whole" in facts["stretches"]:
@@ -85,78 +102,87 @@ class Findings:
     def setting(self):
         plan, machine = self.plan, self.facts["provenance"]
         return (
-            f"Scale 1/{amount(self.scale)}: {amount(plan.bytes_per_s, 'bytes_per_s')} in messages of 1 KB for {plan.seconds:.0f} s, {plan.brokers} brokers "
-            f"of one shard in {RACKS} racks, {COPIES} copies, acks=all, batches of {BATCH_BYTES >> 10} KiB, everything read once. All on one machine, one disk "
-            f"and loopback: {machine['cpu']}, {machine['cores']} cores, kernel {machine['kernel']}. Made by: {' '.join(machine['argv'])}"
+            f"Scale 1/{amount(self.scale)}: {amount(plan.bytes_per_s, 'bytes_per_s')} in 1 KB messages for {plan.seconds:.0f} s, {plan.brokers} brokers "
+            f"with one shard each in {RACKS} racks, replication factor {COPIES}, acks=all, {BATCH_BYTES >> 10} KiB batches, one consumer per topic. "
+            f"All processes share one machine and one disk: {machine['cpu']}, {machine['cores']} cores, kernel {machine['kernel']}. Command: {' '.join(machine['argv'])}"
         )
 
     def tell_audit(self):
-        rows = [["topic", "offered MB/s", "confirmed", "consumed", "records", "sent again", "failed", "longest wait, ms", "audit"]]
+        rows = [["topic", "offered MB/s", "acked MB/s", "consumed MB/s", "records", "retried", "failed", "max latency, ms", "audit"]]
         for name, load in self.facts["loads"].items():
             rates, audit = [load[f"{it}_mb_per_s"] for it in ("offered", "acked", "consumed")], load["audit"]
             failed = sum(load["errors"].values()) + load["unsent_records"]
             counts = [audit["records_acked"], sum(load["resent"].values()), failed, load["publish_latency"]["max_ms"]]
             rows.append([name, *map(amount, rates + counts), audit["outcome"]])
             if audit["outcome"] != "passed":
-                self.failures.append(f"The audit of {name} {'FOUND A LOSS' if audit['outcome'] == 'failed' else 'did not end'}: see {name}.json.")
+                self.failures.append(f"The audit of {name} {'FOUND A LOSS' if audit['outcome'] == 'failed' else 'did not finish'}: see {name}.json.")
             if failed or min(rates) < KEPT_UP * rates[0]:
                 self.failures.append(f"The cluster DID NOT KEEP UP with {name}: {amount(min(rates))} of {amount(rates[0])} MB/s, {failed} records failed.")
             if (wait_ms := load["publish_latency"]["max_ms"]) > WAIT_MS_MAX:
                 self.failures.append(f"The cluster DID NOT KEEP UP with {name}: a record waited {amount(wait_ms)} ms for its ack.")
-        says = "One load ran through all that follows. At its end, with the rack still lost, every record was read back and compared with its ack."
-        self.sections.append(Section("Was anything lost?", says, rows))
+        says = "One continuous load ran through all phases below. Afterwards, with the rack still down, every record was read back and checked against its ack."
+        self.sections.append(Section("Throughput and audit", says, rows))
 
     def tell_numbers(self, whole):
         framed = self.facts["costs"]["framed_per_byte"]
         here, full = ([section_5(whole[it], framed, count) for it in ("predicted", "measured")] for count in (self.plan.brokers, TEXT_BROKERS))
-        rows = [["", "the text", "predicted", "measured", "the text, scaled", "predicted here", "measured here"]]
+        times = amount(self.scale)
+        this_run = [["", f"reference / {times}", "predicted", "from this run"]]
+        full_scale = [["", "reference", f"predicted x {times}", f"this run x {times}"]]
         for line in (it for it in self.facts["text"] if it["what"] in here[0]):
-            what = line["what"]
+            what, name = line["what"], LINES.get(line["what"], line["what"])
             scaled = line["value"] / self.scale * (TEXT_BROKERS / self.plan.brokers if "each" in what else 1)
-            values = [line["value"], *(it[what] * self.scale for it in full), scaled, *(it[what] for it in here)]
-            rows.append([f"{what} ({line['formula']})", *(amount(it, line["unit"]) for it in values)])
+            this_run.append([name, *(amount(it, line["unit"]) for it in (scaled, *(it[what] for it in here)))])
+            full_scale.append([name, *(amount(it, line["unit"]) for it in (line["value"], *(it[what] * self.scale for it in full)))])
         says = (
-            f"On the right this run, on the left the same times {amount(self.scale)} on 6 brokers. Storage is the growth that was measured, carried on "
-            "for days of 100,000 s as in the text; with 86,400 s it is 14 % less (1.8 PB). The brokers that are predicted and measured are not rounded up."
+            "The reference estimate is 1 million 1 KB messages per second, retained for 7 days, with replication factor 3, on brokers that each write "
+            "500 MB/s. Ingest, disk writes and network traffic were measured. Storage is the measured growth rate projected over days of 100,000 s, "
+            "as in the estimate; with days of 86,400 s it is 14 % less. Predicted and resulting broker counts are not rounded up."
         )
-        self.sections.append(Section("Section 5: the numbers", says, rows))
+        self.sections.append(Section("The reference estimate at this run's scale", says, this_run))
+        says = f"These values are not measurements. They are the values above multiplied by {times} and spread over {TEXT_BROKERS} brokers."
+        self.sections.append(Section("Extrapolation to 1 GB/s", says, full_scale))
 
     def tell_sizings(self):
-        rows = [["", "disk", "brokers", "one lost", "at 70 %", "at 70 %, one lost", "cores in all", "what binds"]]
-        rows.append(["the text", "500 MB/s", str(TEXT_BROKERS), "", "", "", "", "disk bandwidth"])
+        rows = [["", "disk", "at 100 %", "one lost", "at 70 %", "at 70 %, one lost", "total cores", "limiting resource"]]
+        rows.append(["reference estimate", "500 MB/s", str(TEXT_BROKERS), "", "", "", "", "disk bandwidth"])
         for name, sizing in self.facts["sizings"].items():
             disk = amount(sizing["broker"]["disk_bytes_per_s"]["value"], "bytes_per_s")
             cores = next(it["cluster_needs"] for it in sizing["constraints"] if it["resource"] == "cpu")
-            rows.append([f"measured costs, {name}", disk, *map(str, sizing["brokers"].values()), amount(cores), sizing["binding"].replace("_", " ")])
+            rows.append([f"measured costs, {DISKS.get(name, name)}", disk, *map(str, sizing["brokers"].values()), amount(cores), sizing["binding"].replace("_", " ")])
         says = (
-            "By corelog-perf size, for brokers of 350 TB, 1 GB/s of network, 16 cores and 64 GB. The text's six disks are exactly full, so every byte "
-            "beyond the payload asks for a seventh. CPU is that of brokers that are nearly idle, which pay more for a byte than busy ones."
+            "Calculated by corelog-perf size for 1 GB/s, on brokers with 350 TB of disk, 1 GB/s of network, 16 cores and 64 GB. The reference estimate "
+            "uses the full bandwidth of six disks, so any write overhead requires a seventh broker. The CPU costs come from nearly idle brokers, "
+            "which spend more CPU per byte than busy ones."
         )
-        self.sections.append(Section("How many brokers", says, rows))
+        self.sections.append(Section("Brokers needed at full scale", says, rows))
 
     def tell_costs(self, costs):
         names = {"produce": "c_lead", "fetch": "c_fetch", "send": "c_send", "follow": "c_follow"}
         rows = [["", "measured"], *([f"{name}, CPU-s/GB", amount(costs[f"{it}_cpu_s_per_gb"])] for it, name in names.items())]
-        names = {"framed": "sent by a producer, and kept", "written": "written by each copy", "wire": "on the wire for each follower"}
-        rows += [[f"bytes {name}, for each of payload", f"{costs[f'{it}_per_byte']:.3f}"] for it, name in names.items()]
+        names = {"framed": "sent by a producer and stored", "written": "written by each replica", "wire": "sent to each follower"}
+        rows += [[f"bytes {name} per payload byte", f"{costs[f'{it}_per_byte']:.3f}"] for it, name in names.items()]
         if costs["doubt"]:
-            self.doubts.append(f"The unit costs failed their own check, so what is sized from them is uncertain: {costs['doubt']}.")
-        says = "By corelog-perf unit-costs, before the load and on other topics. Every prediction is made of these, the rates, and where the copies lie."
-        self.sections.append(Section("The unit costs", says, rows))
+            self.doubts.append(f"The unit costs failed their own check, so the sizing is uncertain: {costs['doubt']}.")
+        says = "Measured by corelog-perf unit-costs before the load, on other topics. The predictions use only these costs, the rates and the replica assignment."
+        says += " The CPU costs are: c_lead to receive and write, c_fetch to serve a consumer, c_send to serve a follower, and c_follow on a follower."
+        self.sections.append(Section("Unit costs", says, rows))
 
     def tell_stretch(self, name, stretch):
+        (title, says), charts = STRETCHES[name], []
         rows = [["", "", *(f"broker {it}" for it in stretch["predicted"])]]
         for figure, (what, unit, allowed) in FIGURES.items():
             predicted, measured = ([stretch[it][node][figure] for node in stretch["predicted"]] for it in ("predicted", "measured"))
             differences = [is_ / was - 1 if was else is_ for was, is_ in zip(predicted, measured)]
             rows += [[what, "predicted", *(amount(it, unit) for it in predicted)], ["", "measured", *(amount(it, unit) for it in measured)]]
+            if figure in CHARTED:
+                charts.append(Chart(what, unit, list(zip(rows[0][2:], predicted, measured))))
             if allowed:
                 rows.append(["", f"within {allowed:.0%}?", *(f"{it:+.1%}{MISSED * (abs(it) > allowed)}" for it in differences)])
             if abs(worst := max(differences, key=abs)) > allowed:
-                (self.doubts if figure == "cpu" else self.failures).append(f'In "{name}", {what}: up to {worst:+.1%} against the prediction, {allowed:.0%} are allowed.')
-        title, says = STRETCHES[name]
-        down = f" Killed: {', '.join(map(str, stretch['down']))}." if stretch["down"] else ""
-        self.sections.append(Section(title, f"{says}{down} Measured over {stretch['seconds']:.0f} s.", rows))
+                (self.doubts if figure == "cpu" else self.failures).append(f"{title}: {what} is off the prediction by up to {worst:+.1%}; the limit is {allowed:.0%}.")
+        down = f" Killed: broker{'s' * (len(stretch['down']) > 1)} {', '.join(map(str, stretch['down']))}." if stretch["down"] else ""
+        self.sections.append(Section(title, f"{says}{down} Measured over {stretch['seconds']:.0f} s.", rows, charts))
 
     def tell_shares(self, before, after):
         nodes, count = list(after["predicted"]), self.plan.brokers
@@ -166,15 +192,15 @@ class Findings:
             mean = sum(now.values()) / len(now) / (sum(was.values()) / len(was))
             rows.append([kind, *(f"{now[it] / was[it]:.2f}" for it in nodes), f"{mean:.3f}"])
         says = (
-            f"What each takes from producers, against before. {count}/{count - 1} = {count / (count - 1):.3f} is only the mean, and the most is "
-            f"{max(now[it] / was[it] for it in nodes):.2f}: a few partitions move whole, each to one of its two other copies, none within a rack."
+            f"Each broker's produce traffic relative to before the kill. The mean is {count}/{count - 1} = {count / (count - 1):.3f}, but the maximum is "
+            f"{max(now[it] / was[it] for it in nodes):.2f}, because leadership moves in whole partitions and only to brokers in other racks."
         )
-        self.sections.append(Section("The others' shares", says, rows))
+        self.sections.append(Section("Load on the remaining brokers", says, rows))
 
     def tell_refill(self, refill):
-        measured = amount(refill["measured"], "bytes_per_s") if refill["measured"] else "too short to tell"
+        measured = amount(refill["measured"], "bytes_per_s") if refill["measured"] else "too short to measure"
         row = [amount(refill["bytes"], "bytes"), amount(refill["predicted"], "bytes_per_s"), measured, f"{refill['in_sync_after_s']:.1f} s"]
         if refill["measured"] and refill["measured"] < REFILL_MIN * refill["predicted"]:
-            self.doubts.append(f"The refill went at {measured}, less than {REFILL_MIN} of the predicted {row[1]}.")
-        says = "Predicted from how fast brokers wrote this disk minutes before, less what the others write to it meanwhile."
-        self.sections.append(Section("It returns and refills", says, [["missed", "predicted", "measured", "from its start until in sync"], row]))
+            self.doubts.append(f"The broker caught up at {measured}, less than {REFILL_MIN:.0%} of the predicted {row[1]}.")
+        says = "The predicted rate is the disk's write rate, measured minutes earlier, minus the other brokers' concurrent writes."
+        self.sections.append(Section("Catch-up after the restart", says, [["backlog", "predicted", "measured", "from restart to in sync"], row]))

@@ -50,21 +50,21 @@ class Plan:
     def lacks(self, data):
         """A sentence for each thing that is missing."""
         if not (data.is_dir() and os.access(data, os.W_OK)):
-            yield f"--data {data} is no directory that can be written to"
+            yield f"--data {data} is not a writable directory"
         else:
             disk, needed = shutil.disk_usage(data), 1.1 * COPIES * self.bytes_per_s * self.seconds + SPARE_DISK_BYTES
             if (room := max(0, DISK_USED_MAX * (disk.used + disk.free) - disk.used)) < needed:
-                yield f"space: {data} has {room / 1e9:.1f} GB to spare and {needed / 1e9:.1f} GB are needed; lower --rate or --minutes, or say --data"
+                yield f"space: {data} has {room / 1e9:.1f} GB available, but {needed / 1e9:.1f} GB are needed; lower --rate or --minutes, or set --data"
             if results.output(["stat", "-f", "-c", "%T", data]) in ("tmpfs", "ramfs"):
-                yield f"--data {data} is in memory, where no disk writes can be counted"
+                yield f"--data {data} is a memory file system, so disk writes cannot be measured"
         if (free := available_memory_bytes()) < (needed := self.brokers * BROKER_MEMORY_BYTES + LOAD_MEMORY_BYTES):
-            yield f"memory: {free / 1e9:.1f} GB are available and {needed / 1e9:.1f} GB are needed; lower --brokers"
+            yield f"memory: {free / 1e9:.1f} GB are available, but {needed / 1e9:.1f} GB are needed; lower --brokers"
         if (files := resource.getrlimit(resource.RLIMIT_NOFILE)[1]) < OPEN_FILES_MIN:
-            yield f"open files: a process may have {files} and needs {OPEN_FILES_MIN}; raise ulimit -Hn"
+            yield f"open files: the limit is {files}, but {OPEN_FILES_MIN} are needed; raise ulimit -Hn"
         if taken := [it for it in range(self.base_port, self.base_port + 3 * self.brokers) if not is_free(it)]:
-            yield f"ports: {', '.join(map(str, taken))} cannot be listened on; say another --base-port"
+            yield f"ports: {', '.join(map(str, taken))} not available; set another --base-port"
         if not shutil.which("ss"):
-            yield "there is no ss, which counts the bytes of sockets; install iproute2"
+            yield "ss is missing, so network bytes cannot be measured; install iproute2"
 
 
 def available_memory_bytes():

@@ -11,6 +11,7 @@ from bench import procfs
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
 from harness.replicated import elect_preferred, states
 
+from .findings import STRETCHES
 from .meter import Meter
 from .plan import BATCH_BYTES, COPIES, LEADERS_EACH, MESSAGE_BYTES, RACKS
 from .prediction import Prediction
@@ -39,8 +40,8 @@ class Story:
     def __init__(self, plan, binaries, data, folder, facts):
         self.plan, self.perf, self.data, self.folder, self.facts = plan, binaries / "corelog-perf", data, folder, facts
         self.loads, self.began, self.prediction, self.shown = {}, None, None, None
-        facts["text"] = self.size("--walkthrough")["text"]["in_the_text"]
-        self.show(f"{plan.brokers} brokers start")
+        facts["text"] = self.size("--reference")["text"]["in_the_text"]
+        self.show(f"starting {plan.brokers} brokers")
         self.cluster = LocalCluster(binaries / "corelog", data, plan.brokers, SETTINGS, plan.base_port, racks=RACKS)
         self.cluster.await_whole()
         self.bootstrap = self.cluster.clients[1]
@@ -57,7 +58,7 @@ class Story:
         self.measure("rack lost", list(range(RACKS, self.plan.brokers + 1, RACKS)), RACK_UNTIL)
         for name, load in self.loads.items():
             while load.poll() is None:
-                self.show("every record is read back")
+                self.show("reading every record back")
                 time.sleep(0.5)
             report = self.report_of(name)
             step = report["steps"][0]
@@ -69,7 +70,7 @@ class Story:
         flags = f"--rate {self.plan.bytes_per_s:.0f}B/s --duration {run_ms}ms --warmup {run_ms // 4}ms --fill-duration 2s --idle-partitions 100"
         costs = self.start("unit-costs", "unit-costs", *flags.split(), "--partitions", LEADERS_EACH * self.plan.brokers)
         while costs.poll() is None:
-            runs = [it for it in self.said_by("unit-costs").splitlines() if it.startswith(("batches of", "check:", "as fast"))]
+            runs = [it for it in self.said_by("unit-costs").splitlines() if it.startswith(("batches of", "check:", "maximum rate"))]
             if len(runs) <= COST_RUNS:
                 self.show(f"unit costs {len(runs)}/{COST_RUNS}: {runs[-1][:60] if runs else 'idle brokers'}")
             time.sleep(0.5)
@@ -89,7 +90,7 @@ class Story:
             self.facts["sizings"][name] = self.size(*load, "--disk-rate", f"{disk:.0f}B/s")
 
     def start_load(self, topic):
-        flags = f"--topic {topic.name} --partitions {topic.partitions} --replication {COPIES} --acks all --idempotence --consumers 1"
+        flags = f"--topic {topic.name} --partitions {topic.partitions} --replication-factor {COPIES} --acks all --idempotence --consumers 1"
         flags += f" --rate {topic.bytes_per_s:.0f}B/s --message-size {MESSAGE_BYTES} --duration {self.plan.seconds:.0f}s --warmup 0s"
         flags += f" --batch-bytes {BATCH_BYTES} --request-bytes {BATCH_BYTES} --linger-ms 10000 --read-duration 0s --baseline-seconds 0s"
         return self.start(topic.name, "run", *flags.split())
@@ -115,14 +116,14 @@ class Story:
         self.facts["stretches"][name] = {"down": down, "seconds": time.monotonic() - began, "predicted": predicted, "measured": measured}
 
     def refill(self, away_s):
-        self.show(f"broker {KILLED} returns and refills")
+        self.show(f"broker {KILLED} restarts and catches up")
         missed_bytes, began = away_s * self.prediction.of_brokers()[KILLED]["storage"], time.monotonic()
         self.cluster.script("restart", KILLED)
         rate = procfs.write_rate(self.cluster.pids[KILLED], missed_bytes, WAIT_S + away_s)
-        until("it is in sync again", lambda: all(len(it.isr) == COPIES for it in self.partitions()))
+        until("the restarted broker is in sync", lambda: all(len(it.isr) == COPIES for it in self.partitions()))
         predicted = self.prediction.refill_bytes_per_s(KILLED)
         self.facts["refill"] = {"bytes": missed_bytes, "predicted": predicted, "measured": rate, "in_sync_after_s": time.monotonic() - began}
-        until("it leads again", lambda: elect_preferred(self.bootstrap) or all(it.leader == it.replicas[0] for it in self.partitions()))
+        until("the restarted broker leads again", lambda: elect_preferred(self.bootstrap) or all(it.leader == it.replicas[0] for it in self.partitions()))
 
     def partitions(self):
         return [it for topic in self.plan.topics for it in states(self.bootstrap, topic.name)]
@@ -148,8 +149,8 @@ class Story:
     def wait(self, what, end):
         while (left_s := (end - self.share()) * self.plan.seconds) > 0:
             for name, load in self.loads.items():
-                assert load.poll() is None, f"the load on {name} has ended: {self.said_by(name)[-500:]}"
-            self.show(f"under load: {what}")
+                assert load.poll() is None, f"the load on {name} stopped early: {self.said_by(name)[-500:]}"
+            self.show(f"under load: {STRETCHES[what][0].lower()}")
             time.sleep(min(0.5, left_s))
 
     def show(self, what):

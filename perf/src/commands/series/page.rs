@@ -25,7 +25,11 @@ const OVERVIEW: [Metric; 5] = [
 pub fn html(report: &SeriesReport) -> String {
     let heading = match &report.cases[..] {
         [only] => only.name.clone(),
-        cases => format!("{} cases", cases.len()),
+        cases => {
+            let contenders = cases.iter().take(1).flat_map(|case| &case.contenders);
+            let names: Vec<&str> = contenders.map(|it| it.name.as_str()).collect();
+            format!("{}: {} cases", names.join(" and "), cases.len())
+        }
     };
     let body = html! {
         @if !report.complete { p class="bad" { "Partial: the series was interrupted." } }

@@ -15,7 +15,7 @@ const AXIS_HEIGHT: u32 = 24;
 const NAME_WIDTH: i32 = 130;
 /// Right of the bars.
 const VALUE_WIDTH: i32 = 60;
-const FONT: (&str, u32) = ("sans-serif", 13);
+const FONT: (&str, u32) = ("sans-serif", 16);
 /// Bars end here; the number beside them is the true one.
 const RATIO_MAX: f64 = 16.0;
 

@@ -88,3 +88,39 @@ fn every_folder_of_results_is_explained_and_all_are_small() {
         "results/ has {bytes} bytes; see scripts/pack-results"
     );
 }
+
+/// The values of an attribute in a page, quoted or not.
+fn attribute_values<'a>(page: &'a str, name: &str) -> Vec<&'a str> {
+    let value = |rest: &'a str| match rest.strip_prefix('"') {
+        Some(quoted) => quoted.split('"').next(),
+        None => rest.split([' ', '>']).next(),
+    };
+    let start = format!(" {name}=");
+    page.split(&start).skip(1).filter_map(value).collect()
+}
+
+#[test]
+fn every_link_and_anchor_in_the_stored_pages_resolves() {
+    let kept = kept_results();
+    let read = |path: &Path| fs::read_to_string(path).expect("the page reads");
+    let mut count = 0;
+    for file in kept.iter().filter(|file| file.ends_with(".html")) {
+        let path = root().join(file);
+        let page = read(&path);
+        let links = ["href", "src"].map(|name| attribute_values(&page, name));
+        for link in links.concat().iter().filter(|link| !link.contains("://")) {
+            let (target, anchor) = link.split_once('#').unwrap_or((link, ""));
+            let target = match target {
+                "" => path.clone(),
+                relative => path.with_file_name(relative),
+            };
+            assert!(target.is_file(), "{file}: {link} does not exist");
+            assert!(
+                anchor.is_empty() || attribute_values(&read(&target), "id").contains(&anchor),
+                "{file}: no element has the id of {link}"
+            );
+            count += 1;
+        }
+    }
+    assert!(count > 0, "no links were found");
+}

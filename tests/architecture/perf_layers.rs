@@ -10,7 +10,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
         "input",
         "bootstrap interrupt quantity replay_from spelling text_file settings_file",
     ),
-    ("output", "columns page progress"),
+    ("output", "plural columns page progress"),
     ("probe", "clock histogram cpu broker_metrics"),
     (
         "kafka",

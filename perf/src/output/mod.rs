@@ -2,14 +2,5 @@
 
 pub mod columns;
 pub mod page;
+pub mod plural;
 pub mod progress;
-
-use std::fmt::Display;
-
-/// A count with its noun: "1 partition", "2 partitions".
-pub fn counted(count: impl Display, noun: &str) -> String {
-    match count.to_string().as_str() {
-        "1" => format!("1 {noun}"),
-        count => format!("{count} {noun}s"),
-    }
-}

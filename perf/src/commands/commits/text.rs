@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use super::report::{CommitsDurability, CommitsReport};
 use crate::output::columns::Columns;
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::results::report::{Loop, number};
 
 /// Of what was offered; below it the broker did not keep up.

@@ -13,7 +13,7 @@ use crate::load::audit::{AuditFindings, PartitionAudit};
 use crate::load::consumer::{plans, verify};
 use crate::load::live::Live;
 use crate::load::record::ProducerNumber;
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::output::progress::Extent;
 use crate::results::report::{AuditOutcome, AuditReport};
 use crate::setup::run_flags::AuditArg;

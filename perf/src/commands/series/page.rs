@@ -4,9 +4,9 @@ use maud::{Markup, html};
 
 use super::SeriesReport;
 use super::report::CaseReport;
-use crate::output::counted;
 use crate::output::page::charts::{Axes, Line, lines};
 use crate::output::page::page;
+use crate::output::plural::counted;
 use crate::results::compare::{Cell, Metric, metric_cell, ratio_cell, section};
 use crate::results::report::number;
 

@@ -9,8 +9,8 @@ use super::notation::{bytes_per_s, count, share};
 use super::print::{Row, broker_rows, consequence_rows, count_rows, demand_rows};
 use super::walkthrough::{self, Line, Part, Walkthrough};
 use crate::input::quantity::Percent;
-use crate::output::counted;
 use crate::output::page::{charts, page, remarks, row};
+use crate::output::plural::counted;
 
 /// Constraints beside the count that one would buy: the ones that ask for the most.
 const CONSTRAINT_CURVES: usize = 4;

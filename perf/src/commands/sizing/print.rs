@@ -7,7 +7,7 @@ use super::notation::{bytes, bytes_per_s, cost, count, cpu_us, number, seconds, 
 use super::source::Source;
 use super::walkthrough::{Line, Part, Walkthrough};
 use crate::output::columns::{Column, Columns};
-use crate::output::counted;
+use crate::output::plural::counted;
 
 /// Name, value and where it comes from.
 pub type Row = (&'static str, String, String);

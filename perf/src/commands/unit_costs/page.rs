@@ -5,8 +5,8 @@ use maud::{Markup, html};
 use super::print::{copy_verdicts, cost_rows, text, verdict};
 use super::report::UnitCostsReport;
 use crate::output::columns::Columns;
-use crate::output::counted;
 use crate::output::page::{page as framed, remarks, row};
+use crate::output::plural::counted;
 use crate::results::report::number;
 
 pub fn page(report: &UnitCostsReport) -> String {

@@ -9,7 +9,7 @@ use super::stretch::{self, Shape, Stretch, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::setup::run_flags::RunArgs;
 
 /// From the creation of partitions to the window: the broker has then done what creation asks for.

@@ -7,7 +7,7 @@ use super::cost::{BYTES_DIFFERENCE_ALLOWED, Check};
 use super::report::{ReadFrom, ReplicationCosts, UnitCostsReport};
 use crate::input::quantity::Bytes;
 use crate::output::columns::{Column, Columns};
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::results::report::number;
 
 /// Name, value and where it comes from.

@@ -17,7 +17,7 @@ use super::wire::{
 };
 use crate::load::crew::{Crew, CrewControl, CrewNews, LoadOrder};
 use crate::load::live::Totals;
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::probe::clock::Clock;
 use crate::results::report::provenance::Machine;
 

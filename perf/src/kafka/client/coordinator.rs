@@ -1,6 +1,6 @@
 //! A group's coordinator: the classic protocol of consumer groups, and the offsets that they commit.
 
-use crate::output::counted;
+use crate::output::plural::counted;
 use std::collections::BTreeMap;
 use std::time::Duration;
 

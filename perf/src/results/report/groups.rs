@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::{Report, StepReport, number};
 use crate::load::consumer::group::Consumption;
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::probe::histogram::LatencySummary;
 
 /// Of all groups together.

@@ -7,7 +7,7 @@ use super::{AuditOutcome, Loop, Report, StepReport, WorkloadReport};
 use super::{backlog, groups, search, settings, workers};
 use crate::baseline::DiskOutcome;
 use crate::output::columns::{Column, Columns};
-use crate::output::counted;
+use crate::output::plural::counted;
 
 /// From which share of the machine's cores on other work is worth a remark.
 const OTHERS_NOTED: f64 = 0.1;

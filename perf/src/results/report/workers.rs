@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::{GeneratorReport, Report, StepReport, number};
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::provenance::Machine;

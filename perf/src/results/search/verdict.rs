@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::results::report::{StepReport, number};
 use crate::setup::offer::{Hold, LatencyBound};
 

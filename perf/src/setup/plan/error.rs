@@ -4,7 +4,7 @@ use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX};
 use crate::input::settings_file::FileError;
 use crate::load::keys::KeyDistributor;
 use crate::load::record::STAMP_BYTES;
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::setup::workload::WorkloadError;
 
 #[derive(Debug, thiserror::Error)]

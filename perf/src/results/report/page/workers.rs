@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 
-use crate::output::counted;
+use crate::output::plural::counted;
 use crate::results::report::{Report, number};
 
 /// Nothing without workers.

@@ -10,6 +10,7 @@ mod bootstrap_name;
 mod controller_executor;
 pub mod core_plan;
 pub mod descriptor_budget;
+mod journal_start;
 mod leftovers;
 pub mod memory_budget;
 mod metadata_publisher;
@@ -34,6 +35,7 @@ use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::metrics::MetricsRegistry;
 use crate::server::per_ip::UnresolvedOverride;
+use crate::storage::journal::stored::JournalError;
 
 use bootstrap_name::SharedBootstrapName;
 use core_plan::CorePlan;
@@ -52,6 +54,8 @@ pub enum StartError {
     Controller(#[from] ControllerError),
     #[error(transparent)]
     Recovery(#[from] RecoverAllError),
+    #[error("the journal: {0}")]
+    Journal(#[from] JournalError),
     #[error("listener {listener}: {reason}")]
     Address { listener: HostPort, reason: String },
     #[error(transparent)]

@@ -27,6 +27,9 @@ const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Memory of one shard for blocks read from disk; over it the oldest block is dropped.
 const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 64 * 1024 * 1024;
 
+/// Memory of one shard for records that are not in their segments yet. More memory makes the segment writes of many partitions larger.
+const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
+
 /// Receive buffers that one shard keeps for reuse.
 const RECV_POOL_BYTES_PER_SHARD: usize = 64 * 1024 * 1024;
 
@@ -69,7 +72,7 @@ struct Elastic {
 struct Wishes {
     margin_bytes: u64,
     fixed_bytes: u64,
-    elastic: [Elastic; 12],
+    elastic: [Elastic; 13],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -153,6 +156,7 @@ impl MemoryBudget {
         let given = elastic.map(|part| part.given(above_least, wanted_above));
         let [
             tail_cache,
+            write_back,
             read_blocks,
             free_chunks,
             free_buffers,
@@ -173,6 +177,7 @@ impl MemoryBudget {
             tail_cache_bytes: tail_cache,
             touched_ahead_bytes: touched_ahead,
             share: MemoryShare {
+                write_back_bytes: write_back / shard_count,
                 read_blocks_bytes: read_blocks / shard_count,
                 free_chunks_bytes: free_chunks / shard_count,
                 free_buffers_bytes: free_buffers / shard_count,
@@ -196,6 +201,7 @@ impl MemoryBudget {
             ("margin", self.margin_bytes),
             ("process", self.fixed_bytes),
             ("tail_cache", self.tail_cache_bytes as u64),
+            ("write_back", of_shards(self.share.write_back_bytes)),
             ("read_blocks", of_shards(self.share.read_blocks_bytes)),
             ("free_chunks", of_shards(self.share.free_chunks_bytes)),
             ("free_buffers", of_shards(self.share.free_buffers_bytes)),
@@ -273,6 +279,7 @@ impl Wishes {
         let elastic = [
             // A setting may take half of everything.
             of_process(16 * MIB, tail_cache_wanted.min(limit_bytes / 2)),
+            of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
             of_shards(4 * MIB, READ_BLOCKS_BYTES_MAX_PER_SHARD),
             of_shards(2 * MIB, CHUNK_POOL_FREE_BYTES_MAX),
             of_shards(4 * MIB, RECV_POOL_BYTES_PER_SHARD),

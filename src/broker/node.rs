@@ -1,6 +1,7 @@
 //! Builds and runs a node from a data directory, a configuration and resource limits. A node is separate from its process, so one process
 //! can create a node repeatedly.
 
+use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -32,13 +33,14 @@ use crate::shard::memory_share::MemoryShare;
 use crate::shard::placement;
 use crate::shard::runtime::PartitionsAtStart;
 use crate::shard::upkeep::strays::tell_of_strays;
+use crate::storage::journal::stored::StoredJournal;
 
 use super::controller_executor::{ControllerExecutor, ControllerSeat};
 use super::node_life::{NodeLife, Service, StartedShards};
 use super::recovery::{self, Progress, RecoveredAll};
 use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
-use super::{StartError, StopError, leftovers};
+use super::{StartError, StopError, journal_start, leftovers};
 
 /// Messages from outside the mesh that wait for a shard: the updates of the metadata, one preview, and one each to start, hand over, stop and end.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
@@ -287,31 +289,37 @@ impl Node {
         let threads = parts.shard_cores.len();
         let shard_count = u16::try_from(threads).expect("cores are bounded");
         let data = parts.config.log_dir.clone();
-        let config = Arc::new(
-            image
-                .config_of(&parts.config)
-                .map_err(ControllerError::from)?,
-        );
+        let mut config = image
+            .config_of(&parts.config)
+            .map_err(ControllerError::from)?;
         let mut strays = leftovers::clear(&data, &image, config.node_id);
         // Before anything can end this start: the next one removes them.
         tell_of_strays(&strays.found);
 
         let readiness = &parts.readiness;
         let created = CreatedReplicas::read(&data)?;
+        let log_dir = LogDir::with_journal(data.clone(), StoredJournal::read(&data)?);
+        let mut doubtful =
+            journal_start::report_losses(log_dir.stored_journal(), &image, config.node_id);
         let mut recovered = recovery::recover_all(
-            &data, &config, &image, &created, threads, readiness, progress,
+            &log_dir, &config, &image, &created, threads, readiness, progress,
         )?;
         tell_of_strays(&recovered.displaced);
         strays.found.append(&mut recovered.displaced);
         opening::sync_opened(&data, &recovered.partitions)?;
         CreatedReplicas::write_at_start(&config, &image, shard_count)?;
-        let log_dir = LogDir::new(data);
+        let rings = journal_start::restart(&log_dir, &recovered, &config, shard_count)?;
+        let ring_bytes = rings.first().map_or(0, |first| first.ring.size_bytes());
+        config.note_in_force("log.journal.bytes", ring_bytes);
+        let (config, mut rings) = (Arc::new(config), rings.into_iter());
         log_dir.high_watermarks().load(log_dir.path())?;
         for partition in &mut recovered.partitions {
             partition.restore_high_watermark(&log_dir)?;
         }
         let strays = [strays.found, strays.earlier].concat();
-        let doubtful = recovered.doubtful();
+        // One request for each replica, with the larger loss.
+        doubtful.extend(recovered.doubtful());
+        let doubtful = BTreeMap::from_iter(doubtful).into_iter().collect();
         let partitions = by_owner(recovered, shard_count, strays);
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
@@ -343,6 +351,7 @@ impl Node {
                 config: config.clone(),
                 image: image.clone(),
                 partitions,
+                ring: rings.next(),
                 listeners: std::mem::take(&mut listeners[index]),
                 clock: clock.clone(),
                 metrics: parts.metrics.clone(),

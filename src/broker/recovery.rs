@@ -1,6 +1,6 @@
 //! Opens all partitions in parallel at startup, and reports the progress.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -12,6 +12,7 @@ use crate::model::TopicPartition;
 use crate::shard::command::UnopenedPartition;
 use crate::shard::lifecycle::created_replicas::CreatedReplicas;
 use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
+use crate::shard::log_dir::LogDir;
 use crate::storage::recovery::recover::Recovered;
 
 /// Where progress is shown.
@@ -53,7 +54,7 @@ impl RecoveredAll {
         let cut = self
             .partitions
             .iter()
-            .filter(|it| it.recovered().may_have_lost())
+            .filter(|it| it.recovered().may_have_lost() || it.had_cached_writes())
             .map(RecoveredPartition::partition);
         let unopened = self.unopened.iter().map(|it| it.partition);
         let lost = self.lost.iter().map(|(it, _)| (*it, Loss::Everything));
@@ -68,7 +69,7 @@ impl RecoveredAll {
 /// then to be synced. A full disk keeps a partition waiting.
 /// Any other error ends it: a broker that cannot read a partition does not start.
 pub fn recover_all(
-    log_dir: &Path,
+    log_dir: &LogDir,
     config: &BrokerConfig,
     image: &MetadataImage,
     created: &CreatedReplicas,
@@ -113,7 +114,7 @@ pub fn recover_all(
 
 /// What recovery found, if the partition is open.
 fn open<'a>(
-    log_dir: &Path,
+    log_dir: &LogDir,
     config: &BrokerConfig,
     to_open: &PartitionToOpen,
     found: &'a mut RecoveredAll,

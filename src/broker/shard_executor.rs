@@ -29,8 +29,10 @@ use crate::shard::command::Message;
 use crate::shard::context::ShardSetup;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
+use crate::shard::open_ring::OpenRing;
 use crate::shard::router::Router;
 use crate::shard::runtime::{PartitionsAtStart, Shard};
+use crate::storage::journal::rings::PreparedRing;
 
 /// Everything that a shard's thread is given.
 pub struct ShardSeat {
@@ -44,6 +46,7 @@ pub struct ShardSeat {
     pub config: Arc<BrokerConfig>,
     pub image: Arc<MetadataImage>,
     pub partitions: PartitionsAtStart,
+    pub ring: Option<PreparedRing>,
     /// In the order of the settings.
     pub listeners: Vec<BoundListener>,
     pub clock: Clock,
@@ -63,7 +66,12 @@ pub async fn run(seat: ShardSeat) {
     let mesh = seat.seat.join().await;
     let commands = seat.commands;
     let controller = ControllerClient::new(move |command| commands.try_send(command));
+    let ring = match seat.ring {
+        Some(prepared) => OpenRing::open(prepared).await,
+        None => None,
+    };
     let setup = ShardSetup {
+        ring,
         controller: controller.clone(),
         cluster: seat.cluster.clone(),
         image: seat.image,

@@ -61,6 +61,9 @@ pub struct BrokerConfig {
     pub listeners: Vec<Listener>,
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
+    /// For each shard. `None`: it depends on the partition count and the free space.
+    pub journal_bytes: Option<u64>,
+    pub journal_bypass_bytes: u64,
     /// `None`: a sixteenth of the machine's memory.
     pub log_tail_cache_bytes: Option<u64>,
     pub metadata_snapshot_interval_bytes: u64,
@@ -212,6 +215,8 @@ impl BrokerConfig {
                 Some("json") => LogFormat::Json,
                 _ => LogFormat::Human,
             },
+            journal_bytes: values.optional_number("log.journal.bytes")?,
+            journal_bypass_bytes: values.number("log.journal.bypass.bytes")?,
             log_tail_cache_bytes: values.optional_number("log.tail.cache.bytes")?,
             metadata_snapshot_interval_bytes: values
                 .number("metadata.log.max.record.bytes.between.snapshots")?,

@@ -213,6 +213,15 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .bytes()
         .online()
         .doc("The default of the topics' segment.index.bytes."),
+    Setting::long("log.journal.bypass.bytes", "32768").at_least(8192).bytes().doc(
+        "A partition that has this many new bytes writes them to its segment instead of the journal. The broker lowers the value to \
+         half a journal block, which is at most 262144 bytes. Kafka has no such config.",
+    ),
+    Setting::long("log.journal.bytes", "").unset().at_least(0).bytes().doc(
+        "The size of each shard's journal, in which the small batches of all partitions share one disk write. Below 262144 the broker runs \
+         without a journal. Unset: 256 MiB plus 128 KiB per partition of the shard, at most 1 GiB, and at most 2 % of the free space for \
+         all shards together. Kafka has no such config.",
+    ),
     Setting::long("log.message.timestamp.after.max.ms", "3600000")
         .at_least(0)
         .ms()

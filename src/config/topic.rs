@@ -69,6 +69,7 @@ pub struct TopicConfig {
     pub segment_jitter_ms: u64,
     pub segment_ms: u64,
     pub unclean_leader_election: bool,
+    pub write_caching: bool,
 }
 
 impl TopicConfig {
@@ -162,6 +163,7 @@ impl TopicConfig {
             "segment.index.bytes" => self.segment_index_bytes = unsigned(raw)?,
             "segment.jitter.ms" => self.segment_jitter_ms = unsigned(raw)?,
             "unclean.leader.election.enable" => self.unclean_leader_election = parse_boolean(raw)?,
+            "write.caching" => self.write_caching = parse_boolean(raw)?,
             "segment.ms" => self.segment_ms = unsigned(raw)?,
             _ => {}
         }
@@ -202,6 +204,7 @@ impl Default for TopicConfig {
             segment_jitter_ms: 0,
             segment_ms: 0,
             unclean_leader_election: false,
+            write_caching: false,
         };
         for setting in TOPIC_SETTINGS {
             let default = setting.default.expect("every topic setting has a default");
@@ -284,7 +287,7 @@ mod tests {
                 "corelog.record.validation" => "header",
                 "message.timestamp.type" => "LogAppendTime",
                 "min.cleanable.dirty.ratio" => "0.75",
-                "unclean.leader.election.enable" => "true",
+                "unclean.leader.election.enable" | "write.caching" => "true",
                 _ => "123456789",
             };
             let changed = overridden(&[(setting.name, other)]).unwrap();

@@ -212,6 +212,10 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
     topic(Setting::boolean("unclean.leader.election.enable", "false"))
         .synonyms(&[Synonym::of("unclean.leader.election.enable")])
         .doc("Whether a replica that is not in sync may lead when no other is left."),
+    topic(Setting::boolean("write.caching", "false")).doc(
+        "Whether a batch is acknowledged as soon as it is in the memory of the replicas that acks requires. It is written within flush.ms, \
+         and a killed broker loses what it had not written. Internal topics and flush.messages=1 ignore it. Kafka has no such config.",
+    ),
 ];
 
 const fn topic(setting: Setting) -> Setting {

@@ -1,7 +1,7 @@
 //! Chunks: the buffers in which the tail of a log is appended, written to disk, cached and sent.
 //!
-//! An [`OpenChunk`] has a single owner and accepts appends. [`OpenChunk::freeze`] turns it into an immutable [`Chunk`], which the kernel,
-//! the tail cache and readers on any core can hold at the same time.
+//! An [`OpenChunk`] has a single owner and accepts appends. Appended bytes never change, so readers on any core can hold a
+//! [`ChunkSlice`] of them while the owner appends more. [`OpenChunk::freeze`] turns it into a [`Chunk`], which the kernel can write.
 //!
 //! ```text
 //! 0                      len            padded_len              capacity
@@ -30,8 +30,8 @@ struct PageMemory(DmaBuffer);
 // global allocator, without the reactor's reference count that the other variants carry; so it may be dropped on any
 // thread.
 unsafe impl Send for PageMemory {}
-// SAFETY: through `&PageMemory` only its address and length are read; the bytes behind it are written through `&mut`
-// alone (`OpenChunk`), and a frozen chunk has no `&mut` any more.
+// SAFETY: through `&PageMemory` only its address and length are read. Its bytes are written by the one `OpenChunk`, and only
+// above every byte that a `Chunk` or `ChunkSlice` can read.
 unsafe impl Sync for PageMemory {}
 
 impl Memory for PageMemory {
@@ -68,7 +68,7 @@ impl ChunkPool {
             "invalid chunk capacity of {capacity_bytes} bytes"
         );
         OpenChunk {
-            lease: self.0.take(capacity_bytes),
+            lease: Arc::new(self.0.take(capacity_bytes)),
             len_bytes: 0,
         }
     }
@@ -85,10 +85,10 @@ impl ChunkPool {
     }
 }
 
-/// A chunk being filled; only its owner sees it.
+/// A chunk being filled.
 pub struct OpenChunk {
-    lease: Lease<PageMemory>,
-    /// The memory below is initialised, the rest may be anything.
+    lease: Arc<Lease<PageMemory>>,
+    /// The memory below is initialised and never written again. The rest may be anything, and no other value refers to it.
     len_bytes: usize,
 }
 
@@ -117,14 +117,16 @@ impl OpenChunk {
             bytes.len(),
             self.remaining()
         );
-        let len_bytes = self.len_bytes;
-        // SAFETY: the range [len, len + bytes.len()) lies inside the allocation by the assertion; the memory is ours
-        // alone (`&mut`), so it cannot overlap `bytes`; no reference to memory that may be uninitialised is made.
-        unsafe {
-            let end = self.lease.memory_mut().0.as_mut_ptr().add(len_bytes);
-            std::ptr::copy_nonoverlapping(bytes.as_ptr(), end, bytes.len());
-        }
+        // SAFETY: the range [len, len + bytes.len()) lies inside the allocation by the assertion. No reference to it exists, so it
+        // cannot overlap `bytes`.
+        unsafe { std::ptr::copy_nonoverlapping(bytes.as_ptr(), self.end(), bytes.len()) };
         self.len_bytes += bytes.len();
+    }
+
+    /// The first byte that was not appended yet.
+    fn end(&mut self) -> *mut u8 {
+        let start = self.lease.memory().0.as_ptr().cast_mut();
+        start.wrapping_add(self.len_bytes)
     }
 
     /// Has the kernel put up to `most_bytes` behind what is there; says how many, and 0 at the end of the stream. Panics if it is full.
@@ -133,14 +135,28 @@ impl OpenChunk {
         from: &mut Reader,
         most_bytes: usize,
     ) -> Result<usize, NetError> {
-        let (start, end) = (
-            self.len_bytes,
-            self.len_bytes + most_bytes.min(self.remaining()),
-        );
-        self.len_bytes += from
-            .read(&mut self.lease.memory_mut().0.as_bytes_mut()[start..end])
-            .await?;
-        Ok(self.len_bytes - start)
+        // SAFETY: the range lies inside the allocation and above `len_bytes`, so this is the only reference to it.
+        let free =
+            unsafe { slice::from_raw_parts_mut(self.end(), most_bytes.min(self.remaining())) };
+        let received_bytes = from.read(free).await?;
+        self.len_bytes += received_bytes;
+        Ok(received_bytes)
+    }
+
+    /// The bytes appended so far, without a copy.
+    pub fn share(&self) -> ChunkSlice {
+        ChunkSlice {
+            lease: self.lease.clone(),
+            range: 0..self.len_bytes,
+        }
+    }
+
+    /// Ends the filling, and drops the last page if it is not full.
+    pub fn freeze_whole_pages(self) -> Chunk {
+        Chunk {
+            len_bytes: self.len_bytes - self.len_bytes % PAGE_BYTES,
+            lease: self.lease,
+        }
     }
 
     pub fn bytes(&self) -> &[u8] {
@@ -151,51 +167,45 @@ impl OpenChunk {
     /// Ends the filling: pads with zeros to a whole page, since that is what O_DIRECT writes. `len` stays.
     pub fn freeze(mut self) -> Chunk {
         let padded_len_bytes = self.len_bytes.next_multiple_of(PAGE_BYTES);
-        // SAFETY: capacities are multiples of a page, so the padding lies inside the allocation, which is ours alone.
-        unsafe {
-            let end = self.lease.memory_mut().0.as_mut_ptr().add(self.len_bytes);
-            std::ptr::write_bytes(end, 0, padded_len_bytes - self.len_bytes);
-        }
-        Chunk(Arc::new(Frozen {
+        // SAFETY: capacities are multiples of a page, so the padding lies inside the allocation, and no reference to it exists.
+        unsafe { std::ptr::write_bytes(self.end(), 0, padded_len_bytes - self.len_bytes) };
+        Chunk {
             lease: self.lease,
             len_bytes: self.len_bytes,
-            padded_len_bytes,
-        }))
+        }
     }
 }
 
-struct Frozen {
-    lease: Lease<PageMemory>,
-    len_bytes: usize,
-    padded_len_bytes: usize,
-}
-
-/// A chunk that never changes again. A clone is the same memory; the last one dropped, on any core, sends it home.
+/// A chunk that never changes again. A clone is the same memory, which returns to its pool when the last clone or slice is dropped.
 #[derive(Clone)]
-pub struct Chunk(Arc<Frozen>);
+pub struct Chunk {
+    lease: Arc<Lease<PageMemory>>,
+    /// Zeros follow up to the end of the page.
+    len_bytes: usize,
+}
 
 impl Chunk {
     pub fn len(&self) -> usize {
-        self.0.len_bytes
+        self.len_bytes
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.len_bytes == 0
+        self.len_bytes == 0
     }
 
     /// The length that is written: `len` and the zeros up to a whole page.
     pub fn padded_len(&self) -> usize {
-        self.0.padded_len_bytes
+        self.len_bytes.next_multiple_of(PAGE_BYTES)
     }
 
     /// The memory that this chunk keeps from the pool.
     pub fn capacity(&self) -> usize {
-        self.0.lease.memory().capacity_bytes()
+        self.lease.memory().capacity_bytes()
     }
 
     pub fn bytes(&self) -> &[u8] {
         // SAFETY: `OpenChunk` initialised the first `len_bytes` bytes, and nobody writes a frozen chunk.
-        unsafe { slice::from_raw_parts(self.0.lease.memory().0.as_ptr(), self.0.len_bytes) }
+        unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.len_bytes) }
     }
 
     /// Panics if the range leaves `bytes`.
@@ -206,7 +216,7 @@ impl Chunk {
             self.len()
         );
         ChunkSlice {
-            chunk: self.clone(),
+            lease: self.lease.clone(),
             range,
         }
     }
@@ -215,7 +225,7 @@ impl Chunk {
     #[cfg(feature = "simulation")]
     pub(super) fn padded_bytes(&self) -> &[u8] {
         // SAFETY: `freeze` has initialised all of the padded length.
-        unsafe { slice::from_raw_parts(self.0.lease.memory().0.as_ptr(), self.padded_len()) }
+        unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.padded_len()) }
     }
 
     /// Lends the padded bytes to a write. The loan must be ended after the completion and by nothing else.
@@ -223,7 +233,7 @@ impl Chunk {
         // SAFETY: a bitwise copy of a pointer, a layout and two lengths (see `PageMemory`). Its destructor never
         // runs: `KernelLoan` keeps one reference that is either forgotten or unwrapped and forgotten. Original and
         // copy only read.
-        let mut view = unsafe { std::ptr::read(&self.0.lease.memory().0) };
+        let mut view = unsafe { std::ptr::read(&self.lease.memory().0) };
         view.trim_to_size(self.padded_len());
         KernelLoan {
             chunk: ManuallyDrop::new(self.clone()),
@@ -272,13 +282,19 @@ impl KernelLoan {
 /// A part of a chunk, for a reader on any core.
 #[derive(Clone)]
 pub struct ChunkSlice {
-    chunk: Chunk,
+    lease: Arc<Lease<PageMemory>>,
+    /// Within the bytes that were appended.
     range: Range<usize>,
 }
 
 impl ChunkSlice {
     /// A part of this part; panics if the range leaves it.
     pub fn slice(&self, range: Range<usize>) -> ChunkSlice {
+        self.clone().narrow(range)
+    }
+
+    /// Like `slice`, without another reference to the chunk.
+    pub fn narrow(self, range: Range<usize>) -> ChunkSlice {
         assert!(
             range.start <= range.end && range.end <= self.len(),
             "{range:?} of {} bytes",
@@ -286,7 +302,7 @@ impl ChunkSlice {
         );
         let start = self.range.start;
         ChunkSlice {
-            chunk: self.chunk.clone(),
+            lease: self.lease,
             range: start + range.start..start + range.end,
         }
     }
@@ -296,7 +312,11 @@ impl Deref for ChunkSlice {
     type Target = [u8];
 
     fn deref(&self) -> &[u8] {
-        &self.chunk.bytes()[self.range.clone()]
+        // SAFETY: the range was appended before this slice was made, and appended bytes never change.
+        unsafe {
+            let start = self.lease.memory().0.as_ptr().add(self.range.start);
+            slice::from_raw_parts(start, self.range.len())
+        }
     }
 }
 
@@ -315,14 +335,15 @@ impl From<ChunkSlice> for Bytes {
 
 impl fmt::Debug for ChunkSlice {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "ChunkSlice({:?} of {:?})", self.range, self.chunk)
+        write!(f, "ChunkSlice({:?})", self.range)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::limits::CHUNK_BYTES_MIN;
+
+    const SMALL_BYTES: usize = 16 * 1024;
 
     #[test]
     fn chunks_may_be_shared_between_cores() {
@@ -334,26 +355,26 @@ mod tests {
     #[test]
     fn only_appended_bytes_are_visible_in_recycled_memory() {
         let pool = ChunkPool::new(1 << 20);
-        let mut first = pool.take(CHUNK_BYTES_MIN);
-        first.append(&[7; CHUNK_BYTES_MIN]);
+        let mut first = pool.take(SMALL_BYTES);
+        first.append(&[7; SMALL_BYTES]);
         drop(first);
-        let mut second = pool.take(CHUNK_BYTES_MIN);
+        let mut second = pool.take(SMALL_BYTES);
         assert!(second.is_empty());
         assert_eq!(second.bytes(), b"");
         second.append(b"abc");
         assert_eq!(
             (second.bytes(), second.remaining()),
-            (&b"abc"[..], CHUNK_BYTES_MIN - 3)
+            (&b"abc"[..], SMALL_BYTES - 3)
         );
     }
 
     #[test]
     fn freezing_pads_recycled_memory_with_zeros_to_a_page() {
         let pool = ChunkPool::new(1 << 20);
-        let mut stale = pool.take(CHUNK_BYTES_MIN);
-        stale.append(&[0xff; CHUNK_BYTES_MIN]);
+        let mut stale = pool.take(SMALL_BYTES);
+        stale.append(&[0xff; SMALL_BYTES]);
         drop(stale);
-        let mut open = pool.take(CHUNK_BYTES_MIN);
+        let mut open = pool.take(SMALL_BYTES);
         open.append(&[1; PAGE_BYTES + 1]);
         let chunk = open.freeze();
         assert_eq!(
@@ -375,16 +396,16 @@ mod tests {
     #[test]
     fn a_chunk_that_ends_on_a_page_is_not_padded() {
         let pool = ChunkPool::new(1 << 20);
-        let mut open = pool.take(CHUNK_BYTES_MIN);
-        open.append(&[1; CHUNK_BYTES_MIN]);
-        assert_eq!(open.freeze().padded_len(), CHUNK_BYTES_MIN);
+        let mut open = pool.take(SMALL_BYTES);
+        open.append(&[1; SMALL_BYTES]);
+        assert_eq!(open.freeze().padded_len(), SMALL_BYTES);
         assert_eq!(pool.take(1).freeze().padded_len(), 0);
     }
 
     #[test]
     fn a_slice_keeps_its_chunk_in_use_until_it_is_dropped() {
         let pool = ChunkPool::new(1 << 20);
-        let mut open = pool.take(CHUNK_BYTES_MIN);
+        let mut open = pool.take(SMALL_BYTES);
         open.append(b"0123456789");
         let chunk = open.freeze();
         let bytes = Bytes::from(chunk.slice(2..8).slice(1..4));
@@ -395,36 +416,30 @@ mod tests {
             "the bytes were copied"
         );
         drop(chunk);
-        assert_eq!(pool.bytes_in_use(), CHUNK_BYTES_MIN);
+        assert_eq!(pool.bytes_in_use(), SMALL_BYTES);
         std::thread::spawn(move || drop(bytes))
             .join()
             .expect("the other thread");
-        assert_eq!(
-            (pool.bytes_in_use(), pool.free_bytes()),
-            (0, CHUNK_BYTES_MIN)
-        );
+        assert_eq!((pool.bytes_in_use(), pool.free_bytes()), (0, SMALL_BYTES));
     }
 
     #[test]
     fn a_loan_that_never_ended_keeps_its_chunk_for_ever() {
         let pool = ChunkPool::new(1 << 20);
-        let mut open = pool.take(CHUNK_BYTES_MIN);
+        let mut open = pool.take(SMALL_BYTES);
         open.append(b"x");
         let chunk = open.freeze();
         let _never_ended = chunk.lend_to_kernel();
         drop(chunk);
-        assert_eq!(
-            (pool.bytes_in_use(), pool.free_bytes()),
-            (CHUNK_BYTES_MIN, 0)
-        );
+        assert_eq!((pool.bytes_in_use(), pool.free_bytes()), (SMALL_BYTES, 0));
     }
 
     #[test]
     #[should_panic(expected = "cannot append")]
     fn appending_past_the_capacity_panics() {
         ChunkPool::new(0)
-            .take(CHUNK_BYTES_MIN)
-            .append(&[0; CHUNK_BYTES_MIN + 1]);
+            .take(SMALL_BYTES)
+            .append(&[0; SMALL_BYTES + 1]);
     }
 
     #[test]

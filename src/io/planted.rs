@@ -84,10 +84,24 @@ pub enum Planted {
     PowerLostStaysElectable,
     /// A coordinator treats a write that timed out as if it were not in the log.
     TimedOutGroupWriteDropped,
+    /// Journal blocks are freed before their segments are synced.
+    JournalFreedEarly,
+    /// A journal entry counts as durable although earlier bytes of its log are not written yet.
+    DurableAcrossHole,
+    /// Replay accepts blocks that an earlier lap or an earlier process left in the ring.
+    StaleLapReplayed,
+    /// A log is truncated while its journal entries are still valid.
+    RevokeSkipped,
+    /// Readers look in the segment for bytes that are only in the journal.
+    EvictedBeforeSegment,
+    /// A journal sync is enough to move the recovery point.
+    RecoveryPointByJournalSync,
+    /// A missing journal ring counts as an empty one.
+    MissingRingIgnored,
 }
 
 impl Planted {
-    pub const ALL: [Self; 40] = [
+    pub const ALL: [Self; 47] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -128,6 +142,13 @@ impl Planted {
         Self::FollowerBeyondHighWatermark,
         Self::PowerLostStaysElectable,
         Self::TimedOutGroupWriteDropped,
+        Self::JournalFreedEarly,
+        Self::DurableAcrossHole,
+        Self::StaleLapReplayed,
+        Self::RevokeSkipped,
+        Self::EvictedBeforeSegment,
+        Self::RecoveryPointByJournalSync,
+        Self::MissingRingIgnored,
     ];
 
     /// Whether it is planted in the world that asks.

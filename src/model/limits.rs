@@ -16,9 +16,6 @@ pub const CHUNK_BYTES_MAX: usize = 512 * 1024;
 pub const TOUCHED_AHEAD_BYTES_MIN: usize = 32 * 1024 * 1024;
 pub const TOUCHED_AHEAD_BYTES_MAX: usize = 256 * 1024 * 1024;
 
-/// The smallest chunk but for those of one page; sizes between are powers of two.
-pub const CHUNK_BYTES_MIN: usize = 16 * 1024;
-
 /// The largest record batch header, which is also the whole of a batch's fixed part.
 pub const RECORD_BATCH_HEADER_BYTES: usize = 61;
 

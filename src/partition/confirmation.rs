@@ -7,7 +7,7 @@ use crate::model::Offset;
 /// ```text
 /// flush.messages = 1    every ack waits for an fdatasync that covers its batch
 /// flush.messages = n    the ack that brings the unsynced records to n waits for an fdatasync, and so do later acks
-/// unset                 an ack waits for the completed O_DIRECT write only
+/// unset                 an ack waits for the completed O_DIRECT write only, to the journal or the segment
 /// ```
 #[derive(Debug)]
 pub struct Confirmation {

@@ -11,7 +11,6 @@ use crate::partition::confirmed_end::ConfirmedEnd;
 use crate::partition::fetch_waiters::WaitsForBytes;
 use crate::partition::follower::Follower;
 use crate::partition::leader::{Acks, Leader, Leadership, Progress};
-use crate::storage::appender::WriteId;
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::{Admission, Ahead, Extent, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
@@ -391,21 +390,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.log.ahead_at_most(offset, self.confirmed_end())
     }
 
-    pub fn on_written(&mut self, id: WriteId) -> Progress<A, W> {
-        self.log.on_written(id);
-        self.progress()
-    }
-
-    pub fn on_synced(&mut self, mark: LogMark) -> Progress<A, W> {
-        self.log.on_synced(mark);
-        self.progress()
-    }
-
     /// Advances the durable end and the high watermark. Call this after any event that may have moved the high watermark.
     pub fn progress(&mut self) -> Progress<A, W> {
-        let durable = self
-            .durable
-            .advance(self.log.written().offset, self.log.synced().offset);
+        let marks = self.log.marks();
+        let (written, synced) = (marks.durable().offset, marks.durable_synced().offset);
+        let durable = self.durable.advance(written, synced);
         let grown_bytes = self.raise_high_watermark();
         let high_watermark = self.high_watermark();
         let done = self

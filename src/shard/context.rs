@@ -20,6 +20,7 @@ use crate::shard::cache_budget::CacheBudget;
 use crate::shard::lease::ShardLease;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
+use crate::shard::open_ring::OpenRing;
 use crate::shard::retention_clock::{ClockStep, RetentionClock};
 use crate::shard::router::Router;
 use crate::storage::producers::producer_state::Expiry;
@@ -41,6 +42,8 @@ pub struct ShardSetup {
     pub memory: MemoryShare,
     /// Segment files that this shard may have open.
     pub open_files_max: usize,
+    /// `None`: the shard writes without a journal.
+    pub ring: Option<OpenRing>,
 }
 
 pub struct ShardContext {

@@ -62,7 +62,9 @@ impl Housekeeping {
         let context = &parts.context;
         context.metrics().count(Counter::Ticks, 1);
         context.watch_clock();
+        parts.caching.write_what_is_due();
         parts.syncer.sync_what_is_due();
+        parts.write_back.remove_gone();
         self.give_up_if_offline(parts);
         parts.cache.free_excess();
         publish_gauges(parts);
@@ -100,6 +102,7 @@ impl Housekeeping {
         {
             self.has_given_up = true;
             let why = PartitionError::LogDirOffline(why);
+            parts.journal.iter().for_each(|journal| journal.give_up());
             for partition in parts.table.all() {
                 parts.replies.give_up(&partition, &why);
             }
@@ -137,10 +140,16 @@ fn publish_gauges(parts: &Parts) {
         (Gauge::LogDirectoriesOffline, is_offline.into()),
         (Gauge::MeshQueueMessages, context.router().untaken_count()),
         (Gauge::TailCacheBytes, parts.cache.bytes()),
+        (Gauge::WriteBackBytes, parts.write_back.held_bytes()),
         (Gauge::Partitions, parts.table.open_count()),
         (Gauge::PartitionsNotOpen, parts.table.pending_count()),
     ] {
         context.metrics().set_gauge(gauge, value as u64);
+    }
+    if let Some(ring) = parts.journal.as_ref().map(|journal| journal.ring()) {
+        let metrics = context.metrics();
+        metrics.set_gauge(Gauge::JournalSizeBytes, ring.size_bytes());
+        metrics.set_gauge(Gauge::JournalUsedBytes, ring.used_bytes());
     }
 }
 

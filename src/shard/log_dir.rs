@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 
 use crate::shard::disk_guard::{DiskGuard, Room};
 use crate::shard::shared_high_watermarks::SharedHighWatermarks;
+use crate::storage::journal::stored::StoredJournal;
 
 /// Once offline nothing is appended or confirmed in it until the broker is started anew: after a failed fsync nobody knows what
 /// the disk holds, and a second fsync would lie.
@@ -20,16 +21,22 @@ struct Inner {
     failure: OnceLock<Arc<str>>,
     guard: DiskGuard,
     high_watermarks: SharedHighWatermarks,
+    journal: StoredJournal,
 }
 
 impl LogDir {
     pub fn new(path: PathBuf) -> Self {
+        Self::with_journal(path, StoredJournal::default())
+    }
+
+    pub fn with_journal(path: PathBuf, journal: StoredJournal) -> Self {
         Self {
             inner: Arc::new(Inner {
                 path,
                 failure: OnceLock::new(),
                 guard: DiskGuard::default(),
                 high_watermarks: SharedHighWatermarks::default(),
+                journal,
             }),
         }
     }
@@ -56,6 +63,11 @@ impl LogDir {
 
     pub fn guard(&self) -> &DiskGuard {
         &self.inner.guard
+    }
+
+    /// The entries of an earlier process that wait for their partitions to be opened.
+    pub fn stored_journal(&self) -> &StoredJournal {
+        &self.inner.journal
     }
 
     pub fn high_watermarks(&self) -> &SharedHighWatermarks {

@@ -4,7 +4,8 @@
 //! Must never know: API versions, Kafka error codes, sockets.
 //! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, the cache budget,
 //! the counters of long polls and the high watermark file.
-//! After a crash: the partition directories remain. Records that were only in memory had not been acknowledged.
+//! After a crash: the partition directories and the journal remain. Records that were only in memory had not been acknowledged, except
+//! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
 //! `write`, `read`, `upkeep`, `groups`, `lifecycle`, `copies`.
@@ -27,6 +28,7 @@ pub mod lifecycle;
 pub mod log_dir;
 pub mod long_poll;
 pub mod memory_share;
+pub mod open_ring;
 mod parts;
 pub mod placement;
 mod read;

@@ -27,20 +27,30 @@ use crate::shard::upkeep::retention::Retention;
 use crate::shard::upkeep::strays::Strays;
 use crate::shard::upkeep::swapper::Swapper;
 use crate::shard::write::activity::Activity;
-use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
-use crate::shard::write::flusher::Flusher;
+use crate::shard::write::caching::Caching;
+use crate::shard::write::checkpointer::Checkpointer;
+use crate::shard::write::flusher::{Flusher, FlusherParts};
 use crate::shard::write::intake::Intake;
+use crate::shard::write::journal::Journal;
 use crate::shard::write::preallocation::Preallocation;
 use crate::shard::write::preparer::Preparer;
+use crate::shard::write::queue::WriteQueue;
+use crate::shard::write::reclaimer::Reclaimer;
 use crate::shard::write::sealer::Sealer;
+use crate::shard::write::segment_writer::SegmentWriter;
 use crate::shard::write::syncer::Syncer;
+use crate::shard::write::write_back::WriteBack;
 
 pub struct Parts {
     pub context: Rc<ShardContext>,
     pub table: Rc<PartitionTable>,
     pub cache: Rc<Cache>,
     pub replies: Rc<Replies>,
+    pub journal: Option<Rc<Journal>>,
+    pub write_back: Rc<WriteBack>,
+    pub caching: Rc<Caching>,
     pub syncer: Rc<Syncer>,
+    pub reclaimer: Option<Rc<Reclaimer>>,
     pub checkpointer: Rc<Checkpointer>,
     pub activity: Rc<Activity>,
     pub flusher: Rc<Flusher>,
@@ -65,27 +75,41 @@ pub struct Parts {
 }
 
 impl Parts {
-    pub fn new(setup: ShardSetup) -> Rc<Self> {
+    pub fn new(mut setup: ShardSetup) -> Rc<Self> {
+        let ring = setup.ring.take();
         let cache = Cache::new(setup.cache_budget.share());
         let context = ShardContext::new(setup);
         let table = Rc::new(PartitionTable::default());
         let replies = Replies::new(&context);
 
-        let syncer = Syncer::new(&context, &replies);
-        let checkpointer = Checkpointer::new(&context, &syncer);
+        let queue = WriteQueue::new();
+        let journal = ring.map(|ring| Journal::new(&context, &queue, ring));
+        let write_back = WriteBack::new(context.memory().write_back_bytes);
+        let caching = Caching::new(&context, &queue);
+        let syncer = Syncer::new(&context, &replies, &queue, journal.as_ref());
+        let reclaimer = journal
+            .as_ref()
+            .map(|journal| Reclaimer::new(journal, &queue, &write_back, &syncer));
+        let checkpointer = Checkpointer::new(&context, &queue, &syncer);
         let sealer = Sealer::new(&context, &replies, &checkpointer);
         let activity = Activity::new(&context, &checkpointer, &sealer);
-        let flusher = Flusher::new(&context, &replies, &cache, &syncer, &sealer, &activity);
-        let preallocation = Preallocation::new(&context, &activity);
-        let preparer = Preparer::new(
+        let flusher = Flusher::new(
             &context,
-            &replies,
-            &cache,
-            &sealer,
-            &flusher,
-            &preallocation,
+            FlusherParts {
+                queue,
+                journal: journal.clone(),
+                write_back: write_back.clone(),
+                caching: caching.clone(),
+                segments: SegmentWriter::new(
+                    &context, &replies, &cache, &syncer, &sealer, &activity,
+                ),
+                syncer: syncer.clone(),
+                activity: activity.clone(),
+            },
         );
-        let intake = Intake::new(&context, &table, &replies, &cache, &preparer, &flusher);
+        let preallocation = Preallocation::new(&context, &activity);
+        let preparer = Preparer::new(&context, &replies, &sealer, &flusher, &preallocation);
+        let intake = Intake::new(&context, &table, &replies, &preparer, &flusher);
 
         let reader = Reader::new(&context, &table);
         let polls = Polls::new(&context, &table, &replies);
@@ -99,22 +123,24 @@ impl Parts {
 
         let groups = GroupHost::new(&context, &table, &intake);
         let roles = Roles::new(&context, &replies, &syncer, &activity, &retention, &groups);
-        let hosting = Hosting::new(
-            &context, &table, &cache, &syncer, &activity, &roles, &strays,
-        );
+        let hosting = Hosting::new(&context, &table, &cache, &flusher, &roles, &strays);
         let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
-        let truncator = Truncator::new(&context, &table, &checkpointer, &hosting);
+        let truncator = Truncator::new(&context, &table, &checkpointer, journal.as_ref(), &hosting);
         let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
         let cutter = Cutter::new(&context, &table, &hosting, &truncator);
-        let feeds = Feeds::new(&context, &table, &syncer);
+        let feeds = Feeds::new(&context, &table, &replies);
         let sources = Sources::new(&context, &table, &intake, &cutter, &feeds);
-        let review = Review::new(&context, &table, &replies, &syncer, &retention, &feeds);
+        let review = Review::new(&context, &table, &replies, &retention, &feeds);
         Rc::new(Self {
             context,
             table,
             cache,
             replies,
+            journal,
+            write_back,
+            caching,
             syncer,
+            reclaimer,
             checkpointer,
             activity,
             flusher,
@@ -154,6 +180,12 @@ impl Parts {
         }
         self.groups.stop().await;
         let mut first_failure = Ok(());
+        // A stopping shard writes straight to its segments, so the journal stays empty from here on.
+        if let Some(reclaimer) = &self.reclaimer
+            && let Err(error) = reclaimer.close().await
+        {
+            tracing::warn!(%error, "the journal is not empty: the next start replays it");
+        }
         for partition in self.table.all() {
             // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
             // more is admitted.
@@ -166,10 +198,7 @@ impl Parts {
             self.replies
                 .refuse_parked(&partition, &PartitionError::Stopping);
             if partition.is_behind()
-                && let Err(error) = self
-                    .checkpointer
-                    .checkpoint(&partition, SyncBy::Request)
-                    .await
+                && let Err(error) = self.checkpointer.checkpoint(&partition).await
             {
                 // An older high watermark is no failure: a start has nothing to read for it.
                 if partition.is_gone() || !partition.has_grown() {

@@ -62,6 +62,9 @@ impl Shard {
         }
         parts.strays.remove_later(found.strays);
         executor::spawn_local(parts.flusher.clone().run()).detach();
+        if let Some(reclaimer) = &parts.reclaimer {
+            executor::spawn_local(reclaimer.clone().run()).detach();
+        }
         executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();

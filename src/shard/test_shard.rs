@@ -32,9 +32,13 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::Occasion;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
+use crate::shard::open_ring::OpenRing;
 use crate::shard::parts::Parts;
 use crate::shard::router::Router;
 use crate::storage::checkpoint::PartitionCheckpoint;
+use crate::storage::directory::partition_directory::PartitionDirectory;
+use crate::storage::journal::rings;
+use crate::storage::journal::stored::StoredJournal;
 
 const DATA: &str = "/data";
 
@@ -46,10 +50,13 @@ pub struct TestShard {
     pub figures: Arc<ShardFigures>,
     /// The last update that the shard was sent.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
+    /// It ends with this shard, so that it does not write to the ring of the next one.
+    _reclaimer: executor::Task<()>,
 }
 
 impl TestShard {
     pub const NODE: NodeId = NodeId(1);
+    pub const RING_BYTES: u64 = 1 << 20;
     pub const CACHE_BYTES: usize = 2 << 20;
     /// A value of which a segment holds one.
     pub const LARGE_BYTES: usize = 600_000;
@@ -66,19 +73,37 @@ impl TestShard {
         let settings = [("node.id", "1"), ("log.segment.bytes", "1048576")];
         let metrics = MetricsRegistry::new(1);
         let plenty = 8 << 20;
+        let data = Path::new(DATA);
+        let log_dir = LogDir::with_journal(data.into(), StoredJournal::read(data).unwrap());
+        log_dir.high_watermarks().load(data).unwrap();
+        let mut recovered = Vec::new();
+        for topic in image.topics() {
+            for (partition, _) in topic.partitions_from(0) {
+                let dir = PartitionDirectory::new(data, &topic.name, partition);
+                if fs::is_dir(dir.path()) {
+                    let journal = log_dir.stored_journal();
+                    journal.replay(partition, dir.path()).unwrap();
+                }
+                recovered.push(partition);
+            }
+        }
+        log_dir.stored_journal().hold_only(&[].into()).unwrap();
+        let ring = rings::prepare(data, 1, Self::RING_BYTES).unwrap().remove(0);
         let parts = Parts::new(ShardSetup {
+            ring: OpenRing::open(ring).await,
             router: Router::new(ShardId(0), 1, mesh::seats(1).remove(0).join().await.outbox),
             controller: ControllerClient::new(|_| Ok(())),
             cluster: ClusterWatch::default(),
             clock: Clock::system(),
             metrics: metrics.shard(ShardId(0)),
-            log_dir: LogDir::new(DATA.into()),
+            log_dir,
             image: image.clone(),
             config: Arc::new(
                 BrokerConfig::from_file_settings(settings.into_iter().collect()).unwrap(),
             ),
             cache_budget: CacheBudget::new(Self::CACHE_BYTES, 1),
             memory: MemoryShare {
+                write_back_bytes: plenty,
                 read_blocks_bytes: plenty,
                 free_chunks_bytes: plenty,
                 free_buffers_bytes: plenty,
@@ -91,9 +116,7 @@ impl TestShard {
             },
             open_files_max: 32,
         });
-        let log_dir = parts.context.log_dir();
-        log_dir.high_watermarks().load(log_dir.path()).unwrap();
-        for (id, _) in image.topics().flat_map(|it| it.partitions_from(0)) {
+        for id in recovered {
             parts
                 .table
                 .set_pending(id, Occasion::Start, PartitionError::NotLeader);
@@ -102,6 +125,7 @@ impl TestShard {
         executor::spawn_local(parts.flusher.clone().run()).detach();
         executor::spawn_local(parts.applier.clone().run()).detach();
         Self {
+            _reclaimer: executor::spawn_local(parts.reclaimer.clone().unwrap().run()),
             parts,
             disk,
             figures: metrics.shards()[0].clone(),

@@ -1,36 +1,32 @@
-//! The appender owns the open chunk at the tail of a log and decides what to write next.
+//! The appender holds the end of a log that is not in its segment yet, and decides what to write next. It never awaits.
 //!
-//! The appender never awaits. `append` copies a batch once, into the open chunk. `next_write` freezes the accumulated bytes and returns
-//! them as a write. `on_written` advances the written mark. The durability of a batch after each step:
-//!
-//! ```text
-//! append returned       in memory only: lost by a kill
-//! next_write returned   an O_DIRECT write of it is running
-//! on_written passed it  every byte up to here has reached the device, bypassing the page cache: survives a kill
-//! ```
-//!
-//! A chunk starts on a page boundary of its segment. If the last page of a write is not full, it is padded with zeros. The bytes of that
-//! partial page are carried into the next chunk, which covers only that page and rewrites it:
+//! `append` copies a batch into the open chunk, which grows up to `CHUNK_BYTES_MAX`. Readers see the batch there at once. A chunk starts on
+//! a page boundary of its segment. It is frozen, and then written to the segment, for one of three reasons:
 //!
 //! ```text
-//! pages     |   0    |   1    |   2    |   3    |
-//! write 1   |aaaaaaaa|bbbbbbbb|ccc00000|                 c is the partial page
-//! write 2                     |cccddddd|                 starts with the 3 bytes carried
-//! write 3                              |eeee0000|
+//! full         it has reached the largest size
+//! bypass       many new bytes have gathered: the whole pages are written, and the journal gets only the partial last page
+//! write-back   its bytes are needed in the segment: the last page is padded with zeros, and the next chunk rewrites that page
 //! ```
 //!
-//! Write 2 must wait for write 1, because both cover page 2. Write 3 starts immediately, and so does any write whose preceding chunk ended
-//! on a page boundary. No other rule restricts which writes may run concurrently.
+//! ```text
+//! pages        |   0    |   1    |   2    |   3    |
+//! write-back   |aaaaaaaa|bbbbbbbb|ccc00000|
+//! next write                     |cccddddd|eeeeeeee|     starts with the 3 carried bytes
+//! ```
 //!
-//! Writes 2 and 3 are separate because of ext4. Page 2 has been written before, whereas page 3 is only allocated. A write that covers both
-//! kinds of page takes the file's lock exclusively, so io_uring passes that write to a kernel thread. A write that covers only one kind
-//! goes straight to the device.
+//! A write that starts with carried bytes waits for the write before it, because both cover one page. No other rule restricts which writes
+//! may run concurrently.
 
 use std::collections::VecDeque;
 
 use crate::io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
-use crate::model::limits::{CHUNK_BYTES_MAX, CHUNK_BYTES_MIN, PAGE_BYTES};
+use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use crate::model::{FilePosition, LogMark, Offset};
+use crate::storage::marks::{JournalRange, Reach};
+
+#[cfg(test)]
+mod tests;
 
 /// How many writes one partition has in flight. At the limit the tail keeps filling chunks, and those writes merge.
 const WRITES_IN_FLIGHT_PER_PARTITION_MAX: usize = 4;
@@ -47,44 +43,40 @@ pub struct TailWrite {
     pub chunk: Chunk,
 }
 
+/// Whether a client waits for a segment write.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Urgency {
+    Awaited,
+    /// The bytes are acknowledged through the journal or from memory.
+    Background,
+}
+
 /// A chunk that no append will touch again.
 #[derive(Clone)]
 pub struct FrozenChunk {
     pub segment: Offset,
     /// Where the chunk's first byte lies, on a page boundary.
     pub position: FilePosition,
-    /// How many bytes at its start repeat the end of the chunk before it.
-    pub carried_bytes: usize,
     pub chunk: Chunk,
-    /// The offset behind the last batch that ends in this chunk or before it.
-    end_offset: Offset,
+}
+
+/// Bytes of a segment that are in memory.
+pub struct SegmentBytes {
+    pub segment: Offset,
+    pub position: FilePosition,
+    pub bytes: ChunkSlice,
 }
 
 impl FrozenChunk {
-    fn end(&self) -> FilePosition {
+    pub fn end(&self) -> FilePosition {
         self.position.plus(self.chunk.len() as u64)
     }
 
-    fn ends_inside_a_page(&self) -> bool {
-        !self.chunk.len().is_multiple_of(PAGE_BYTES)
-    }
-}
-
-/// The bytes of the page in which the log ends, needed again when that page is written again.
-enum TailPage {
-    /// The log ends on a page boundary.
-    Full,
-    InChunk(ChunkSlice),
-    /// A copy, so that an idle log holds no chunk.
-    Copied(Box<[u8]>),
-}
-
-impl TailPage {
-    fn bytes(&self) -> &[u8] {
-        match self {
-            Self::Full => &[],
-            Self::InChunk(slice) => slice,
-            Self::Copied(bytes) => bytes,
+    pub fn share(&self) -> SegmentBytes {
+        SegmentBytes {
+            segment: self.segment,
+            position: self.position,
+            bytes: self.chunk.slice(0..self.chunk.len()),
         }
     }
 }
@@ -92,30 +84,42 @@ impl TailPage {
 struct OpenTail {
     chunk: OpenChunk,
     position: FilePosition,
-    carried_bytes: usize,
 }
 
-struct InFlight {
-    id: WriteId,
-    segment: Offset,
-    end: FilePosition,
-    end_offset: Offset,
-    ends_inside_a_page: bool,
-    done: bool,
+/// A frozen chunk that is queued, in flight, or written after a gap.
+struct Unwritten {
+    frozen: FrozenChunk,
+    end: Reach,
+    is_done: bool,
 }
 
+/// The fields that end in `_bytes` are places in the log, counted like [`Reach::bytes`], unless they say otherwise.
 pub struct Appender {
     pool: ChunkPool,
+    /// If present, it holds bytes that no frozen chunk has.
     open: Option<OpenTail>,
-    tail_page: TailPage,
-    /// Frozen, not yet handed out; oldest first.
-    queued: VecDeque<FrozenChunk>,
-    /// Handed out, oldest first; one that is done waits here for those before it.
-    in_flight: VecDeque<InFlight>,
-    next_id: u64,
-    end: LogMark,
-    written: LogMark,
-    last_chunk_bytes: usize,
+    /// Without an open chunk: the partial page in which the log ends.
+    tail_page: Box<[u8]>,
+    /// Oldest first. The first `started_count` were returned by `next_write`.
+    unwritten: VecDeque<Unwritten>,
+    started_count: usize,
+    /// The id of the first of `unwritten`.
+    first_id: u64,
+    end: Reach,
+    /// A batch boundary at or before the start of the page in which the log ends.
+    offset_before_tail_page: Offset,
+    frozen_bytes: u64,
+    in_segment_bytes: u64,
+    /// Everything below was passed to the journal, or is left to segment writes.
+    covered_bytes: u64,
+    /// Acks wait for the segment writes below.
+    awaited_bytes: u64,
+    /// The open chunk is frozen early if it holds bytes below.
+    write_back_bytes: u64,
+    /// The end of the last chunk that was frozen to bypass the journal.
+    bypass_bytes: u64,
+    /// The length of the last frozen chunk, which the next chunk is expected to reach.
+    last_chunk_len: usize,
 }
 
 impl Appender {
@@ -127,445 +131,350 @@ impl Appender {
             "the tail page must end where the log ends, at {}",
             end.position
         );
-        let tail_page = if tail_page.is_empty() {
-            TailPage::Full
-        } else {
-            TailPage::Copied(tail_page)
-        };
         Self {
             pool,
             open: None,
             tail_page,
-            queued: VecDeque::new(),
-            in_flight: VecDeque::new(),
-            next_id: 0,
-            end,
-            written: end,
-            last_chunk_bytes: 0,
+            unwritten: VecDeque::new(),
+            started_count: 0,
+            first_id: 0,
+            end: Reach {
+                bytes: 0,
+                mark: end,
+            },
+            offset_before_tail_page: end.segment,
+            frozen_bytes: 0,
+            in_segment_bytes: 0,
+            covered_bytes: 0,
+            awaited_bytes: 0,
+            write_back_bytes: 0,
+            bypass_bytes: 0,
+            last_chunk_len: 0,
         }
     }
 
     /// The end of what was appended, written or not.
-    pub fn end(&self) -> LogMark {
+    pub fn end(&self) -> Reach {
         self.end
     }
 
-    /// The end of what is written without a gap.
-    pub fn written(&self) -> LogMark {
-        self.written
+    pub fn is_all_in_segment(&self) -> bool {
+        self.in_segment_bytes == self.end.bytes
     }
 
-    pub fn is_all_written(&self) -> bool {
-        self.written.offset == self.end.offset
-    }
-
-    /// Copies one batch to the end: `header` then `body`. `next_offset` is the offset behind its last record. Chunks that
-    /// became full are passed to `frozen`, in order.
-    pub fn append(
-        &mut self,
-        header: &[u8],
-        body: &[u8],
-        next_offset: Offset,
-        mut frozen: impl FnMut(FrozenChunk),
-    ) {
-        let batch_bytes = header.len() + body.len();
-        self.copy(header, batch_bytes, &mut frozen);
-        self.copy(body, batch_bytes, &mut frozen);
+    /// Copies one batch to the end: `header` then `body`. `next_offset` is the offset after its last record.
+    pub fn append(&mut self, header: &[u8], body: &[u8], next_offset: Offset) {
+        self.copy(header, body.len());
+        self.copy(body, 0);
         self.end_at(next_offset);
     }
 
-    /// The same for batches that lie in `head` and then in `chunks`. A chunk that comes to lie on a page boundary is taken as it is.
-    pub fn adopt(
-        &mut self,
-        head: &[u8],
-        chunks: Vec<OpenChunk>,
-        next_offset: Offset,
-        mut frozen: impl FnMut(FrozenChunk),
-    ) {
-        self.copy(head, head.len(), &mut frozen);
-        for chunk in chunks {
-            let position = self.end.position;
+    /// The same for batches that lie in `head` and then in `chunks`. A chunk that starts on a page boundary is not copied.
+    pub fn adopt(&mut self, head: &[u8], chunks: Vec<OpenChunk>, next_offset: Offset) {
+        self.copy(head, 0);
+        for chunk in chunks.into_iter().filter(|chunk| !chunk.is_empty()) {
+            let position = self.end.mark.position;
             if !position.0.is_multiple_of(PAGE_BYTES as u64) {
-                self.copy(chunk.bytes(), chunk.len(), &mut frozen);
+                self.copy(chunk.bytes(), 0);
                 continue;
             }
-            if self.open.is_some() {
-                frozen(self.freeze_open());
-            }
-            self.end.position = position.plus(chunk.len() as u64);
-            if self
-                .open
-                .insert(OpenTail {
-                    chunk,
-                    position,
-                    carried_bytes: 0,
-                })
-                .chunk
-                .remaining()
-                == 0
-            {
-                frozen(self.freeze_open());
-            }
+            self.freeze_padded();
+            let len_bytes = chunk.len();
+            self.open = Some(OpenTail { chunk, position });
+            self.advance(len_bytes);
         }
         self.end_at(next_offset);
     }
 
-    /// `batch_bytes` says how large a chunk to open.
-    fn copy(&mut self, mut rest: &[u8], batch_bytes: usize, frozen: &mut impl FnMut(FrozenChunk)) {
+    /// `following_bytes` more are about to be copied.
+    fn copy(&mut self, mut rest: &[u8], following_bytes: usize) {
         while !rest.is_empty() {
-            let open = match &mut self.open {
-                Some(open) => open,
-                none => none.insert(Self::open_tail(
-                    &self.pool,
-                    self.end.position,
-                    std::mem::replace(&mut self.tail_page, TailPage::Full),
-                    batch_bytes,
-                    self.last_chunk_bytes,
-                    !self.in_flight.is_empty(),
-                )),
-            };
-            let now = rest.len().min(open.chunk.remaining());
-            open.chunk.append(&rest[..now]);
-            rest = &rest[now..];
-            self.end.position = self.end.position.plus(now as u64);
-            if open.chunk.remaining() == 0 {
-                frozen(self.freeze_open());
-            }
+            let chunk = self.reserve(rest.len() + following_bytes);
+            let (now, later) = rest.split_at(rest.len().min(chunk.remaining()));
+            chunk.append(now);
+            self.advance(now.len());
+            rest = later;
+        }
+    }
+
+    /// The open chunk, with room for `more_bytes` unless it has the largest size.
+    fn reserve(&mut self, more_bytes: usize) -> &mut OpenChunk {
+        let fits = |open: &OpenTail| {
+            open.chunk.remaining() >= more_bytes || open.chunk.capacity() == CHUNK_BYTES_MAX
+        };
+        if !self.open.as_ref().is_some_and(fits) {
+            let (tail_page, before) = (std::mem::take(&mut self.tail_page), self.open.take());
+            let kept = before.as_ref().map_or(&*tail_page, |it| it.chunk.bytes());
+            let expected_bytes = (kept.len() + more_bytes).max(self.last_chunk_len);
+            self.open_with(kept, expected_bytes.min(CHUNK_BYTES_MAX));
+        }
+        &mut self.open.as_mut().expect("a chunk was opened").chunk
+    }
+
+    /// Opens a chunk that starts with the log's `last` bytes.
+    fn open_with(&mut self, last: &[u8], capacity_bytes: usize) {
+        let mut chunk = self.pool.take(capacity_bytes);
+        chunk.append(last);
+        let position = FilePosition(self.end.mark.position.0 - last.len() as u64);
+        self.open = Some(OpenTail { chunk, position });
+    }
+
+    /// `len_bytes` were added to the open chunk.
+    fn advance(&mut self, len_bytes: usize) {
+        let (before, page_bytes) = (self.end.mark.position, PAGE_BYTES as u64);
+        self.end.bytes += len_bytes as u64;
+        self.end.mark.position = before.plus(len_bytes as u64);
+        if before.0 / page_bytes < self.end.mark.position.0 / page_bytes {
+            self.offset_before_tail_page = self.end.mark.offset;
+        }
+        let is_full = |open: &OpenTail| open.chunk.len() == CHUNK_BYTES_MAX;
+        if self.open.as_ref().is_some_and(is_full) {
+            self.freeze_padded();
         }
     }
 
     fn end_at(&mut self, next_offset: Offset) {
-        self.end.offset = next_offset;
+        self.end.mark.offset = next_offset;
+        if self.end.mark.position.0.is_multiple_of(PAGE_BYTES as u64) {
+            self.offset_before_tail_page = next_offset;
+        }
         // A chunk that filled up exactly with this batch was frozen before its end offset was known.
         if self.open.is_none()
-            && let Some(last) = self.queued.back_mut()
+            && let Some(last) = self.unwritten.back_mut()
         {
-            last.end_offset = next_offset;
+            last.end = self.end;
         }
     }
 
     /// Ends the segment: what comes next goes to position 0 of a segment that starts at the log's end.
-    pub fn start_segment(&mut self, mut frozen: impl FnMut(FrozenChunk)) {
-        if self.open.is_some() {
-            frozen(self.freeze_open());
-        }
-        self.tail_page = TailPage::Full;
-        self.end.segment = self.end.offset;
-        self.end.position = FilePosition::ZERO;
-        if self.in_flight.is_empty() && self.queued.is_empty() {
-            self.written = self.end;
+    pub fn start_segment(&mut self) {
+        self.write_back(Urgency::Awaited);
+        self.freeze_padded();
+        self.tail_page = Box::default();
+        self.end.mark = LogMark::segment_start(self.end.mark.offset);
+        self.offset_before_tail_page = self.end.mark.offset;
+        if let Some(last) = self.unwritten.back_mut() {
+            last.end = self.end;
         }
     }
 
-    /// The next write that may start now, if any. A chunk that is not yet full goes out only when no other such write is in
-    /// flight: meanwhile it gathers, and one write takes the place of many.
-    pub fn next_write(&mut self, mut frozen: impl FnMut(FrozenChunk)) -> Option<TailWrite> {
-        if self.in_flight.iter().filter(|write| !write.done).count()
-            >= WRITES_IN_FLIGHT_PER_PARTITION_MAX
-        {
+    // ---- the journal
+
+    /// The bytes at the end that are neither in the journal nor left to a segment write.
+    pub fn uncovered_bytes(&self) -> u64 {
+        self.end.bytes - self.covered_bytes
+    }
+
+    /// If at least `threshold_bytes` are uncovered, leaves those of them that are in full chunks to the segment.
+    pub fn bypass_full_chunks(&mut self, threshold_bytes: u64) {
+        if self.uncovered_bytes() >= threshold_bytes {
+            self.await_frozen();
+        }
+    }
+
+    /// Returns the uncovered bytes, which the caller must write to the journal. If they are `threshold_bytes` or more, it returns only
+    /// the partial last page, and leaves the rest to the segment. While such a write is in flight, the next one gathers.
+    pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalRange> {
+        assert!(threshold_bytes >= PAGE_BYTES as u64);
+        // The entry could not be acknowledged yet, and after a kill it would follow a hole that looks like damage.
+        if self.awaited_bytes > self.started_bytes() {
             return None;
         }
-        if self.queued.is_empty() {
-            let open = self.open.as_ref()?;
-            let segment = self.end.segment;
-            let tail_in_flight = self
-                .in_flight
-                .iter()
-                .any(|write| !write.done && write.ends_inside_a_page && write.segment == segment);
-            if tail_in_flight || open.chunk.len() == open.carried_bytes {
+        if self.uncovered_bytes() >= threshold_bytes {
+            if self.bypass_bytes > self.in_segment_bytes {
                 return None;
             }
-            frozen(self.freeze_open());
+            self.freeze_whole_pages();
+            self.await_frozen();
+            self.bypass_bytes = self.frozen_bytes;
         }
-        let next = self.queued.front().expect("a chunk was queued above");
-        let shares_a_page = next.carried_bytes > 0
-            && self.in_flight.iter().any(|write| {
-                !write.done && write.segment == next.segment && write.end > next.position
-            });
-        if shares_a_page {
+        let start_bytes = std::mem::replace(&mut self.covered_bytes, self.end.bytes);
+        (start_bytes < self.end.bytes).then_some(JournalRange {
+            start_bytes,
+            end: self.end,
+        })
+    }
+
+    /// The uncovered bytes need no journal entry and no early write.
+    pub fn skip_journal(&mut self) {
+        self.covered_bytes = self.end.bytes;
+    }
+
+    fn await_frozen(&mut self) {
+        if self.frozen_bytes > self.covered_bytes {
+            self.covered_bytes = self.frozen_bytes;
+            self.awaited_bytes = self.frozen_bytes;
+        }
+    }
+
+    // ---- the segment
+
+    /// Makes `next_write` return everything that was appended so far. An awaited write-back replaces the journal for those bytes.
+    pub fn write_back(&mut self, urgency: Urgency) {
+        self.write_back_bytes = self.end.bytes;
+        if urgency == Urgency::Awaited {
+            self.covered_bytes = self.end.bytes;
+            self.awaited_bytes = self.end.bytes;
+        }
+    }
+
+    /// The urgency of the write that may start now, if any. A chunk is frozen for write-back only when no padded chunk is in flight:
+    /// meanwhile it gathers, and one write takes the place of many.
+    pub fn next_urgency(&self) -> Option<Urgency> {
+        let started = self.unwritten.range(..self.started_count);
+        let mut running = started.filter(|write| !write.is_done);
+        if running.clone().count() >= WRITES_IN_FLIGHT_PER_PARTITION_MAX {
             return None;
         }
-        let next = self.queued.pop_front()?;
-        let id = WriteId(self.next_id);
-        self.next_id += 1;
-        self.in_flight.push_back(InFlight {
-            id,
-            segment: next.segment,
-            end: next.end(),
-            end_offset: next.end_offset,
-            ends_inside_a_page: next.ends_inside_a_page(),
-            done: false,
-        });
+        let (segment, position) = match self.unwritten.get(self.started_count) {
+            Some(next) => (next.frozen.segment, next.frozen.position),
+            None if self.write_back_bytes > self.frozen_bytes => {
+                (self.end.mark.segment, self.open.as_ref()?.position)
+            }
+            None => return None,
+        };
+        if running.any(|write| write.frozen.segment == segment && write.frozen.end() > position) {
+            return None;
+        }
+        Some(if self.started_bytes() < self.awaited_bytes {
+            Urgency::Awaited
+        } else {
+            Urgency::Background
+        })
+    }
+
+    /// The end of the writes that `next_write` has returned.
+    fn started_bytes(&self) -> u64 {
+        let last = self.unwritten.range(..self.started_count).next_back();
+        last.map_or(self.in_segment_bytes, |write| write.end.bytes)
+    }
+
+    /// The write that `next_urgency` announces.
+    pub fn next_write(&mut self) -> Option<TailWrite> {
+        self.next_urgency()?;
+        if self.started_count == self.unwritten.len() {
+            let partial_bytes = self.end.mark.position.0 % PAGE_BYTES as u64;
+            if self.write_back_bytes + partial_bytes <= self.end.bytes {
+                self.freeze_whole_pages();
+            } else {
+                self.freeze_padded();
+            }
+        }
+        let next = &self.unwritten[self.started_count].frozen;
+        let id = WriteId(self.first_id + self.started_count as u64);
+        self.started_count += 1;
         Some(TailWrite {
             id,
             segment: next.segment,
             position: next.position,
-            chunk: next.chunk,
+            chunk: next.chunk.clone(),
         })
     }
 
-    /// Says that write `id` has completed with its full length. Returns the written mark if it moved.
-    pub fn on_written(&mut self, id: WriteId) -> Option<LogMark> {
-        let write = self.in_flight.iter_mut().find(|write| write.id == id);
-        let write = write.unwrap_or_else(|| panic!("write {id:?} completed but was not in flight"));
-        assert!(!write.done, "write {id:?} completed twice");
-        write.done = true;
-        let before = self.written;
-        while let Some(first) = self.in_flight.front()
-            && first.done
-        {
-            self.written = LogMark {
-                segment: first.segment,
-                position: first.end,
-                offset: first.end_offset,
-            };
-            self.in_flight.pop_front();
+    /// Write `id` has completed with its full length. Passes the chunks that are now in the segment without a gap to `written`, and
+    /// returns their end.
+    pub fn on_written(
+        &mut self,
+        id: WriteId,
+        mut written: impl FnMut(FrozenChunk),
+    ) -> Option<Reach> {
+        let index = id.0.checked_sub(self.first_id).map(|index| index as usize);
+        let index = index.filter(|index| *index < self.started_count);
+        let index = index.unwrap_or_else(|| panic!("write {id:?} completed but was not in flight"));
+        let was_done = std::mem::replace(&mut self.unwritten[index].is_done, true);
+        assert!(!was_done, "write {id:?} completed twice");
+        let mut end = None;
+        while self.unwritten.front().is_some_and(|first| first.is_done) {
+            let first = self.unwritten.pop_front()?;
+            self.first_id += 1;
+            self.started_count -= 1;
+            self.in_segment_bytes = first.end.bytes;
+            end = Some(first.end);
+            written(first.frozen);
         }
-        if self.in_flight.is_empty() && self.queued.is_empty() && self.open.is_none() {
-            self.written = self.end;
-        }
-        (self.written.offset > before.offset).then_some(self.written)
+        self.covered_bytes = self.covered_bytes.max(self.in_segment_bytes);
+        end
     }
 
-    /// Lets go of the chunk that the tail page lies in; at most a page is copied. For a log that has gone idle.
-    pub fn release_tail_page(&mut self) {
-        if let TailPage::InChunk(slice) = &self.tail_page {
-            self.tail_page = TailPage::Copied(slice.to_vec().into_boxed_slice());
-        }
-    }
-
-    fn freeze_open(&mut self) -> FrozenChunk {
-        let open = self.open.take().expect("a chunk is open");
-        let chunk = open.chunk.freeze();
-        if open.carried_bytes == 0 {
-            self.last_chunk_bytes = chunk.len();
-        }
-        let partial_bytes = chunk.len() % PAGE_BYTES;
-        self.tail_page = if partial_bytes == 0 {
-            TailPage::Full
-        } else {
-            TailPage::InChunk(chunk.slice(chunk.len() - partial_bytes..chunk.len()))
+    fn freeze_padded(&mut self) {
+        let Some(OpenTail { chunk, position }) = self.open.take() else {
+            return;
         };
+        self.tail_page = chunk.bytes()[chunk.len() - chunk.len() % PAGE_BYTES..].into();
+        self.queue(position, chunk.freeze(), self.end);
+    }
+
+    /// The partial last page stays open.
+    fn freeze_whole_pages(&mut self) {
+        let partial_bytes = self.end.mark.position.0 as usize % PAGE_BYTES;
+        if partial_bytes == 0 {
+            return self.freeze_padded();
+        }
+        let Some(OpenTail { chunk, position }) =
+            self.open.take_if(|open| open.chunk.len() > partial_bytes)
+        else {
+            return;
+        };
+        let whole_bytes = chunk.len() - partial_bytes;
+        self.open_with(&chunk.bytes()[whole_bytes..], PAGE_BYTES);
+        let end = Reach {
+            bytes: self.end.bytes - partial_bytes as u64,
+            mark: LogMark {
+                position: position.plus(whole_bytes as u64),
+                offset: self.offset_before_tail_page,
+                ..self.end.mark
+            },
+        };
+        self.queue(position, chunk.freeze_whole_pages(), end);
+    }
+
+    fn queue(&mut self, position: FilePosition, chunk: Chunk, end: Reach) {
+        assert!(end.bytes > self.frozen_bytes, "a chunk has no new bytes");
+        self.frozen_bytes = end.bytes;
+        self.last_chunk_len = chunk.len();
         let frozen = FrozenChunk {
-            segment: self.end.segment,
+            segment: self.end.mark.segment,
+            position,
+            chunk,
+        };
+        self.unwritten.push_back(Unwritten {
+            frozen,
+            end,
+            is_done: false,
+        });
+    }
+
+    // ---- memory
+
+    /// The chunks that are not in their segments yet, oldest first, from the one that holds `position` of `segment`.
+    pub fn chunks_from(
+        &self,
+        segment: Offset,
+        position: FilePosition,
+    ) -> impl Iterator<Item = SegmentBytes> {
+        let is_before =
+            |it: &Unwritten| (it.frozen.segment, it.frozen.end()) <= (segment, position);
+        let frozen = self
+            .unwritten
+            .range(self.unwritten.partition_point(is_before)..);
+        let open = self.open.iter().map(|open| SegmentBytes {
+            segment: self.end.mark.segment,
             position: open.position,
-            carried_bytes: open.carried_bytes,
-            chunk,
-            end_offset: self.end.offset,
-        };
-        self.queued.push_back(frozen.clone());
-        frozen
+            bytes: open.chunk.share(),
+        });
+        frozen.map(|it| it.frozen.share()).chain(open)
     }
 
-    fn open_tail(
-        pool: &ChunkPool,
-        end: FilePosition,
-        tail_page: TailPage,
-        batch_bytes: usize,
-        last_chunk_bytes: usize,
-        is_busy: bool,
-    ) -> OpenTail {
-        let carried = tail_page.bytes();
-        let capacity_bytes = match carried.len() {
-            0 => chunk_capacity_bytes(batch_bytes, last_chunk_bytes, is_busy),
-            _ => PAGE_BYTES,
-        };
-        let mut chunk = pool.take(capacity_bytes);
-        chunk.append(carried);
-        OpenTail {
-            chunk,
-            position: FilePosition(end.0 - carried.len() as u64),
-            carried_bytes: carried.len(),
-        }
-    }
-}
-
-/// How large a chunk to open. While a write is running more batches will gather, as many as last time or more; else the batch
-/// is likely to be written alone, and a larger chunk would only hold memory.
-fn chunk_capacity_bytes(needed_bytes: usize, last_chunk_bytes: usize, is_busy: bool) -> usize {
-    let expected_bytes = if is_busy {
-        needed_bytes.max(last_chunk_bytes * 2)
-    } else {
-        needed_bytes
-    };
-    expected_bytes
-        .next_power_of_two()
-        .clamp(CHUNK_BYTES_MIN, CHUNK_BYTES_MAX)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn appender() -> Appender {
-        let end = LogMark {
-            segment: Offset(0),
-            position: FilePosition(0),
-            offset: Offset(0),
-        };
-        Appender::new(ChunkPool::new(64 << 20), end, Box::new([]))
+    /// The memory that waits for write-back. Chunks that acks wait for are not counted, since the limits on requests bound them.
+    pub fn held_bytes(&self) -> usize {
+        let frozen = self.unwritten.iter().rev();
+        let background = frozen.take_while(|it| it.end.bytes > self.awaited_bytes);
+        let frozen_bytes: usize = background.map(|it| it.frozen.chunk.capacity()).sum();
+        frozen_bytes + self.open.as_ref().map_or(0, |open| open.chunk.capacity())
     }
 
-    /// Plays the disk: applies every write that may start, in a given order of completion, to a byte vector.
-    struct Disk(Vec<u8>);
-
-    impl Disk {
-        fn apply(&mut self, write: &TailWrite) {
-            let at = write.position.0 as usize;
-            assert_eq!(at % PAGE_BYTES, 0, "writes start on a page boundary");
-            let mut bytes = write.chunk.bytes().to_vec();
-            bytes.resize(write.chunk.padded_len(), 0);
-            assert_eq!(bytes.len() % PAGE_BYTES, 0, "writes are whole pages");
-            self.0.resize(self.0.len().max(at + bytes.len()), 0);
-            self.0[at..at + bytes.len()].copy_from_slice(&bytes);
-        }
-    }
-
-    #[test]
-    fn appends_during_a_tail_write_merge_into_the_next_write() {
-        let mut appender = appender();
-        appender.append(&[1; 61], &[1; 1000], Offset(1), drop);
-        let first = appender
-            .next_write(drop)
-            .expect("the first batch goes out at once");
-        for n in 2..10 {
-            appender.append(&[n; 61], &[n; 1000], Offset(n.into()), drop);
-            assert!(
-                appender.next_write(drop).is_none(),
-                "its page is being written"
-            );
-        }
-        assert_eq!(
-            appender.on_written(first.id).map(|mark| mark.offset),
-            Some(Offset(1))
-        );
-        let page = appender
-            .next_write(drop)
-            .expect("the page that is written again");
-        let merged = appender
-            .next_write(drop)
-            .expect("and the rest of the eight batches, together");
-        assert_eq!((page.chunk.len(), page.position.0), (PAGE_BYTES, 0));
-        assert_eq!(merged.chunk.len(), 9 * 1061 - PAGE_BYTES);
-        assert_eq!(
-            appender.on_written(merged.id),
-            None,
-            "the first of them begins in the page"
-        );
-        assert_eq!(
-            appender.on_written(page.id).map(|mark| mark.offset),
-            Some(Offset(9))
-        );
-        assert!(appender.is_all_written());
-    }
-
-    #[test]
-    fn full_chunks_are_written_in_parallel_and_confirmed_in_order() {
-        let mut appender = appender();
-        appender.append(
-            &[7; 61],
-            &vec![7; 3 * CHUNK_BYTES_MAX - 61],
-            Offset(1),
-            drop,
-        );
-        let writes: Vec<_> = std::iter::from_fn(|| appender.next_write(drop)).collect();
-        assert_eq!(writes.len(), 3);
-        assert_eq!(
-            appender.on_written(writes[2].id),
-            None,
-            "a gap is before it"
-        );
-        assert_eq!(
-            appender.on_written(writes[0].id),
-            None,
-            "the batch is not whole yet"
-        );
-        let mark = appender.on_written(writes[1].id).expect("now it is");
-        assert_eq!(
-            (mark.offset, mark.position),
-            (Offset(1), FilePosition(3 * CHUNK_BYTES_MAX as u64))
-        );
-    }
-
-    #[test]
-    fn a_new_segment_starts_at_position_zero() {
-        let mut appender = appender();
-        appender.append(&[1; 61], &[1; 10], Offset(5), drop);
-        appender.start_segment(drop);
-        appender.append(&[2; 61], &[2; 10], Offset(6), drop);
-        let first = appender.next_write(drop).unwrap();
-        let second = appender.next_write(drop).unwrap();
-        assert_eq!((first.segment, second.segment), (Offset(0), Offset(5)));
-        assert_eq!((second.position, second.chunk.len()), (FilePosition(0), 71));
-        assert_eq!(appender.on_written(second.id), None);
-        let mark = appender.on_written(first.id).unwrap();
-        assert_eq!(
-            mark,
-            LogMark {
-                segment: Offset(5),
-                position: FilePosition(71),
-                offset: Offset(6)
-            }
-        );
-    }
-
-    #[test]
-    fn the_disk_holds_exactly_what_was_appended_whatever_the_order_of_completions() {
-        use rand::{RngExt, SeedableRng};
-        let mut rng = rand::rngs::StdRng::seed_from_u64(crate::io::random::test_seed());
-        for _ in 0..50 {
-            let (mut appender, mut disk, mut sent) = (appender(), Disk(Vec::new()), Vec::new());
-            let mut running: Vec<TailWrite> = Vec::new();
-            for offset in 1..200 {
-                let body = vec![rng.random::<u8>(); rng.random_range(1..60_000)];
-                appender.append(&[offset as u8; 61], &body, Offset(offset), drop);
-                sent.extend_from_slice(&[offset as u8; 61]);
-                sent.extend_from_slice(&body);
-                if rng.random_bool(0.1) {
-                    appender.release_tail_page();
-                }
-                running.extend(std::iter::from_fn(|| appender.next_write(drop)));
-                while !running.is_empty() && rng.random_bool(0.5) {
-                    let write = running.swap_remove(rng.random_range(0..running.len()));
-                    disk.apply(&write);
-                    if let Some(mark) = appender.on_written(write.id) {
-                        let end = mark.position.0 as usize;
-                        assert!(
-                            disk.0[..end] == sent[..end],
-                            "a confirmed byte is not on disk"
-                        );
-                    }
-                    running.extend(std::iter::from_fn(|| appender.next_write(drop)));
-                }
-            }
-            while let Some(write) = running.pop() {
-                disk.apply(&write);
-                appender.on_written(write.id);
-                running.extend(std::iter::from_fn(|| appender.next_write(drop)));
-            }
-            assert!(appender.is_all_written());
-            assert!(disk.0[..sent.len()] == sent[..]);
-        }
-    }
-
-    #[test]
-    fn a_received_chunk_is_written_where_it_lies_if_it_begins_a_page_and_else_copied() {
-        for head_bytes in [PAGE_BYTES, 100] {
-            let (mut appender, mut disk, pool) = (appender(), Disk(Vec::new()), ChunkPool::new(0));
-            let mut chunk = pool.take(70_000);
-            chunk.append(&[2; 70_000]);
-            let (place, mut is_in_place) = (chunk.bytes().as_ptr(), false);
-            appender.adopt(&vec![1; head_bytes], vec![chunk], Offset(1), drop);
-            while let Some(write) = appender.next_write(drop) {
-                is_in_place |= write.chunk.bytes().as_ptr() == place;
-                disk.apply(&write);
-                appender.on_written(write.id);
-            }
-            assert_eq!(is_in_place, head_bytes == PAGE_BYTES);
-            assert!(
-                disk.0
-                    .starts_with(&[vec![1; head_bytes], vec![2; 70_000]].concat())
-            );
-        }
+    /// For a log that has gone idle: its next chunk starts small.
+    pub fn forget_chunk_size(&mut self) {
+        self.last_chunk_len = 0;
     }
 }

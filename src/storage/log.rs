@@ -2,9 +2,10 @@
 //!
 //! The invariants:
 //! - Only this module assigns offsets. Consecutive batches get consecutive offsets, without gaps.
-//! - `log start <= synced <= written <= end`, and none of the four ever decreases. A truncation closes this `Log` and opens a new one.
+//! - `log start <= durable <= end`, and none of the three ever decreases. [`LogMarks`] orders the other marks. A truncation closes this
+//!   `Log` and opens a new one.
 //! - A batch is appended only into preallocated space, so on a full disk the batch is rejected before it gets an offset.
-//! - Only followers may read bytes above `written`.
+//! - Only followers may read bytes above `durable`.
 //! - A segment is sealed once every write to it has completed.
 
 use std::path::{Path, PathBuf};
@@ -15,7 +16,7 @@ use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::record::header::RecordBatchHeader;
 use crate::record::validate::ValidBatch;
-use crate::storage::appender::{Appender, TailWrite, WriteId};
+use crate::storage::appender::Appender;
 use crate::storage::cleaner::cleaned_file::CleanedSegment;
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::copied_run::CopiedRun;
@@ -23,6 +24,7 @@ use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::index::segment_indexes::SegmentIndexes;
 use crate::storage::leader_epochs::LeaderEpochs;
+use crate::storage::marks::LogMarks;
 use crate::storage::recovery::recovered::FoundLog;
 use crate::storage::segment::active_segment::{ActiveSegment, RollRules};
 use crate::storage::segment::sealed_segment::SealedSegment;
@@ -32,8 +34,12 @@ use crate::storage::segment::space::PreparedSpace;
 use crate::storage::tail_cache::TailCache;
 
 mod read_plan;
+mod writes;
 
-pub use read_plan::{Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, SegmentRead, SegmentView};
+pub use read_plan::{
+    Ahead, BatchPlace, Floor, ReadPlace, ReadPlan, Readable, SegmentRead, SegmentView,
+};
+pub use writes::JournalPart;
 
 /// Names a log within its process, so that files and cached blocks of a log made anew are never taken for the old one's.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -113,7 +119,7 @@ pub struct Log {
     appender: Appender,
     tail: TailCache,
     epochs: LeaderEpochs,
-    synced: LogMark,
+    marks: LogMarks,
 }
 
 impl Log {
@@ -148,6 +154,7 @@ impl Log {
             offset: found.end,
         };
         let space = PreparedSpace::new(settings.roll.segment_bytes, size);
+        let appender = Appender::new(pool, end, found.tail_page);
         Self {
             id,
             settings,
@@ -163,10 +170,10 @@ impl Log {
                 space,
             )
             .with_times(found.active_times),
-            appender: Appender::new(pool, end, found.tail_page),
+            marks: LogMarks::new(appender.end()),
+            appender,
             tail: TailCache::default(),
             epochs: found.epochs,
-            synced: end,
             directory,
         }
     }
@@ -198,16 +205,16 @@ impl Log {
 
     /// The log end offset: the next one to be assigned.
     pub fn end(&self) -> LogMark {
-        self.appender.end()
+        self.appender.end().mark
     }
 
-    pub fn written(&self) -> LogMark {
-        self.appender.written()
+    pub fn marks(&self) -> &LogMarks {
+        &self.marks
     }
 
-    /// The end of what an fdatasync has covered.
-    pub fn synced(&self) -> LogMark {
-        self.synced
+    /// The end of what may be acknowledged and read.
+    pub fn durable(&self) -> LogMark {
+        self.marks.durable()
     }
 
     pub fn epochs(&self) -> &LeaderEpochs {
@@ -232,8 +239,12 @@ impl Log {
             .join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string())
     }
 
-    pub fn is_all_written(&self) -> bool {
-        self.appender.is_all_written()
+    pub fn is_all_durable(&self) -> bool {
+        self.durable().offset == self.end().offset
+    }
+
+    pub fn is_all_in_segment(&self) -> bool {
+        self.appender.is_all_in_segment()
     }
 
     /// Bytes of all segments.
@@ -295,14 +306,12 @@ impl Log {
         );
         self.epochs.assign(epoch, base_offset);
         self.active.on_append(&header, now);
-        let tail = &mut self.tail;
         self.appender.append(
             &stamped,
             &batch[RECORD_BATCH_HEADER_BYTES..],
             header.next_offset(),
-            |frozen| tail.push(frozen),
         );
-        debug_assert_eq!(self.appender.end().position, self.active.size());
+        debug_assert_eq!(self.end().position, self.active.size());
         Appended {
             base_offset,
             last_offset: header.last_offset(),
@@ -327,11 +336,7 @@ impl Log {
             (end.position, end.offset) = (self.active.size(), header.next_offset());
             on_batch(header, end);
         }
-        let tail = &mut self.tail;
-        self.appender
-            .adopt(&run.head, run.chunks, end.offset, |frozen| {
-                tail.push(frozen)
-            });
+        self.appender.adopt(&run.head, run.chunks, end.offset);
         assert_eq!(
             self.end(),
             end,
@@ -382,29 +387,21 @@ impl Log {
             index_tail,
         };
         self.sealed.push_rolled(segment, to_seal);
-        let tail = &mut self.tail;
-        self.appender.start_segment(|frozen| tail.push(frozen));
+        self.appender.start_segment();
+        if self.appender.is_all_in_segment() {
+            self.marks.on_in_segment(self.appender.end());
+        }
     }
 
     pub fn space(&mut self) -> &mut PreparedSpace {
         &mut self.active.space
     }
 
-    // ---- write and sync
-
-    pub fn next_write(&mut self) -> Option<TailWrite> {
-        let tail = &mut self.tail;
-        self.appender.next_write(|frozen| tail.push(frozen))
-    }
-
-    /// See [`Appender::on_written`].
-    pub fn on_written(&mut self, id: WriteId) -> Option<LogMark> {
-        self.appender.on_written(id)
-    }
+    // ---- seal
 
     /// The segments whose writes have all completed since the last call.
     pub fn take_to_seal(&mut self) -> Vec<ToSeal> {
-        let written = self.written().segment;
+        let written = self.marks.in_segment().segment;
         self.sealed.take_to_seal(written)
     }
 
@@ -431,30 +428,6 @@ impl Log {
         }
     }
 
-    /// The files that an fdatasync must cover so that everything up to `written` is synced, and that mark.
-    pub fn unsynced(&self) -> (LogMark, Vec<(SegmentKey, PathBuf)>) {
-        let written = self.written();
-        let mut files = Vec::new();
-        if written != self.synced {
-            let synced = self.synced.offset;
-            let sealed = self.sealed.iter().filter(|segment| {
-                segment.next_offset() > synced && segment.base_offset() <= written.segment
-            });
-            files.extend(sealed.map(|segment| (segment.key(self.id), segment.path().to_owned())));
-            if written.segment == self.active.base_offset() && written.position > FilePosition::ZERO
-            {
-                files.push((self.active_key(), self.active.path().to_owned()));
-            }
-        }
-        (written, files)
-    }
-
-    pub fn on_synced(&mut self, mark: LogMark) {
-        if mark.offset > self.synced.offset {
-            self.synced = mark;
-        }
-    }
-
     // ---- clean
 
     /// Whether readers are still sent to this file.
@@ -465,7 +438,7 @@ impl Log {
 
     /// Whether the active segment is as old as it may get, so that its records are kept from being compacted.
     pub fn is_active_aged(&self, now: TimestampMs) -> bool {
-        let has_records = self.active.size() > FilePosition::ZERO && self.is_all_written();
+        let has_records = self.active.size() > FilePosition::ZERO && self.is_all_durable();
         has_records && self.active.is_aged(self.settings.roll, now)
     }
 
@@ -515,8 +488,8 @@ impl Log {
 
     /// For a log that nobody has written to for a while: lets go of what it holds besides its cache, if the disk has it too.
     pub fn release_memory(&mut self) {
-        if self.is_all_written() {
-            self.appender.release_tail_page();
+        if self.is_all_in_segment() {
+            self.appender.forget_chunk_size();
             self.sealed.release_indexes();
         }
     }
@@ -532,7 +505,7 @@ impl Log {
     /// goes back.
     pub fn plan_start(&mut self, to: Offset) {
         assert!(
-            to <= self.written().offset,
+            to <= self.durable().offset,
             "the log start offset must not exceed the written end offset"
         );
         self.planned_start = self.planned_start.max(to);

@@ -7,6 +7,7 @@
 //! batch.
 
 pub mod appender;
+pub mod caching_mark;
 pub mod checkpoint;
 pub mod cleaner;
 pub mod copied_run;
@@ -15,8 +16,10 @@ pub mod directory;
 mod fault_sweep;
 pub mod high_watermarks;
 pub mod index;
+pub mod journal;
 pub mod leader_epochs;
 pub mod log;
+pub mod marks;
 pub mod producers;
 pub mod reading;
 pub mod recovery;

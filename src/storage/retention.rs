@@ -122,7 +122,7 @@ fn is_active_due(log: &Log, rules: RetentionRules, below: Offset, now: Timestamp
     };
     end.position > FilePosition::ZERO
         && end.offset <= below
-        && log.is_all_written()
+        && log.is_all_durable()
         && rules.judge(age, Offset::ZERO, now).is_some()
 }
 

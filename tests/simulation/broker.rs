@@ -31,6 +31,7 @@ const DATA: &str = "/data";
 
 /// Of each shard.
 const MEMORY: MemoryShare = MemoryShare {
+    write_back_bytes: 1 << 20,
     read_blocks_bytes: 4 << 20,
     free_chunks_bytes: 1 << 20,
     free_buffers_bytes: 1 << 20,
@@ -302,6 +303,12 @@ pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
             "metadata.log.max.record.bytes.between.snapshots",
             rng.random_range(100..4_000).to_string(),
         ));
+    }
+    // Small rings wrap often. 0 is a broker without a journal.
+    let journal_bytes = [0, 256 << 10, 256 << 10, 256 << 10, 1 << 20, 1 << 20][rng.random_range(0..6)];
+    settings.push(("log.journal.bytes", journal_bytes.to_string()));
+    if rng.random_bool(0.5) {
+        settings.push(("log.journal.bypass.bytes", "8192".to_owned()));
     }
     settings
         .into_iter()

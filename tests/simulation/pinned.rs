@@ -166,6 +166,13 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::LeaderCheckSkipped => (7, STALE_LEADER),
         Planted::FollowerBeyondHighWatermark => (10, LACK),
         Planted::TimedOutGroupWriteDropped => (0, &["a settled offset has changed"]),
+        Planted::JournalFreedEarly => (0, LOSS),
+        Planted::DurableAcrossHole => (0, LOSS),
+        Planted::StaleLapReplayed => (0, LOSS),
+        Planted::RevokeSkipped => (0, LOSS),
+        Planted::EvictedBeforeSegment => (0, LOSS),
+        Planted::RecoveryPointByJournalSync => (0, LOSS),
+        Planted::MissingRingIgnored => (0, LOSS),
         Planted::PowerLostStaysElectable => (0, &["may have lost records is electable"]),
     }
 }

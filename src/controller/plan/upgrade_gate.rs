@@ -5,13 +5,14 @@ use crate::config::{ConfigError, Overrides};
 use crate::metadata::Nodes;
 
 /// The gated configs, each with the only value that earlier releases support.
-const GATED: [(&str, &str); 6] = [
+const GATED: [(&str, &str); 7] = [
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
     ("compression.type", "producer"),
     ("compression.zstd.level", "3"),
     ("log.roll.jitter.ms", "0"),
     ("segment.jitter.ms", "0"),
+    ("write.caching", "false"),
 ];
 
 /// Checks that every registered broker supports these topic or broker configs. Fenced brokers count, since they may return.

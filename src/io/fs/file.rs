@@ -61,6 +61,18 @@ impl File {
         }
     }
 
+    /// Makes the file at least `size_bytes` long, with disk space for all of it. A failure may leave the file longer than it was.
+    pub fn allocate(&self, size_bytes: u64) -> io::Result<()> {
+        match &self.0 {
+            Handle::Real(file) => {
+                let flags = rustix::fs::FallocateFlags::empty();
+                rustix::fs::fallocate(file, flags, 0, size_bytes).map_err(io::Error::from)
+            }
+            #[cfg(feature = "simulation")]
+            Handle::Simulated(file) => file.allocate(size_bytes),
+        }
+    }
+
     /// Returns when content and length survive a power cut. After an error it is not to be asked again.
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.0 {

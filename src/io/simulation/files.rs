@@ -362,6 +362,12 @@ impl SimulatedFile {
         })
     }
 
+    pub fn allocate(&self, size_bytes: u64) -> io::Result<()> {
+        self.perform(Operation::Allocate, |disk, now_ms| {
+            disk.allocate(self.inode, size_bytes, now_ms)
+        })
+    }
+
     pub fn sync(&self) -> io::Result<()> {
         let world = world();
         world.interrupt_call();

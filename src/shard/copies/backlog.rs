@@ -79,7 +79,7 @@ pub async fn batch_of(
     partition: &HostedPartition,
     offset: Offset,
 ) -> Option<Offset> {
-    if offset == partition.replica.borrow().log().written().offset {
+    if offset == partition.replica.borrow().log().durable().offset {
         return Some(offset);
     }
     let (run, _) = read_stored(context, partition, offset, 1).await?;
@@ -104,7 +104,7 @@ async fn read_stored(
 ) -> Option<(ByteRun, Offset)> {
     let (plan, end) = {
         let replica = partition.replica.borrow();
-        let (log, written) = (replica.log(), replica.log().written().offset);
+        let (log, written) = (replica.log(), replica.log().durable().offset);
         if partition.is_gone() || !(log.base()..written).contains(&from) {
             return None;
         }

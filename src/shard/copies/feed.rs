@@ -27,8 +27,8 @@ use crate::shard::copies::outbox::{Message, Outbox, Pace};
 use crate::shard::copies::refills::{Checked, Refills};
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
-use crate::shard::write::syncer::Syncer;
 use crate::storage::log::ReadPlace;
 use crate::storage::reading::byte_run::ByteRun;
 
@@ -41,7 +41,7 @@ const SILENT_PULSE_COUNT: u32 = 5;
 pub struct Feed {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    syncer: Rc<Syncer>,
+    replies: Rc<Replies>,
     follower: Identity,
     /// Subscriptions whose leader epoch or broker epoch is newer than this shard's metadata.
     early: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
@@ -88,13 +88,13 @@ impl Feed {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        syncer: &Rc<Syncer>,
+        replies: &Rc<Replies>,
         follower: Identity,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            syncer: syncer.clone(),
+            replies: replies.clone(),
             follower,
             early: RefCell::default(),
             subscriptions: RefCell::default(),
@@ -308,7 +308,7 @@ impl Feed {
                 self.context.reviews().call(it.ticket.partition);
             }
         });
-        self.syncer.advance(&it.partition);
+        self.replies.advance(&it.partition);
     }
 
     fn count_probe_answers(&self, item_count: usize) {
@@ -348,7 +348,7 @@ impl Feed {
     fn end(&self, it: Subscription) {
         if it.stands() {
             it.change_followers(|all| all.on_unsubscribed(self.follower.node, it.id));
-            self.syncer.advance(&it.partition);
+            self.replies.advance(&it.partition);
         }
     }
 
@@ -389,7 +389,7 @@ impl Feed {
         };
         let partition = it.partition.clone();
         let replica = partition.replica.borrow();
-        let has_written_more = it.next < replica.log().written().offset;
+        let has_written_more = it.next < replica.log().durable().offset;
         let followers = replica
             .leader()
             .expect("the subscription exists")

@@ -10,13 +10,13 @@ use crate::peer::ShardStream;
 use crate::shard::context::ShardContext;
 use crate::shard::copies::feed::Feed;
 use crate::shard::disk_guard::Room;
+use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
-use crate::shard::write::syncer::Syncer;
 
 pub struct Feeds {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    syncer: Rc<Syncer>,
+    replies: Rc<Replies>,
     open: RefCell<Vec<Rc<Feed>>>,
     /// When each broker last reported on a connection that has since closed.
     heard_at: RefCell<BTreeMap<NodeId, Monotonic>>,
@@ -26,12 +26,12 @@ impl Feeds {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        syncer: &Rc<Syncer>,
+        replies: &Rc<Replies>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            syncer: syncer.clone(),
+            replies: replies.clone(),
             open: RefCell::default(),
             heard_at: RefCell::default(),
         })
@@ -40,7 +40,7 @@ impl Feeds {
     /// Completes when the connection has ended.
     pub async fn serve(self: Rc<Self>, stream: ShardStream) {
         let serve = async |follower, flow| {
-            let feed = Feed::new(&self.context, &self.table, &self.syncer, follower);
+            let feed = Feed::new(&self.context, &self.table, &self.replies, follower);
             self.open.borrow_mut().push(feed.clone());
             let end = feed.run(flow).await;
             self.open.borrow_mut().retain(|it| !Rc::ptr_eq(it, &feed));

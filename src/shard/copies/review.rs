@@ -19,7 +19,6 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::upkeep::retention::Retention;
-use crate::shard::write::syncer::Syncer;
 
 const ROUND: Duration = Duration::from_millis(250);
 
@@ -27,7 +26,6 @@ pub struct Review {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
-    syncer: Rc<Syncer>,
     retention: Rc<Retention>,
     vacancies: Vacancies,
     feeds: Rc<Feeds>,
@@ -40,7 +38,6 @@ impl Review {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
-        syncer: &Rc<Syncer>,
         retention: &Rc<Retention>,
         feeds: &Rc<Feeds>,
     ) -> Rc<Self> {
@@ -48,7 +45,6 @@ impl Review {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
-            syncer: syncer.clone(),
             retention: retention.clone(),
             vacancies: Vacancies::new(context.me()),
             feeds: feeds.clone(),
@@ -177,7 +173,7 @@ impl Review {
         );
         drop(replica);
         if high_watermark < own {
-            self.syncer.advance(partition);
+            self.replies.advance(partition);
         }
         self.end_vain_waits(partition);
         // After an unclean election, an intact log may start above the log start offset in the metadata. Raise that offset, or every

@@ -22,7 +22,7 @@ impl Cache {
         self.order.borrow().own_bytes()
     }
 
-    /// Makes a change that may add chunks to the log's cache (an append, a write, a roll), and counts them.
+    /// Makes a change that may add chunks to the log's cache (the completion of a segment write), and counts them.
     pub fn counting<T>(
         &self,
         partition: &Rc<HostedPartition>,

@@ -1,13 +1,14 @@
 //! A list of the partitions that currently meet some condition, such as having unwritten batches. Adding a partition takes constant time.
 
 use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::shard::hosted::partition::{HostedPartition, Places};
 
 /// Each partition at most once, which its flag in [`Places`] sees to.
 pub struct PartitionList {
-    members: RefCell<Vec<Rc<HostedPartition>>>,
+    members: RefCell<VecDeque<Rc<HostedPartition>>>,
     flag_of: fn(&Places) -> &Cell<bool>,
 }
 
@@ -23,18 +24,33 @@ impl PartitionList {
     pub fn add(&self, partition: &Rc<HostedPartition>) -> bool {
         let is_new = !(self.flag_of)(&partition.places).replace(true);
         if is_new {
-            self.members.borrow_mut().push(partition.clone());
+            self.members.borrow_mut().push_back(partition.clone());
         }
         is_new
     }
 
     /// Empties the list, in the order in which they came.
     pub fn take(&self) -> Vec<Rc<HostedPartition>> {
-        let members = self.members.take();
+        let members = Vec::from(self.members.take());
         for member in &members {
             (self.flag_of)(&member.places).set(false);
         }
         members
+    }
+
+    /// Removes the member that came first.
+    pub fn pop(&self) -> Option<Rc<HostedPartition>> {
+        let first = self.members.borrow_mut().pop_front()?;
+        (self.flag_of)(&first.places).set(false);
+        Some(first)
+    }
+
+    pub fn first(&self) -> Option<Rc<HostedPartition>> {
+        self.members.borrow().front().cloned()
+    }
+
+    pub fn remove_gone(&self) {
+        self.members.borrow_mut().retain(|member| !member.is_gone());
     }
 }
 

@@ -21,3 +21,4 @@ mod streams;
 pub(super) mod table;
 pub(super) mod token;
 mod unsynced_names;
+pub(super) mod write_state;

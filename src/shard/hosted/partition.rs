@@ -21,6 +21,7 @@ use crate::shard::hosted::parked::ParkedBatches;
 use crate::shard::hosted::streams::Streams;
 use crate::shard::hosted::token::AppendToken;
 use crate::shard::hosted::unsynced_names::UnsyncedNames;
+use crate::shard::hosted::write_state::WriteState;
 use crate::shard::log_dir::LogDir;
 use crate::shard::long_poll::DataWaiter;
 use crate::storage::log::{LogId, SegmentKey};
@@ -46,6 +47,7 @@ pub struct HostedPartition {
     pub parked: ParkedBatches,
     pub preparation: Preparation,
     pub places: Places,
+    pub writes: WriteState,
     pub new_names: UnsyncedNames,
     pub checkpoints: Checkpoints,
     pub last_append: Cell<Monotonic>,
@@ -64,6 +66,16 @@ pub struct HostedPartition {
 pub struct Places {
     /// Of those with something to write.
     pub dirty: Cell<bool>,
+    /// Of those whose newest bytes wait for a journal block or for write-back memory.
+    pub unjournaled: Cell<bool>,
+    /// Of those with entries in the part of the journal that is not being freed yet.
+    pub journaled: Cell<bool>,
+    /// Of those that hold write-back memory.
+    pub gathering: Cell<bool>,
+    /// Of those whose next background write waits for its turn.
+    pub backlogged: Cell<bool>,
+    /// Of those with acknowledged bytes that are only in memory: when these are written.
+    pub write_back_due: Cell<Option<Monotonic>>,
     /// Of those with written bytes that no fdatasync covers: when `flush.ms` is over.
     pub sync_due: Cell<Option<Monotonic>>,
     /// Of those that the next round of fdatasyncs covers.
@@ -126,6 +138,7 @@ impl HostedPartition {
             parked: ParkedBatches::default(),
             preparation: Preparation::default(),
             places: Places::default(),
+            writes: WriteState::default(),
             new_names: UnsyncedNames::default(),
             checkpoints: Checkpoints::new(checkpointed),
             last_append: Cell::new(checkpointed.at),
@@ -204,6 +217,12 @@ impl HostedPartition {
             }
             changed.await;
         }
+    }
+
+    /// Completes when the log is in its segments up to `end`. A write-back must have been requested.
+    pub async fn until_in_segment(&self, end: Offset) -> Result<(), PartitionError> {
+        self.until(|it| it.replica.borrow().log().marks().in_segment().offset >= end)
+            .await
     }
 
     /// For a reader whose file is not opened any more: completes when the segment has left the log or a cleaned one has its place.

@@ -22,12 +22,17 @@ impl Replies {
         })
     }
 
-    /// Answers those whose wait is over.
-    pub fn confirm(&self, partition: &HostedPartition, progress: HostedProgress) {
+    /// Advances the durable end and the high watermark, and answers the requests that waited for them. Returns whether `flush.messages`
+    /// requires an fdatasync before more can be acknowledged.
+    pub fn advance(&self, partition: &HostedPartition) -> bool {
+        let progress = partition.replica.borrow_mut().progress();
+        partition.changes.notify();
         for token in progress.acks {
             self.acknowledge(partition, token);
         }
         progress.waiters.iter().for_each(|it| self.wake(it));
+        partition.streams.call();
+        progress.needs_sync
     }
 
     /// If the lease has expired since the append, an acks=1 batch continues to wait, for the whole ISR.

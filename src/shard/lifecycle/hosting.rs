@@ -18,8 +18,7 @@ use crate::shard::lifecycle::opening::{
 };
 use crate::shard::lifecycle::roles::Roles;
 use crate::shard::upkeep::strays::{Strays, tell_of_strays};
-use crate::shard::write::activity::Activity;
-use crate::shard::write::syncer::Syncer;
+use crate::shard::write::flusher::Flusher;
 use crate::storage::log::LogId;
 use crate::storage::reading::retired_files::Retired;
 
@@ -27,8 +26,7 @@ pub struct Hosting {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     cache: Rc<Cache>,
-    syncer: Rc<Syncer>,
-    activity: Rc<Activity>,
+    flusher: Rc<Flusher>,
     roles: Rc<Roles>,
     strays: Rc<Strays>,
     next_log_id: Cell<u64>,
@@ -40,8 +38,7 @@ impl Hosting {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         cache: &Rc<Cache>,
-        syncer: &Rc<Syncer>,
-        activity: &Rc<Activity>,
+        flusher: &Rc<Flusher>,
         roles: &Rc<Roles>,
         strays: &Rc<Strays>,
     ) -> Rc<Self> {
@@ -49,8 +46,7 @@ impl Hosting {
             context: context.clone(),
             table: table.clone(),
             cache: cache.clone(),
-            syncer: syncer.clone(),
-            activity: activity.clone(),
+            flusher: flusher.clone(),
             roles: roles.clone(),
             strays: strays.clone(),
             next_log_id: Cell::new(0),
@@ -196,8 +192,7 @@ impl Hosting {
     /// Gives back the memory and files of a closed partition. Completes with the last turn at its directory.
     pub async fn release(&self, partition: &HostedPartition) -> DirectoryTurn {
         let last_turn = partition.directory.close();
-        self.activity.set_inactive(partition);
-        self.syncer.unschedule(partition);
+        self.flusher.forget(partition);
         self.cache.forget(partition);
         self.context
             .files()

@@ -1,4 +1,5 @@
-//! Opens a partition: claims its directory and recovers its log. This work blocks, so it runs outside the shard's thread.
+//! Opens a partition: claims its directory, replays its journal entries and recovers its log. This work blocks, so it runs outside the
+//! shard's thread.
 //!
 //! A replica that has lost its directory, its first segments or synced records at its end is not opened while the cluster still relies on
 //! it. So the evidence of the loss is still there at the next startup, no matter when this process exits.
@@ -20,6 +21,7 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::Occasion;
 use crate::shard::lifecycle::created_replicas::{CreatedReplicas, TopicList};
 use crate::shard::log_dir::LogDir;
+use crate::storage::caching_mark;
 use crate::storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
 use crate::storage::directory::partition_metadata::PartitionMetadata;
 use crate::storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
@@ -53,6 +55,7 @@ pub struct RecoveredPartition {
     partition: TopicPartition,
     topic: TopicName,
     damaged_from: Option<Offset>,
+    had_cached_writes: bool,
     config: TopicConfig,
     directory: PathBuf,
     recovered: Recovered,
@@ -161,7 +164,7 @@ impl PartitionToOpen {
     /// much after a crash. The log directory is then to be synced, before the partition is hosted.
     pub fn open(
         &self,
-        log_dir: &Path,
+        log_dir: &LogDir,
         config: TopicConfig,
         now_ns: u64,
         displaced: &mut Vec<PathBuf>,
@@ -170,7 +173,7 @@ impl PartitionToOpen {
             topic, partition, ..
         } = self;
 
-        let directory = PartitionDirectory::new(log_dir, &topic.name, *partition);
+        let directory = PartitionDirectory::new(log_dir.path(), &topic.name, *partition);
         let expected = match self.occasion {
             Occasion::Creation => Expected::Nothing,
             Occasion::UnfinishedCreation => Expected::Anything,
@@ -184,7 +187,9 @@ impl PartitionToOpen {
             now_ns,
             may_lack_synced: expected != Expected::Directory,
         };
-        let recovered = recover(&directory, *partition, &rules)?;
+        let replayed_bytes = log_dir.stored_journal().replay(*partition, &directory)?;
+        let mut recovered = recover(&directory, *partition, &rules)?;
+        recovered.is_unsynced |= replayed_bytes > 0;
         let missing_from = self.missing_from(&recovered);
         if let Some(from) = missing_from.filter(|_| self.is_counted_on()) {
             return Err(OpenError::LacksStart {
@@ -199,6 +204,7 @@ impl PartitionToOpen {
         Ok(RecoveredPartition {
             partition: *partition,
             topic: topic.name.clone(),
+            had_cached_writes: caching_mark::take(&directory)?,
             damaged_from: missing_from.or(recovered.damaged_from()),
             may_be_new: expected != Expected::Directory && recovered.log_end_offset == Offset::ZERO,
             config,
@@ -249,6 +255,11 @@ impl RecoveredPartition {
     /// The first offset of what is missing or damaged before the log's end.
     pub fn damaged_from(&self) -> Option<Offset> {
         self.damaged_from
+    }
+
+    /// Whether the last process ended while it acknowledged this partition's records from memory.
+    pub fn had_cached_writes(&self) -> bool {
+        self.had_cached_writes
     }
 
     /// What recovery did, for the log.
@@ -371,8 +382,7 @@ pub(super) fn open_all(
             continue;
         }
         let found = config.and_then(|config| {
-            let mut found =
-                partition.open(log_dir.path(), config, now_ns, &mut opened.displaced)?;
+            let mut found = partition.open(log_dir, config, now_ns, &mut opened.displaced)?;
             found.restore_high_watermark(log_dir)?;
             Ok(found)
         });
@@ -396,6 +406,8 @@ pub(super) fn open_all(
     let has_changed = !(hosted.is_empty() && opened.displaced.is_empty());
     let make_durable = || {
         sync_opened(log_dir.path(), &hosted)?;
+        let replayed = hosted.iter().map(RecoveredPartition::partition).collect();
+        log_dir.stored_journal().release(&replayed)?;
         created.map_or(Ok(()), |(shard, list)| {
             list.write_for_shard(log_dir.path(), shard)
         })

@@ -73,8 +73,7 @@ impl Roles {
             }
             _ => self.resign(partition, &PartitionError::NotLeader),
         }
-        let progress = partition.replica.borrow_mut().progress();
-        self.syncer.on_progress(partition, progress);
+        self.syncer.advance(partition);
         if state.is_replicated() {
             self.retention.follow_start(partition, state.log_start);
             self.context.new_roles().call(partition.partition);

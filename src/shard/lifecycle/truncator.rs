@@ -4,7 +4,7 @@
 //! the replica has no subscription, so nothing more is appended
 //!   -> a checkpoint is taken: the writes in flight have completed, and everything is synced and sealed
 //!     -> the partition is closed: its appender, cached chunks, open files and read blocks are dropped, and all its tasks end
-//!       -> the files are truncated durably (`storage::recovery::truncation`)
+//!       -> its journal entries are revoked, and then the files are truncated durably (`storage::recovery::truncation`)
 //!         -> the log is reopened at the new recovery point, under a new `LogId`, in the role that the image assigns
 //! ```
 //!
@@ -23,7 +23,8 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::{Occasion, PartitionTable};
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::opening::PartitionToOpen;
-use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::checkpointer::Checkpointer;
+use crate::shard::write::journal::Journal;
 use crate::storage::recovery::truncation;
 use crate::storage::recovery::truncation::{TruncationError, TruncationRules};
 
@@ -41,6 +42,7 @@ pub struct Truncator {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     checkpointer: Rc<Checkpointer>,
+    journal: Option<Rc<Journal>>,
     hosting: Rc<Hosting>,
 }
 
@@ -49,12 +51,14 @@ impl Truncator {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         checkpointer: &Rc<Checkpointer>,
+        journal: Option<&Rc<Journal>>,
         hosting: &Rc<Hosting>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             checkpointer: checkpointer.clone(),
+            journal: journal.cloned(),
             hosting: hosting.clone(),
         })
     }
@@ -117,11 +121,7 @@ impl Truncator {
                 .map(|it| it.leader_epoch)
         };
         let (epoch, end) = (epoch_now(), partition.replica.borrow().log().end().offset);
-        match self
-            .checkpointer
-            .checkpoint(partition, SyncBy::Request)
-            .await
-        {
+        match self.checkpointer.checkpoint(partition).await {
             // The log is synced and sealed all the same, and the cut may make the room that is missing.
             Err(PartitionError::Checkpoint(error)) if error.shortage().is_some() => {}
             settled => settled?,
@@ -144,6 +144,13 @@ impl Truncator {
             .set_pending(id, occasion(damage), PartitionError::NotLeader);
         self.hosting.close(partition, &PartitionError::NotLeader);
         let turn = self.hosting.release(partition).await;
+        if let Some(journal) = &self.journal
+            && let Err(offline) = journal.revoke(partition).await
+        {
+            self.table
+                .set_pending(id, occasion(damage), offline.clone());
+            return Err(offline.into());
+        }
         let cut = turn.change(cut_files).await;
         let (topic, index) = (&partition.topic, id.partition);
         match &cut {
@@ -225,7 +232,7 @@ mod tests {
             let _unconfirmed = [5_000; 4].map(|bytes| shard.produce(&partition, bytes));
             executor::sleep(Duration::from_millis(1)).await;
             shard.disk.set_faults(DiskFaults::default());
-            assert!(!partition.replica.borrow().log().is_all_written());
+            assert!(!partition.replica.borrow().log().is_all_durable());
             assert_eq!(truncate(&shard, &partition, 2).await.unwrap(), Offset(2));
             assert_eq!(shard.produce(&partition, 5_000).await.unwrap(), Offset(2));
             shard.pass(5).await;
@@ -350,7 +357,7 @@ mod tests {
             shard
                 .parts
                 .checkpointer
-                .checkpoint(&partition, SyncBy::Request)
+                .checkpoint(&partition)
                 .await
                 .unwrap();
             shard.disk.set_full(true);

@@ -17,7 +17,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::upkeep::swapper::Swapper;
-use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::checkpointer::Checkpointer;
 use crate::shard::write::preparer::Preparer;
 use crate::storage::cleaner::checkpoint;
 use crate::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
@@ -184,7 +184,9 @@ impl Cleaner {
         let first_dirty = state.first_dirty.get().filter(|offset| *offset <= active);
         let bounds = CleaningBounds {
             first_dirty: first_dirty.unwrap_or(Offset::ZERO).max(log.start()),
-            below: replica.high_watermark().min(log.synced().offset),
+            below: replica
+                .high_watermark()
+                .min(log.marks().durable_synced().offset),
             min_lag_ms: partition.config.get().min_compaction_lag_ms,
             now: self.context.judging_time(),
         };
@@ -271,7 +273,7 @@ impl Cleaner {
     ) -> Result<(), CleaningError> {
         // A start must not look for its recovery point in a segment that is replaced, so the point moves on to the active one.
         self.checkpointer
-            .checkpoint(partition, SyncBy::Request)
+            .checkpoint(partition)
             .await
             .map_err(|_| CleaningError::Ended)?;
         let map_bytes = self.context.config().cleaner_dedupe_buffer_bytes

@@ -25,7 +25,7 @@ use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::upkeep::remover::Remover;
-use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::checkpointer::Checkpointer;
 use crate::shard::write::preparer::Preparer;
 use crate::storage::directory::partition_files;
 use crate::storage::log::LogId;
@@ -139,9 +139,7 @@ impl Retention {
             return self.delete_everywhere(&partition, start).await;
         }
         partition.replica.borrow_mut().log_mut().plan_start(start);
-        self.checkpointer
-            .checkpoint(&partition, SyncBy::Request)
-            .await?;
+        self.checkpointer.checkpoint(&partition).await?;
         let start = {
             let mut replica = partition.replica.borrow_mut();
             replica.log_mut().raise_start(start);
@@ -279,11 +277,7 @@ impl Retention {
     async fn store_start(&self, partition: &Rc<HostedPartition>, bases: &[Offset]) -> bool {
         let mut bases = Some(bases.to_vec());
         loop {
-            match self
-                .checkpointer
-                .checkpoint(partition, SyncBy::Request)
-                .await
-            {
+            match self.checkpointer.checkpoint(partition).await {
                 Ok(()) => return true,
                 Err(_) if self.context.is_stopping() => return false,
                 Err(PartitionError::Checkpoint(error)) => match error.shortage() {

@@ -5,6 +5,8 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_lite::future;
+
 use crate::io::disk::OpenMode;
 use crate::io::{executor, fs};
 use crate::model::FilePosition;
@@ -12,7 +14,8 @@ use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::{HostedPartition, Spare};
 use crate::shard::hosted::schedule::Schedule;
-use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::caching;
+use crate::shard::write::checkpointer::Checkpointer;
 use crate::shard::write::sealer::Sealer;
 use crate::storage::segment::segment_name;
 
@@ -134,7 +137,7 @@ impl Activity {
     fn checkpoint_in_background(&self, partition: &Rc<HostedPartition>) {
         let (checkpointer, partition) = (self.checkpointer.clone(), partition.clone());
         executor::spawn_background(async move {
-            drop(checkpointer.checkpoint(&partition, SyncBy::FlushMs).await);
+            drop(checkpointer.checkpoint(&partition).await);
         })
         .detach();
     }
@@ -144,7 +147,7 @@ impl Activity {
         let end = {
             let mut replica = partition.replica.borrow_mut();
             let log = replica.log_mut();
-            if !log.is_all_written() || !log.is_sealed_up() {
+            if !log.is_all_in_segment() || !log.is_sealed_up() {
                 return;
             }
             log.release_memory();
@@ -153,7 +156,9 @@ impl Activity {
             log.active().size()
         };
         self.set_inactive(partition);
-        self.release_space(partition, end, &turn).await;
+        // Nothing awaits before these two have stopped further appends from relying on the mark and on the space.
+        let released = self.release_space(partition, end, &turn);
+        future::zip(caching::remove_mark(partition, &turn), released).await;
         drop(turn);
         if !partition.preparation.is_under_way.get() {
             self.context.files().close_log(partition.log_id());

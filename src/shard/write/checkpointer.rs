@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! take a snapshot of the log's end, without yielding
-//!   -> sync the log up to that point
+//!   -> write the log into its segments and sync them, up to that point
 //!     -> write the checkpoint under the directory lock, unless a later one has been written already
 //! ```
 
@@ -17,43 +17,35 @@ use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::{Checkpointed, SavedPoint};
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::write::queue::WriteQueue;
 use crate::shard::write::syncer::Syncer;
+use crate::storage::appender::Urgency;
 use crate::storage::snapshot::Snapshot;
-
-/// How long a checkpoint that nobody waits for leaves the fdatasync to `flush.ms`. After that it asks for one.
-const CHECKPOINT_AWAITS_FLUSH_MS: u64 = 30_000;
 
 /// How long a checkpoint that nobody waits for, and that finds no room, waits before it is tried again.
 const CHECKPOINT_RETRY_MS: u64 = 1_000;
 
-/// Where the fdatasync comes from that a checkpoint needs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SyncBy {
-    /// It is asked for now: somebody waits.
-    Request,
-    /// The next one that `flush.ms` brings will do; asked for only when that is far away.
-    FlushMs,
-}
-
 pub struct Checkpointer {
     context: Rc<ShardContext>,
+    queue: Rc<WriteQueue>,
     syncer: Rc<Syncer>,
 }
 
 impl Checkpointer {
-    pub fn new(context: &Rc<ShardContext>, syncer: &Rc<Syncer>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        queue: &Rc<WriteQueue>,
+        syncer: &Rc<Syncer>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            queue: queue.clone(),
             syncer: syncer.clone(),
         })
     }
 
     /// Completes when a checkpoint of everything appended so far, or of more, is on disk.
-    pub async fn checkpoint(
-        &self,
-        partition: &Rc<HostedPartition>,
-        sync_by: SyncBy,
-    ) -> Result<(), PartitionError> {
+    pub async fn checkpoint(&self, partition: &Rc<HostedPartition>) -> Result<(), PartitionError> {
         let checkpoints = &partition.checkpoints;
         let _under_way = checkpoints.begin();
         partition.until(HostedPartition::is_sealed_up).await?;
@@ -62,8 +54,7 @@ impl Checkpointer {
         let at = self.context.clock().monotonic();
         let size_bytes = partition.replica.borrow().log().size_bytes();
         if !Planted::CheckpointAhead.is_here() {
-            self.await_sync(partition, snapshot.offset(), sync_by)
-                .await?;
+            self.await_sync(partition, snapshot.offset()).await?;
         }
         if Planted::ProducerSnapshotAhead.is_here() {
             // Much is appended meanwhile, as where others use the directory for long.
@@ -117,28 +108,28 @@ impl Checkpointer {
         }
     }
 
-    /// Completes when the log is synced up to `offset`.
+    /// Completes when the segments are synced up to `offset`.
     async fn await_sync(
         &self,
         partition: &Rc<HostedPartition>,
         offset: Offset,
-        sync_by: SyncBy,
     ) -> Result<(), PartitionError> {
-        let is_written =
-            |it: &HostedPartition| it.replica.borrow().log().written().offset >= offset;
-        partition.until(is_written).await?;
-        let is_synced = |it: &HostedPartition| it.replica.borrow().log().synced().offset >= offset;
-        if sync_by == SyncBy::FlushMs {
-            let patience = Duration::from_millis(CHECKPOINT_AWAITS_FLUSH_MS);
-            let synced = executor::timeout(patience, partition.until(is_synced));
-            if let Ok(result) = synced.await {
-                return result;
-            }
-        }
-        if !is_synced(partition) {
+        if Planted::RecoveryPointByJournalSync.is_here() {
+            let marks = |it: &HostedPartition| {
+                let replica = it.replica.borrow();
+                (
+                    replica.log().durable(),
+                    replica.log().marks().durable_synced(),
+                )
+            };
+            partition.until(|it| marks(it).0.offset >= offset).await?;
             self.syncer.request(partition);
+            self.queue.write_back(partition, Urgency::Awaited);
+            return partition.until(|it| marks(it).1.offset >= offset).await;
         }
-        partition.until(is_synced).await
+        self.queue.write_back(partition, Urgency::Awaited);
+        partition.until_in_segment(offset).await?;
+        self.syncer.sync_segments(partition, offset).await
     }
 }
 
@@ -167,10 +158,19 @@ mod tests {
             shard
                 .parts
                 .checkpointer
-                .checkpoint(&partition, SyncBy::Request)
+                .checkpoint(&partition)
                 .await
                 .unwrap();
-            assert_eq!(partition.replica.borrow().log().synced().offset, Offset(2));
+            assert_eq!(
+                partition
+                    .replica
+                    .borrow()
+                    .log()
+                    .marks()
+                    .segment_synced()
+                    .offset,
+                Offset(2)
+            );
             let stored = stored_checkpoint(&partition);
             assert_eq!(
                 (stored.high_watermark.offset, stored.recovery_point.offset),
@@ -184,12 +184,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 100).await.unwrap();
-            let checkpoint = || {
-                shard
-                    .parts
-                    .checkpointer
-                    .checkpoint(&partition, SyncBy::Request)
-            };
+            let checkpoint = || shard.parts.checkpointer.checkpoint(&partition);
             shard.disk.set_full(true);
             assert!(matches!(
                 checkpoint().await,

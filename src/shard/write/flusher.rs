@@ -1,285 +1,252 @@
-//! The flush task: starts the disk writes for the appended batches at the end of each event-loop iteration.
+//! The flush task. At the end of each event-loop iteration, it decides how the newly appended bytes of each partition become durable:
 //!
-//! An iteration (a "turn") consists of the core's tasks that were runnable when the first of them appended a batch. Batches appended within
-//! one iteration are written together.
+//! ```text
+//! few bytes                      one journal block for all partitions; the segment is written later, in large writes
+//! log.journal.bypass.bytes       whole pages go to the segment, and only the partial last page goes to the journal
+//! write.caching=true             they count as durable in memory; the segment is written later
+//! no journal, or stopping        everything goes to the segment now
+//! ```
+//!
+//! An iteration consists of the core's tasks that were runnable when the first of them appended a batch. Followers get the new bytes at
+//! the same time, whichever way they take.
 
-use std::cell::RefCell;
 use std::rc::Rc;
-use std::sync::Arc;
-use std::time::Duration;
 
-use crate::io::disk::{DiskError, OpenMode};
-use crate::io::event::Signal;
 use crate::io::executor;
-use crate::io::os_error::Shortage;
-use crate::io::planted::Planted;
-use crate::metrics::Counter;
-use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
-use crate::replication::disk_pace::DiskPace;
 use crate::shard::context::ShardContext;
-use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::slots::{Slot, Slots};
 use crate::shard::write::activity::Activity;
-use crate::shard::write::sealer::Sealer;
+use crate::shard::write::caching::Caching;
+use crate::shard::write::journal::Journal;
+use crate::shard::write::queue::WriteQueue;
+use crate::shard::write::segment_writer::SegmentWriter;
 use crate::shard::write::syncer::Syncer;
-use crate::storage::appender::TailWrite;
-use crate::storage::log::SegmentKey;
+use crate::shard::write::write_back::{Next, WriteBack};
+use crate::storage::appender::Urgency;
+use crate::storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 
-/// Writes of one shard that make way. The others wait here and not in the device, where a producer's write would stand behind them.
-const MAKING_WAY_WRITES_MAX: usize = 2;
+#[cfg(test)]
+mod tests;
 
 pub struct Flusher {
     context: Rc<ShardContext>,
-    replies: Rc<Replies>,
-    cache: Rc<Cache>,
+    queue: Rc<WriteQueue>,
+    journal: Option<Rc<Journal>>,
+    write_back: Rc<WriteBack>,
+    caching: Rc<Caching>,
+    segments: Rc<SegmentWriter>,
     syncer: Rc<Syncer>,
-    sealer: Rc<Sealer>,
     activity: Rc<Activity>,
-    /// Those with something to write.
-    dirty: PartitionList,
-    /// Raised when something waits for the end of the turn.
-    turn: Signal,
-    making_way: Slots,
-    pace: RefCell<DiskPace>,
+    /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
+    unjournaled: PartitionList,
+    /// From this many new bytes on, a partition bypasses the journal. Any smaller entry fits into a block.
+    bypass_bytes: u64,
+}
+
+/// The parts that a [`Flusher`] uses.
+pub struct FlusherParts {
+    pub queue: Rc<WriteQueue>,
+    pub journal: Option<Rc<Journal>>,
+    pub write_back: Rc<WriteBack>,
+    pub caching: Rc<Caching>,
+    pub segments: Rc<SegmentWriter>,
+    pub syncer: Rc<Syncer>,
+    pub activity: Rc<Activity>,
 }
 
 impl Flusher {
-    pub fn new(
-        context: &Rc<ShardContext>,
-        replies: &Rc<Replies>,
-        cache: &Rc<Cache>,
-        syncer: &Rc<Syncer>,
-        sealer: &Rc<Sealer>,
-        activity: &Rc<Activity>,
-    ) -> Rc<Self> {
+    pub fn new(context: &Rc<ShardContext>, parts: FlusherParts) -> Rc<Self> {
+        let block_bytes_max = parts.journal.as_ref().map(|it| it.ring().block_bytes_max());
+        let entry_bytes_max = block_bytes_max.map_or(u64::MAX, |bytes| bytes as u64 / 2);
         Rc::new(Self {
             context: context.clone(),
-            replies: replies.clone(),
-            cache: cache.clone(),
-            syncer: syncer.clone(),
-            sealer: sealer.clone(),
-            activity: activity.clone(),
-            dirty: PartitionList::new(|it| &it.dirty),
-            turn: Signal::new(),
-            making_way: Slots::new(MAKING_WAY_WRITES_MAX),
-            pace: RefCell::default(),
+            queue: parts.queue,
+            journal: parts.journal,
+            write_back: parts.write_back,
+            caching: parts.caching,
+            segments: parts.segments,
+            syncer: parts.syncer,
+            activity: parts.activity,
+            unjournaled: PartitionList::new(|places| &places.unjournaled),
+            bypass_bytes: context.config().journal_bypass_bytes.min(entry_bytes_max),
         })
     }
 
     /// The partition has something to write.
     pub fn mark_dirty(&self, partition: &Rc<HostedPartition>) {
         self.activity.mark_active(partition);
-        if self.dirty.add(partition) {
-            self.turn.raise();
-        }
+        self.queue.add(partition);
+    }
+
+    /// The partition is closed: nothing more is written or synced for it.
+    pub fn forget(&self, partition: &HostedPartition) {
+        self.activity.set_inactive(partition);
+        self.syncer.unschedule(partition);
+        self.caching.unschedule(partition);
+        self.write_back.forget(partition);
+        self.queue.wake();
     }
 
     /// Runs as long as the shard does.
     pub async fn run(self: Rc<Self>) {
         loop {
-            self.turn.wait().await;
-            for partition in self.dirty.take() {
-                self.start_writes(&partition);
+            let dirty = self.queue.next().await;
+            self.acknowledge_journaled();
+            for partition in dirty.iter().filter(|it| it.check_usable().is_ok()) {
+                self.visit(partition);
+            }
+            self.journal_waiting();
+            self.start_background_writes();
+        }
+    }
+
+    fn acknowledge_journaled(&self) {
+        let written = self.journal.as_ref().map(|journal| journal.take_written());
+        let Some(written) = written.filter(|written| !written.is_empty()) else {
+            return;
+        };
+        let now = self.context.clock().monotonic();
+        for (partition, range) in written.iter().filter(|it| !it.0.is_gone()) {
+            partition
+                .replica
+                .borrow_mut()
+                .log_mut()
+                .on_journaled(*range);
+            let size_bytes = range.end.bytes - range.start_bytes;
+            self.syncer.on_written(partition, size_bytes as usize, now);
+        }
+        self.syncer.sync_ahead(now, false);
+    }
+
+    fn visit(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        if uncovered_bytes(partition) > 0 {
+            if !self.covers_without_journal(partition) {
+                let mut replica = partition.replica.borrow_mut();
+                replica.log_mut().bypass_full_chunks(self.bypass_bytes);
+                self.unjournaled.add(partition);
+            }
+            partition.streams.call();
+        } else if !partition.replica.borrow().log().is_all_durable() {
+            // A checkpoint or a roll may have sent the new bytes to the segment already.
+            partition.streams.call();
+        }
+        self.start_awaited_writes(partition);
+    }
+
+    /// False if the partition's new bytes must wait for the journal or for memory.
+    fn covers_without_journal(&self, partition: &Rc<HostedPartition>) -> bool {
+        let is_stopping = self.context.is_stopping();
+        if !is_stopping && self.caching.applies_to(partition) {
+            if !self.write_back.has_memory() {
+                return false;
+            }
+            self.caching.cache(partition);
+            self.syncer.advance(partition);
+        } else if is_stopping || self.journal.is_none() {
+            let mut replica = partition.replica.borrow_mut();
+            replica.log_mut().write_back(Urgency::Awaited);
+        } else {
+            return false;
+        }
+        true
+    }
+
+    /// Fills blocks with the waiting partitions' bytes, as far as the journal and the memory allow.
+    fn journal_waiting(self: &Rc<Self>) {
+        let (mut block, mut ranges) = (BlockBuilder::default(), Vec::new());
+        while let Some(partition) = self.unjournaled.first() {
+            let new_bytes = uncovered_bytes(&partition);
+            let is_usable = partition.check_usable().is_ok();
+            if is_usable && new_bytes > 0 && !self.covers_without_journal(&partition) {
+                let journal = self.journal.as_ref();
+                let Some(journal) =
+                    journal.filter(|it| it.is_ready() && self.write_back.has_memory())
+                else {
+                    break;
+                };
+                let entry_bytes = ENTRY_HEAD_BYTES + new_bytes.min(self.bypass_bytes) as usize;
+                if block.size_bytes() + entry_bytes > journal.ring().block_bytes_max() {
+                    journal.submit(
+                        std::mem::take(&mut block),
+                        std::mem::take(&mut ranges),
+                        false,
+                    );
+                    continue;
+                }
+                // Without an entry, the partition has a segment write to wait for, whose completion brings it back.
+                let mut replica = partition.replica.borrow_mut();
+                if let Some(part) = replica.log_mut().take_for_journal(self.bypass_bytes) {
+                    block.append(partition.partition, part.segment, part.bytes);
+                    ranges.push((partition.clone(), part.range));
+                    self.write_back.on_journaled(&partition);
+                }
+            }
+            self.unjournaled.pop();
+            if is_usable {
+                self.start_awaited_writes(&partition);
             }
         }
-    }
-
-    fn start_writes(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        while let Some(write) = self.next_write(partition) {
-            let (flusher, partition) = (self.clone(), partition.clone());
-            executor::spawn_local(async move { flusher.write_on(&partition, write).await })
-                .detach();
+        if let Some(journal) = self.journal.as_ref().filter(|_| !block.is_empty()) {
+            journal.submit(block, ranges, true);
         }
-        // Followers are sent the same chunks meanwhile.
-        partition.streams.call();
     }
 
-    /// Writes `write` and then what has gathered meanwhile, until nothing is left.
-    async fn write_on(self: &Rc<Self>, partition: &Rc<HostedPartition>, mut write: TailWrite) {
+    /// Starts the segment writes that acks wait for, and queues the partition if a background write follows.
+    fn start_awaited_writes(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         loop {
-            // The page that two runs share keeps nobody waiting.
-            let makes_way = partition.makes_way.get() && write.chunk.len() > PAGE_BYTES;
-            let slot = if makes_way {
-                Some(self.make_way(write.chunk.padded_len()).await)
-            } else {
-                None
+            match next_urgency(partition) {
+                Some(Urgency::Awaited) => self.start_write(partition, Urgency::Awaited),
+                Some(Urgency::Background) => break self.write_back.enqueue(partition),
+                None => break,
+            }
+        }
+        self.write_back.recount(partition);
+    }
+
+    fn start_background_writes(self: &Rc<Self>) {
+        while let Some(next) = self.write_back.next() {
+            let partition = match next {
+                Next::Ready(partition) => partition,
+                Next::Oldest(partition) => {
+                    let mut replica = partition.replica.borrow_mut();
+                    replica.log_mut().write_back(Urgency::Background);
+                    drop(replica);
+                    partition
+                }
             };
-            let started = self.context.clock().monotonic();
-            let written = self.write(partition, &write).await;
-            drop(slot);
-            let now = self.context.clock().monotonic();
-            if let Err(error) = written {
-                self.replies.fail(partition, &error);
-                return;
+            // Without a write to start, the partition has one in flight, whose completion brings it back.
+            if let Some(urgency) = next_urgency(&partition) {
+                self.start_write(&partition, urgency);
+                self.start_awaited_writes(&partition);
             }
-            if makes_way {
-                self.pace
-                    .borrow_mut()
-                    .on_written(write.chunk.padded_len(), started, now);
-            }
-            self.context.metrics().record_disk_write(
-                write.chunk.padded_len(),
-                now.since(started).as_nanos() as u64,
-            );
-            self.syncer
-                .on_written(partition, write.chunk.padded_len(), now);
-            self.activity.on_written(write.chunk.padded_len());
-            let progress = partition.replica.borrow_mut().on_written(write.id);
-            self.syncer.on_progress(partition, progress);
-            self.sealer.seal_written(partition);
-            self.syncer.sync_ahead(now, makes_way);
-            match self.next_write(partition) {
-                Some(next) => write = next,
-                None => return,
-            }
-            // More than one write may have become possible.
-            self.start_writes(partition);
         }
     }
 
-    /// Completes when a write of a backlog may begin.
-    async fn make_way(&self, size_bytes: usize) -> Slot {
-        let slot = self.making_way.take().await;
-        let wait = self
-            .pace
-            .borrow_mut()
-            .admit(size_bytes, self.context.clock().monotonic());
-        if !wait.is_zero() {
-            executor::sleep(wait).await;
+    fn start_write(self: &Rc<Self>, partition: &Rc<HostedPartition>, urgency: Urgency) {
+        let write = partition.replica.borrow_mut().log_mut().next_write();
+        let write = write.expect("the log has announced a write");
+        let size_bytes = write.chunk.padded_len();
+        if urgency == Urgency::Background {
+            self.write_back.on_started(size_bytes);
         }
-        slot
-    }
-
-    fn next_write(&self, partition: &Rc<HostedPartition>) -> Option<TailWrite> {
-        partition.check_usable().ok()?;
-        self.cache
-            .counting(partition, |it| it.log_mut().next_write())
-    }
-
-    /// Writes, and as long as the system is short of something for it tries again: the batches have their offsets already, and the same
-    /// bytes at the same place are written as often as it takes.
-    async fn write(&self, partition: &HostedPartition, write: &TailWrite) -> Result<(), DiskError> {
-        let mut was_short = false;
-        let result = loop {
-            let error = match self.try_write(partition, write).await {
-                Ok(()) => break Ok(()),
-                Err(_) if Planted::FailedWriteConfirmed.is_here() => break Ok(()),
-                Err(error) => error,
-            };
-            let may_pass = match error.shortage() {
-                Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => true,
-                // The space was prepared: where it is not there the file system lied, and who knows about what else.
-                Some(Shortage::Space) | None => false,
-            };
-            if !may_pass || partition.check_usable().is_err() {
-                break Err(error);
+        let (flusher, partition) = (self.clone(), partition.clone());
+        executor::spawn_local(async move {
+            flusher.segments.perform(&partition, write).await;
+            if urgency == Urgency::Background {
+                flusher.write_back.on_completed(size_bytes);
             }
-            self.context.metrics().count(Counter::ShortageRetries, 1);
-            was_short = true;
-            let error = Arc::new(error);
-            if partition
-                .write_shortage
-                .replace(Some(error.clone()))
-                .is_none()
-            {
-                let (topic, index) = (&partition.topic, partition.partition.partition);
-                tracing::debug!(%topic, partition = %index, %error, "a write is pending");
-            }
-            executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
-        };
-        if was_short {
-            partition.write_shortage.replace(None);
-        }
-        result
-    }
-
-    async fn try_write(
-        &self,
-        partition: &HostedPartition,
-        write: &TailWrite,
-    ) -> Result<(), DiskError> {
-        let key = SegmentKey::appended(partition.log_id(), write.segment);
-        let file = match self.context.files().opened(key) {
-            Some(file) => file,
-            None => {
-                let path = partition.replica.borrow().log().segment_path(write.segment);
-                self.context
-                    .files()
-                    .get(key, &path, OpenMode::Existing)
-                    .await?
-            }
-        };
-        if Planted::AckBeforeWrite.is_here() {
-            let (chunk, position) = (write.chunk.clone(), write.position);
-            let write = async move { file.write(&chunk, position).await };
-            executor::spawn_local(write).detach();
-            return Ok(());
-        }
-        file.write(&write.chunk, write.position).await
+            flusher.queue.add(&partition);
+        })
+        .detach();
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::io::simulation::DiskFaults;
-    use crate::model::Offset;
-    use crate::model::limits::PAGE_BYTES;
-    use crate::shard::command::PartitionError;
-    use crate::shard::test_shard::TestShard;
+fn uncovered_bytes(partition: &HostedPartition) -> u64 {
+    partition.replica.borrow().log().uncovered_bytes()
+}
 
-    #[test]
-    fn the_batches_of_one_turn_share_a_write() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            let before = shard.figures.counter(Counter::DiskWriteBytes);
-            for ack in [10; 5].map(|bytes| shard.produce(&partition, bytes)) {
-                ack.await.unwrap();
-            }
-            assert_eq!(
-                shard.figures.counter(Counter::DiskWriteBytes) - before,
-                PAGE_BYTES as u64
-            );
-        });
-    }
-
-    #[test]
-    fn a_failed_write_is_not_confirmed_and_takes_the_log_directory_offline() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            shard.disk.set_faults(DiskFaults {
-                fails: 1.0,
-                ..DiskFaults::default()
-            });
-            assert!(shard.produce(&partition, 10).await.is_err());
-            assert!(shard.parts.context.log_dir().failure().is_some());
-            assert_eq!(partition.replica.borrow().high_watermark(), Offset(1));
-        });
-    }
-
-    #[test]
-    fn a_write_outlasts_a_shortage_of_descriptors() {
-        TestShard::run(async |shard| {
-            let partition = shard.create("t", &[]).await;
-            shard.produce(&partition, 10).await.unwrap();
-            shard.parts.context.files().close_log(partition.log_id());
-            shard.disk.set_faults(DiskFaults {
-                no_descriptor: 1.0,
-                ..DiskFaults::default()
-            });
-            let waiting = shard.produce(&partition, 10);
-            shard.pass(30).await;
-            assert!(matches!(
-                shard.produce(&partition, 10).await,
-                Err(PartitionError::Shortage(_))
-            ));
-            shard.disk.set_faults(DiskFaults::default());
-            assert_eq!(waiting.await.unwrap(), Offset(1));
-        });
-    }
+fn next_urgency(partition: &HostedPartition) -> Option<Urgency> {
+    partition.check_usable().ok()?;
+    partition.replica.borrow().log().next_urgency()
 }

@@ -86,7 +86,6 @@ mod tests {
     use crate::shard::command::PartitionError;
     use crate::shard::hosted::partition::HostedPartition;
     use crate::shard::test_shard::TestShard;
-    use crate::shard::write::checkpointer::SyncBy;
     use crate::storage::high_watermarks::HIGH_WATERMARKS_FILE;
 
     /// It has two replicas, and the leader acknowledges alone.
@@ -137,7 +136,7 @@ mod tests {
                 append(&shard, &partition, unacknowledged_count, bytes).await;
                 if is_checkpointed {
                     let checkpointer = &shard.parts.checkpointer;
-                    let checkpoint = checkpointer.checkpoint(&partition, SyncBy::Request);
+                    let checkpoint = checkpointer.checkpoint(&partition);
                     checkpoint.await.unwrap();
                 }
                 let saver = HighWatermarkSaver::new(&shard.parts.context, &shard.parts.table);
@@ -223,7 +222,7 @@ mod tests {
             let partition = replicated(&shard, "t").await;
             append(&shard, &partition, 1, 10).await;
             let checkpointer = &shard.parts.checkpointer;
-            let checkpoint = checkpointer.checkpoint(&partition, SyncBy::Request);
+            let checkpoint = checkpointer.checkpoint(&partition);
             checkpoint.await.unwrap();
             append(&shard, &partition, 2, 10).await;
             shard.add_silent_follower(&partition).await;

@@ -19,7 +19,6 @@ use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::growth_budget::Growth;
-use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::parked::{BatchSource, Parked, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
@@ -43,7 +42,6 @@ pub struct Intake {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
-    cache: Rc<Cache>,
     preparer: Rc<Preparer>,
     flusher: Rc<Flusher>,
     checker: Checker,
@@ -54,7 +52,6 @@ impl Intake {
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
-        cache: &Rc<Cache>,
         preparer: &Rc<Preparer>,
         flusher: &Rc<Flusher>,
     ) -> Rc<Self> {
@@ -62,7 +59,6 @@ impl Intake {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
-            cache: cache.clone(),
             preparer: preparer.clone(),
             flusher: flusher.clone(),
             checker: Checker::new(context),
@@ -163,8 +159,8 @@ impl Intake {
                 return Err(run);
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
-            self.cache
-                .counting(partition, |it| it.append_copied(run, wall, now.as_ns()))?;
+            let mut replica = partition.replica.borrow_mut();
+            replica.append_copied(run, wall, now.as_ns())?;
             partition.last_append.set(now);
             self.flusher.mark_dirty(partition);
             Ok(())
@@ -226,12 +222,11 @@ impl Intake {
         let outcome = if partition.preparation.is_rolling.get() {
             Outcome::NotNow(Admission::AfterRoll)
         } else {
-            self.cache.counting(partition, |replica| {
-                replica
-                    .producers_mut()
-                    .forget_if_expired(batch.header(), || self.context.producer_expiry());
-                replica.append(&batch, wall, now.as_ns())
-            })
+            let mut replica = partition.replica.borrow_mut();
+            replica
+                .producers_mut()
+                .forget_if_expired(batch.header(), || self.context.producer_expiry());
+            replica.append(&batch, wall, now.as_ns())
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica.borrow_mut();
@@ -401,7 +396,7 @@ impl Intake {
 fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Offset) {
     executor::spawn_local(async move {
         let is_written =
-            |partition: &HostedPartition| partition.replica.borrow().log().written().offset >= end;
+            |partition: &HostedPartition| partition.replica.borrow().log().durable().offset >= end;
         // After an error nothing more is written.
         let _unusable = partition.until(is_written).await;
         drop(growth);

@@ -6,10 +6,16 @@
 //!   preparer        preallocates space in the segment, or creates the next segment
 //!     preallocation   limits that space
 //!     space_check     measures the file system for the disk guard
-//! flusher         writes at the end of the event-loop iteration; a completed write releases acks
+//! flusher         at the end of the event-loop iteration, sends the new bytes to the journal or to their segments
+//!   queue           the partitions that the flusher has to visit
+//!   journal         writes, syncs and frees the shard's ring
+//!   segment_writer  writes a chunk to its segment
+//!   write_back      limits the memory and the disk time of bytes that are acknowledged but not in their segments
+//!   caching         decides whether a partition may acknowledge from memory
 //!   syncer          calls fdatasync, as flush.messages and flush.ms require
 //!   sealer          truncates a full segment to its exact length and writes its indexes
 //!   activity        tracks a partition until it is idle
+//! reclaimer       moves the journal's bytes into synced segments, so that its blocks can be reused
 //! checkpointer    advances the recovery point, and stores the high watermark
 //! high_watermark_saver   stores all high watermarks between checkpoints
 //! ```
@@ -17,16 +23,22 @@
 //! Owns: every write to the end of a log, and its timing.
 //! Must never know: readers, retention, groups, metadata changes.
 //! Runs on: the shard's core.
-//! After a crash: every acknowledged batch remains. After a power loss, every synced batch remains.
+//! After a crash: every acknowledged batch remains, except with `write.caching`. After a power loss, every synced batch remains.
 
 pub(super) mod activity;
+pub(super) mod caching;
 mod checker;
 pub(super) mod checkpointer;
 pub(super) mod flusher;
 pub(super) mod high_watermark_saver;
 pub(super) mod intake;
+pub(super) mod journal;
 pub(super) mod preallocation;
 pub(super) mod preparer;
+pub(super) mod queue;
+pub(super) mod reclaimer;
 pub(super) mod sealer;
+pub(super) mod segment_writer;
 pub(super) mod space_check;
 pub(super) mod syncer;
+pub(super) mod write_back;

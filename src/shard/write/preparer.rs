@@ -14,7 +14,6 @@ use crate::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
-use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::{HostedPartition, Spare};
 use crate::shard::hosted::replies::Replies;
@@ -43,7 +42,6 @@ enum Need {
 pub struct Preparer {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
-    cache: Rc<Cache>,
     sealer: Rc<Sealer>,
     flusher: Rc<Flusher>,
     preallocation: Rc<Preallocation>,
@@ -53,7 +51,6 @@ impl Preparer {
     pub fn new(
         context: &Rc<ShardContext>,
         replies: &Rc<Replies>,
-        cache: &Rc<Cache>,
         sealer: &Rc<Sealer>,
         flusher: &Rc<Flusher>,
         preallocation: &Rc<Preallocation>,
@@ -61,7 +58,6 @@ impl Preparer {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
-            cache: cache.clone(),
             sealer: sealer.clone(),
             flusher: flusher.clone(),
             preallocation: preallocation.clone(),
@@ -327,8 +323,7 @@ impl Preparer {
     }
 
     fn roll(&self, partition: &Rc<HostedPartition>, prepared: FilePosition) {
-        self.cache
-            .counting(partition, |it| it.log_mut().roll(prepared));
+        partition.replica.borrow_mut().log_mut().roll(prepared);
         // What the roll closed is written, and the full segment sealed, though nothing may follow in the new one.
         self.flusher.mark_dirty(partition);
         self.sealer.seal_written(partition);

@@ -12,7 +12,7 @@ use crate::shard::disk_guard::Room;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
-use crate::shard::write::checkpointer::{Checkpointer, SyncBy};
+use crate::shard::write::checkpointer::Checkpointer;
 use crate::storage::directory::partition_files;
 use crate::storage::segment::sealed_segment::SealedSegment;
 use crate::storage::segment::sealed_segments::ToSeal;
@@ -105,11 +105,7 @@ impl Sealer {
         self.context.metrics().count(Counter::SegmentsSealed, 1);
         // Where others are still to be sealed, the last one of them sees to it.
         if partition.is_sealed_up() {
-            drop(
-                self.checkpointer
-                    .checkpoint(partition, SyncBy::Request)
-                    .await,
-            );
+            drop(self.checkpointer.checkpoint(partition).await);
         }
     }
 

@@ -1,4 +1,5 @@
-//! Syncs logs with group commit: one round of fdatasyncs covers every partition that requested a sync before the round began.
+//! Syncs logs with group commit: one round of fdatasyncs covers every partition that requested a sync before the round began. The journal
+//! is synced once per round, and a segment only if it has bytes that bypassed the journal.
 
 use std::cell::Cell;
 use std::path::PathBuf;
@@ -12,16 +13,23 @@ use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
 use crate::io::{blocking, dir, executor};
 use crate::metrics::Counter;
+use crate::model::Offset;
 use crate::model::limits::SHORTAGE_RETRY_MS;
+use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::list::PartitionList;
-use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
+use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::schedule::Schedule;
+use crate::shard::write::journal::Journal;
+use crate::shard::write::queue::WriteQueue;
+use crate::storage::appender::Urgency;
+use crate::storage::journal::ring::BlockSequence;
 use crate::storage::log::SegmentKey;
+use crate::storage::marks::SyncPlan;
 
 /// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
-const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
+pub const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
 
 /// Written bytes of one shard that no fdatasync covers, above which one is begun before `flush.ms` is over. A device keeps writes waiting
 /// while it empties its cache, for as long as there is something in it.
@@ -52,9 +60,18 @@ impl SyncError {
     }
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Synced {
+    Now,
+    /// The system was short of something before the disk was asked.
+    Later,
+}
+
 pub struct Syncer {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
+    queue: Rc<WriteQueue>,
+    journal: Option<Rc<Journal>>,
     /// Those that the next round covers.
     waiting: PartitionList,
     /// Partitions with written bytes that no fdatasync covers yet, by the end of their `flush.ms`.
@@ -67,10 +84,17 @@ pub struct Syncer {
 }
 
 impl Syncer {
-    pub fn new(context: &Rc<ShardContext>, replies: &Rc<Replies>) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        queue: &Rc<WriteQueue>,
+        journal: Option<&Rc<Journal>>,
+    ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
+            queue: queue.clone(),
+            journal: journal.cloned(),
             waiting: PartitionList::new(|it| &it.wants_sync),
             unsynced: Schedule::new(|it| &it.sync_due),
             unsynced_bytes: Cell::new(0),
@@ -87,49 +111,41 @@ impl Syncer {
         }
     }
 
-    /// Answers those whose wait is over, and asks for the sync that the others wait for.
-    pub fn on_progress(self: &Rc<Self>, partition: &Rc<HostedPartition>, progress: HostedProgress) {
-        partition.changes.notify();
-        let needs_sync = progress.needs_sync;
-        self.replies.confirm(partition, progress);
-        partition.streams.call();
-        if needs_sync {
+    /// Acknowledges what has become durable, and requests the sync that `flush.messages` requires for the rest.
+    pub fn advance(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        if self.replies.advance(partition) {
+            self.write_cached(partition);
             self.request(partition);
         }
     }
 
-    /// The same after a change among the followers.
-    pub fn advance(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        let progress = partition.replica.borrow_mut().progress();
-        // Under way or not, the sync was asked for when the write completed.
-        self.on_progress(
-            partition,
-            HostedProgress {
-                needs_sync: false,
-                ..progress
-            },
-        );
-    }
-
-    /// A write has completed: the partition's `flush.ms` begins, unless it runs already.
+    /// A write to the journal or to a segment has completed. The partition's `flush.ms` begins, unless it runs already.
     pub fn on_written(
-        &self,
+        self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
         written_bytes: usize,
         now: Monotonic,
     ) {
         self.unsynced_bytes
-            .set(self.unsynced_bytes.get() + written_bytes as u64);
-        if partition.places.sync_due.get().is_none() {
+            .update(|bytes| bytes + written_bytes as u64);
+        if partition.places.sync_due.get().is_none() && is_unsynced(partition) {
             self.schedule(partition, now);
+        }
+        self.advance(partition);
+    }
+
+    /// A shorter `flush.ms`, or the end of `write.caching`, also applies to what is acknowledged already.
+    pub fn on_reconfigured(&self, partition: &Rc<HostedPartition>) {
+        self.write_cached(partition);
+        if is_unsynced(partition) {
+            self.schedule(partition, self.context.clock().monotonic());
         }
     }
 
-    /// A shorter `flush.ms` also holds for what is written already.
-    pub fn on_reconfigured(&self, partition: &Rc<HostedPartition>) {
-        let replica = partition.replica.borrow();
-        if replica.log().written().offset > replica.log().synced().offset {
-            self.schedule(partition, self.context.clock().monotonic());
+    fn write_cached(&self, partition: &Rc<HostedPartition>) {
+        let has_cached = partition.replica.borrow().log().marks().has_cached_writes();
+        if has_cached {
+            self.queue.write_back(partition, Urgency::Awaited);
         }
     }
 
@@ -187,42 +203,119 @@ impl Syncer {
             if round.is_empty() {
                 return self.is_running.set(false);
             }
-            for together in round.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
-                let begin = |it| executor::spawn_local(self.clone().sync(it));
+            self.unsynced_bytes.set(0);
+            let journal = self.journal.as_ref();
+            let journal_end = journal.map(|it| it.ring().progress().written_below);
+            let journal_end = journal_end.unwrap_or_default();
+            let (with_segments, journaled): (Vec<_>, Vec<_>) = round
+                .into_iter()
+                .filter_map(|partition| self.plan(partition))
+                .partition(|(_, plan)| plan.segments.is_some());
+            let needs_journal = with_segments.iter().any(|(_, plan)| plan.needs_journal);
+            let syncer = self.clone();
+            let journal_sync = executor::spawn_local(async move {
+                if needs_journal {
+                    // It runs beside the syncs of the segments.
+                    let _offline = syncer.sync_journal(journal_end).await;
+                }
+                for (partition, plan) in journaled {
+                    let _unusable = syncer.sync(&partition, plan, journal_end).await;
+                }
+            });
+            for together in with_segments.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
+                let begin = |(partition, plan): (Rc<HostedPartition>, SyncPlan)| {
+                    let syncer = self.clone();
+                    executor::spawn_local(async move {
+                        if let Ok(Synced::Later) = syncer.sync(&partition, plan, journal_end).await
+                        {
+                            syncer.sync_later(partition);
+                        }
+                    })
+                };
                 let tasks: Vec<_> = together.iter().cloned().map(begin).collect();
                 for task in tasks {
                     task.await;
                 }
             }
+            journal_sync.await;
         }
     }
 
-    /// Completes when everything that was written when it began survives a power cut, and those who waited for that were told.
-    async fn sync(self: Rc<Self>, partition: Rc<HostedPartition>) {
+    /// `None` if the partition has nothing to sync.
+    fn plan(&self, partition: Rc<HostedPartition>) -> Option<(Rc<HostedPartition>, SyncPlan)> {
         self.unschedule(&partition);
-        let (mark, files) = partition.replica.borrow().log().unsynced();
-        if files.is_empty() || partition.check_usable().is_err() {
-            return;
-        }
-        let started = self.context.clock().monotonic();
-        self.unsynced_bytes.set(0);
-        match self.sync_files(&partition, &files).await {
-            Ok(()) => {
-                let took = self.context.clock().monotonic().since(started);
-                self.context
-                    .metrics()
-                    .record_fdatasync(took.as_nanos() as u64);
-                let progress = partition.replica.borrow_mut().on_synced(mark);
-                self.on_progress(&partition, progress);
+        let plan = partition.replica.borrow().log().marks().plan_sync();
+        (plan.segments.is_some() || plan.needs_journal).then_some((partition, plan))
+    }
+
+    /// Completes when the segments are synced up to `end`, which they must hold.
+    pub async fn sync_segments(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        end: Offset,
+    ) -> Result<(), PartitionError> {
+        loop {
+            partition.check_usable()?;
+            let plan = {
+                let replica = partition.replica.borrow();
+                let marks = replica.log().marks();
+                assert!(
+                    marks.in_segment().offset >= end,
+                    "a sync follows its writes"
+                );
+                if marks.segment_synced().offset >= end {
+                    return Ok(());
+                }
+                marks.plan_segment_sync()
+            };
+            if self.sync(partition, plan, BlockSequence::default()).await? == Synced::Later {
+                executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
             }
-            Err(error) if error.shortage().is_some() => self.sync_later(partition),
-            Err(error) => self.replies.fail(&partition, &error),
         }
     }
 
-    /// The system was short of something before the disk was asked: asks again soon.
+    /// Carries out `plan`, whose journal entries lie below `journal_end`, and acknowledges what waited for it.
+    async fn sync(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        plan: SyncPlan,
+        journal_end: BlockSequence,
+    ) -> Result<Synced, PartitionError> {
+        if plan.segments.is_some() {
+            let _turn = partition.writes.syncs.take().await;
+            partition.check_usable()?;
+            let files = partition.replica.borrow().log().files_to_sync(plan);
+            let started = self.context.clock().monotonic();
+            match self.sync_files(partition, &files).await {
+                Ok(()) => {}
+                Err(error) if error.shortage().is_some() => {
+                    self.context.metrics().count(Counter::ShortageRetries, 1);
+                    return Ok(Synced::Later);
+                }
+                Err(error) => self.replies.fail(partition, &error),
+            }
+            let took = self.context.clock().monotonic().since(started);
+            self.context
+                .metrics()
+                .record_fdatasync(took.as_nanos() as u64);
+        }
+        if plan.needs_journal
+            && let Err(why) = self.sync_journal(journal_end).await
+        {
+            self.replies.give_up(partition, &why);
+        }
+        partition.check_usable()?;
+        partition.replica.borrow_mut().log_mut().on_synced(plan);
+        self.advance(partition);
+        Ok(Synced::Now)
+    }
+
+    async fn sync_journal(&self, end: BlockSequence) -> Result<(), PartitionError> {
+        let journal = self.journal.as_ref().expect("only a journal has entries");
+        journal.sync(end).await
+    }
+
     fn sync_later(self: Rc<Self>, partition: Rc<HostedPartition>) {
-        self.context.metrics().count(Counter::ShortageRetries, 1);
         executor::spawn_local(async move {
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
             self.request(&partition);
@@ -259,7 +352,14 @@ impl Syncer {
     }
 }
 
-fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
+fn is_unsynced(partition: &HostedPartition) -> bool {
+    let replica = partition.replica.borrow();
+    let marks = replica.log().marks();
+    marks.durable().offset > marks.durable_synced().offset
+}
+
+/// `None` if `flush.ms` is never.
+pub fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
     let flush_ms = partition.config.get().flush_ms;
     (flush_ms != TopicConfig::NEVER).then(|| Duration::from_millis(flush_ms.min(FLUSH_MS_MAX)))
 }
@@ -268,11 +368,17 @@ fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
 mod tests {
     use super::*;
     use crate::io::simulation::DiskFaults;
-    use crate::shard::command::PartitionError;
     use crate::shard::test_shard::TestShard;
 
     fn synced(partition: &HostedPartition) -> i64 {
-        partition.replica.borrow().log().synced().offset.0
+        partition
+            .replica
+            .borrow()
+            .log()
+            .marks()
+            .durable_synced()
+            .offset
+            .0
     }
 
     #[test]

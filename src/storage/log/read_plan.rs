@@ -1,8 +1,10 @@
 //! Locates the bytes that a reader asks for: either in memory, or at a position in a segment file. This module does no I/O.
 
+use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use crate::io::planted::Planted;
 use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
 use crate::storage::index::segment_indexes::floor_by_time;
 use crate::storage::reading::batch_selection::{Selection, Wanted, select};
@@ -10,6 +12,7 @@ use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::newest_record::NewestOf;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::storage::tail_cache::gather;
 
 use super::{Log, SegmentKey};
 
@@ -60,8 +63,20 @@ pub struct SegmentRead {
     pub key: SegmentKey,
     pub path: PathBuf,
     pub floor: Floor,
-    pub readable_end: FilePosition,
+    pub readable: Readable,
     pub wanted: Wanted,
+}
+
+/// What may be read of a segment: its file up to the start of `unwritten`, and then those bytes.
+#[derive(Clone)]
+pub struct Readable {
+    pub unwritten: ByteRun,
+}
+
+impl Readable {
+    pub fn end(&self) -> FilePosition {
+        self.unwritten.end()
+    }
 }
 
 /// The batch boundary at or before the wanted offset.
@@ -86,7 +101,7 @@ pub struct SegmentView {
     pub key: SegmentKey,
     pub path: PathBuf,
     pub floor: Floor,
-    pub readable_end: FilePosition,
+    pub readable: Readable,
 }
 
 impl Log {
@@ -98,15 +113,10 @@ impl Log {
         from: Option<ReadPlace>,
         steps: &mut ReadSteps,
     ) -> ReadPlan {
-        let Some(view) = self.segment_for(wanted.offset) else {
+        let Some((key, size, floor)) = self.segment_for(wanted.offset) else {
             return ReadPlan::Nothing;
         };
-        let SegmentView {
-            key,
-            path,
-            floor,
-            readable_end,
-        } = view;
+        let readable_end = self.readable_end(key.segment, size);
         let from = from.filter(|place| place.segment == key && place.offset == wanted.offset);
         let at = match from {
             Some(place) => Some(place.position),
@@ -161,15 +171,15 @@ impl Log {
             },
             Some((_, Selection::Needs { .. })) | None => ReadPlan::Disk(SegmentRead {
                 key,
-                path,
+                path: self.segment_path(key.segment),
                 floor: from.map_or(floor, |place| Floor::At(place.position)),
-                readable_end,
+                readable: self.readable(key.segment, size),
                 wanted,
             }),
         }
     }
 
-    /// For a follower: whole batches from `offset` on out of the frozen chunks, written or not, and where to go on. `from` is where the
+    /// For a follower: whole batches from `offset` on out of memory, durable or not, and where to go on. `from` is where the
     /// call before left off. `None`: memory has none that begins there.
     pub fn read_tail(
         &self,
@@ -191,7 +201,7 @@ impl Log {
         let at = match from.filter(|it| it.segment == segment && it.offset == offset) {
             Some(place) => place.position,
             None if offset == segment.segment => FilePosition::ZERO,
-            None => self.segment_for(offset)?.floor.in_memory(offset)?,
+            None => self.segment_for(offset)?.2.in_memory(offset)?,
         };
         let wanted = Wanted {
             offset,
@@ -314,7 +324,7 @@ impl Log {
                 key: segment.key(self.id),
                 path: segment.path().to_owned(),
                 floor: Floor::InIndexOf(segment.clone()),
-                readable_end: self.readable_end(segment.base_offset(), segment.size()),
+                readable: self.readable(segment.base_offset(), segment.size()),
             })
             .collect();
         if self.active.max_timestamp() >= timestamp {
@@ -324,7 +334,7 @@ impl Log {
                 key: self.active_key(),
                 path: self.active.path().to_owned(),
                 floor: Floor::At(indexes.offsets().lookup(offset).position),
-                readable_end: self.readable_end(self.active.base_offset(), self.active.size()),
+                readable: self.readable(self.active.base_offset(), self.active.size()),
             });
         }
         views
@@ -349,7 +359,7 @@ impl Log {
                         key: segment.key(self.id),
                         path: segment.path().to_owned(),
                         floor: Floor::InIndexOf(segment.clone()),
-                        readable_end: self.readable_end(base, segment.size()),
+                        readable: self.readable(base, segment.size()),
                     },
                     from: base.max(start),
                     newest: TimestampMs::NONE,
@@ -378,7 +388,7 @@ impl Log {
                 key: self.active_key(),
                 path: self.active.path().to_owned(),
                 floor: Floor::At(floor),
-                readable_end: self.readable_end(base, self.active.size()),
+                readable: self.readable(base, self.active.size()),
             },
             from,
             newest,
@@ -399,9 +409,13 @@ impl Log {
             return None;
         }
         let pieces_max = steps.pieces_max();
-        let run = self
-            .tail
-            .read(key.segment, start, must_reach, end, pieces_max)?;
+        let cached = self.tail.chunks_from(key.segment, start);
+        let unwritten = self.appender.chunks_from(key.segment, start);
+        let chunks = cached.chain(unwritten);
+        let run = gather(chunks, key.segment, start..end, must_reach, pieces_max);
+        if run.is_empty() {
+            return None;
+        }
         steps.take(run.piece_count());
         Some(run)
     }
@@ -412,31 +426,43 @@ impl Log {
         is_active.then(|| self.active.indexes().offsets().lookup(offset).position)
     }
 
-    /// How far a segment may be read: up to what is written.
     fn readable_end(&self, segment: Offset, size: FilePosition) -> FilePosition {
-        let written = self.written();
-        match segment.cmp(&written.segment) {
-            std::cmp::Ordering::Less => size,
-            std::cmp::Ordering::Equal => written.position,
-            std::cmp::Ordering::Greater => FilePosition::ZERO,
-        }
+        part_below(self.durable(), segment, size)
     }
 
-    fn segment_for(&self, offset: Offset) -> Option<SegmentView> {
-        if offset >= self.active.base_offset() {
-            return Some(SegmentView {
-                key: self.active_key(),
-                path: self.active.path().to_owned(),
-                floor: Floor::At(self.active.indexes().offsets().lookup(offset).position),
-                readable_end: self.readable_end(self.active.base_offset(), self.active.size()),
-            });
+    fn readable(&self, segment: Offset, size: FilePosition) -> Readable {
+        let end = self.readable_end(segment, size);
+        let mut in_file = part_below(self.marks.in_segment(), segment, size);
+        if Planted::EvictedBeforeSegment.is_here() {
+            in_file = end;
+        }
+        let unwritten = self.unwritten(segment, in_file..end);
+        assert_eq!(unwritten.end(), end, "unwritten bytes are in memory");
+        Readable { unwritten }
+    }
+
+    /// Bytes that the appender holds.
+    pub(super) fn unwritten(&self, segment: Offset, wanted: Range<FilePosition>) -> ByteRun {
+        let (chunks, end) = (self.appender.chunks_from(segment, wanted.start), wanted.end);
+        gather(chunks, segment, wanted, end, usize::MAX)
+    }
+
+    /// The segment that holds `offset`, its size, and where to start looking.
+    fn segment_for(&self, offset: Offset) -> Option<(SegmentKey, FilePosition, Floor)> {
+        if let Some(floor) = self.active_floor(offset) {
+            return Some((self.active_key(), self.active.size(), Floor::At(floor)));
         }
         let segment = self.sealed.find(offset)?;
-        Some(SegmentView {
-            key: segment.key(self.id),
-            path: segment.path().to_owned(),
-            floor: Floor::InIndexOf(segment.clone()),
-            readable_end: self.readable_end(segment.base_offset(), segment.size()),
-        })
+        let floor = Floor::InIndexOf(segment.clone());
+        Some((segment.key(self.id), segment.size(), floor))
+    }
+}
+
+/// How much of a segment of `size` lies below `mark`.
+fn part_below(mark: LogMark, segment: Offset, size: FilePosition) -> FilePosition {
+    match segment.cmp(&mark.segment) {
+        std::cmp::Ordering::Less => size,
+        std::cmp::Ordering::Equal => mark.position,
+        std::cmp::Ordering::Greater => FilePosition::ZERO,
     }
 }

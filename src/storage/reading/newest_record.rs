@@ -88,7 +88,7 @@ impl Shown<'_> {
             key,
             path,
             mut floor,
-            readable_end,
+            readable,
         } = view;
         let mut newest = TimestampMs::NONE;
         let mut next = from;
@@ -97,7 +97,7 @@ impl Shown<'_> {
                 key,
                 path: path.clone(),
                 floor,
-                readable_end,
+                readable: readable.clone(),
                 wanted: Wanted {
                     offset: next,
                     max_bytes: READ_BLOCK_BYTES,

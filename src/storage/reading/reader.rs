@@ -56,9 +56,10 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         key,
         path,
         floor,
-        readable_end,
+        readable,
         wanted,
     } = read;
+    let (file_end, readable_end) = (readable.unwritten.start(), readable.end());
     let mut start = floor_of(&floor, wanted.offset).await?;
     let mut end = start.plus(
         wanted
@@ -66,9 +67,16 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
             .clamp(READ_BLOCK_BYTES / 16, READ_BLOCK_BYTES) as u64,
     );
     while start < readable_end {
-        let run = ahead
-            .read(key, &path, start, end.min(readable_end), readable_end)
-            .await?;
+        end = end.min(readable_end);
+        let mut run = if start < file_end {
+            let in_file = ahead.read(key, &path, start, end.min(file_end), file_end);
+            in_file.await?
+        } else {
+            ByteRun::starting_at(start)
+        };
+        if end > file_end {
+            run.append(readable.unwritten.clone().cut(run.end(), end));
+        }
         match select(&run, wanted, readable_end, &mut ReadSteps::unbounded()) {
             Selection::Batches { start, end, .. } => {
                 let end = intact_end(&run, start, end).await;
@@ -163,14 +171,14 @@ pub async fn find_by_time(
             let SegmentView {
                 key,
                 ref path,
-                readable_end,
+                ref readable,
                 ..
             } = view;
             let read = SegmentRead {
                 key,
                 path: path.clone(),
                 floor,
-                readable_end,
+                readable: readable.clone(),
                 wanted,
             };
             let run = read_batches(read, ahead).await?;

@@ -64,7 +64,7 @@ fn subscribe(
         },
         high_watermark: end,
     };
-    let feed = Feed::new(&parts.context, &parts.table, &parts.syncer, follower);
+    let feed = Feed::new(&parts.context, &parts.table, &parts.replies, follower);
     feed.take(ticket, FromFollower::Subscribe(position))
         .unwrap();
     feed

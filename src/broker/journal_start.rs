@@ -1,0 +1,95 @@
+//! The journal's part of a start, after the partitions are recovered and synced: reports what was lost, voids the replayed entries, and
+//! prepares an empty ring for each shard.
+
+use std::collections::BTreeSet;
+
+use super::recovery::RecoveredAll;
+use crate::config::BrokerConfig;
+use crate::metadata::{Loss, MetadataImage};
+use crate::model::{NodeId, TopicPartition};
+use crate::shard::log_dir::LogDir;
+use crate::shard::placement;
+use crate::storage::journal::rings::{self, PreparedRing};
+use crate::storage::journal::stored::{JournalError, JournalLoss, StoredJournal};
+
+/// The partitions named in one log line.
+const NAMES_PER_LINE: usize = 2_000;
+
+/// Returns the replicas that may have lost records with a damaged ring. Unreplicated partitions are logged by name.
+pub fn report_losses(
+    journal: &StoredJournal,
+    image: &MetadataImage,
+    node: NodeId,
+) -> Vec<(TopicPartition, Loss)> {
+    let mut doubtful = Vec::new();
+    for JournalLoss { path, damage, ring } in journal.losses() {
+        let was_in_ring = |partition| {
+            journal.may_cover(partition)
+                && ring.is_none_or(|(shard, count)| placement::owner_of(partition, count) == shard)
+        };
+        let (mut unreplicated, count_before) = (Vec::new(), doubtful.len());
+        for topic in image.topics() {
+            let own = topic.partitions_from(0);
+            for (id, state) in own.filter(|it| it.1.replicas.contains(&node) && was_in_ring(it.0)) {
+                if state.is_replicated() {
+                    doubtful.push((id, Loss::Something));
+                } else {
+                    unreplicated.push(format!("{}-{}", topic.name, id.partition));
+                }
+            }
+        }
+        let (path, replicas) = (path.display(), doubtful.len() - count_before);
+        tracing::error!(%path, %damage, replicas, "the journal has lost records: its replicas are not eligible until they have caught up with their leaders");
+        for names in unreplicated.chunks(NAMES_PER_LINE) {
+            tracing::error!(%path, partitions = %names.join(","), "these partitions have no other replica, and may have lost acknowledged records");
+        }
+    }
+    doubtful
+}
+
+/// Voids the entries of the earlier process, and returns a ring for each shard, or none if the broker runs without a journal. Blocks.
+pub fn restart(
+    log_dir: &LogDir,
+    recovered: &RecoveredAll,
+    config: &BrokerConfig,
+    shard_count: u16,
+) -> Result<Vec<PreparedRing>, JournalError> {
+    let (data, stored) = (log_dir.path(), log_dir.stored_journal());
+    let cached = recovered.partitions.iter();
+    let partitions = cached.filter(|it| it.had_cached_writes()).count();
+    if partitions > 0 {
+        tracing::warn!(
+            partitions,
+            "the broker did not stop cleanly: replicas with write.caching=true may have lost their newest records"
+        );
+    }
+    let unopened: BTreeSet<_> = recovered.unopened.iter().map(|it| it.partition).collect();
+    stored.hold_only(&unopened)?;
+    if stored.waiting_count() > 0 {
+        tracing::warn!(
+            partitions = stored.waiting_count(),
+            "the journal keeps the records of partitions that could not be opened; until the next start the broker runs without a \
+             journal, so small batches are slower"
+        );
+        return Ok(Vec::new());
+    }
+    let prepare = || {
+        let partition_count = recovered.partitions.len();
+        let size_bytes =
+            rings::ring_bytes(data, config.journal_bytes, shard_count, partition_count)?;
+        if size_bytes == 0 && config.journal_bytes != Some(0) {
+            tracing::warn!(
+                "the journal would be too small: until the next start the broker runs without one, so small batches are slower"
+            );
+        }
+        rings::prepare(data, shard_count, size_bytes)
+    };
+    match prepare() {
+        Err(error) if error.shortage().is_some() => {
+            tracing::warn!(%error, "until the next start the broker runs without a journal, so small batches are slower");
+            rings::abandon(data)?;
+            Ok(Vec::new())
+        }
+        prepared => Ok(prepared?),
+    }
+}

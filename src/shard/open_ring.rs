@@ -1,0 +1,25 @@
+//! A shard's journal ring with its open file, on its way from the start sequence to the write path.
+
+use crate::io::blocking;
+use crate::io::disk::{LogFile, OpenMode};
+use crate::storage::journal::rings::PreparedRing;
+
+pub struct OpenRing {
+    pub(super) prepared: PreparedRing,
+    pub(super) file: LogFile,
+}
+
+impl OpenRing {
+    /// `None` if the file cannot be opened. The shard then runs without a journal.
+    pub async fn open(prepared: PreparedRing) -> Option<Self> {
+        match LogFile::open(&prepared.path, OpenMode::Existing).await {
+            Ok(file) => Some(Self { prepared, file }),
+            Err(error) => {
+                tracing::warn!(%error, "a shard runs without its journal until the next start, so small batches are slower");
+                // If the manifest stays, the next start reads an empty ring.
+                let _stays = blocking::run(move || prepared.in_use.end()).await;
+                None
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! `write.caching`: decides whether a partition may acknowledge from memory, and has those bytes written within `flush.ms`.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::executor;
+use crate::model::internal_topic::is_internal;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::directory::DirectoryTurn;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::schedule::Schedule;
+use crate::shard::hosted::write_state::CachingMark;
+use crate::shard::write::queue::WriteQueue;
+use crate::shard::write::syncer::flush_interval;
+use crate::storage::appender::Urgency;
+use crate::storage::caching_mark;
+
+/// Write-back is due this much before `flush.ms` is over, because the shard looks for due work only once per tick.
+const TICK_ALLOWANCE: Duration = Duration::from_millis(100);
+
+pub struct Caching {
+    context: Rc<ShardContext>,
+    queue: Rc<WriteQueue>,
+    due: Schedule,
+}
+
+impl Caching {
+    pub fn new(context: &Rc<ShardContext>, queue: &Rc<WriteQueue>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            queue: queue.clone(),
+            due: Schedule::new(|places| &places.write_back_due),
+        })
+    }
+
+    /// Whether the partition's new bytes may be acknowledged from memory. Until the mark exists, they take the usual path.
+    pub fn applies_to(&self, partition: &Rc<HostedPartition>) -> bool {
+        let config = partition.config.get();
+        if !config.write_caching
+            || config.flush_message_count == 1
+            || is_internal(partition.topic.as_str())
+        {
+            return false;
+        }
+        let mark = partition.writes.caching_mark.get();
+        if mark == CachingMark::Absent {
+            partition.writes.caching_mark.set(CachingMark::BeingCreated);
+            executor::spawn_local(create_mark(self.context.clone(), partition.clone())).detach();
+        }
+        mark == CachingMark::Present
+    }
+
+    /// Counts the partition's log as durable up to its end.
+    pub fn cache(&self, partition: &Rc<HostedPartition>) {
+        partition.replica.borrow_mut().log_mut().cache_writes();
+        if partition.places.write_back_due.get().is_none()
+            && let Some(interval) = flush_interval(partition)
+        {
+            let now = self.context.clock().monotonic();
+            self.due
+                .set(partition, now + interval.saturating_sub(TICK_ALLOWANCE));
+        }
+    }
+
+    pub fn write_what_is_due(&self) {
+        let now = self.context.clock().monotonic();
+        for partition in self.due.earliest(|due, _| due <= now) {
+            self.due.remove(&partition);
+            self.queue.write_back(&partition, Urgency::Background);
+        }
+    }
+
+    pub fn unschedule(&self, partition: &HostedPartition) {
+        self.due.remove(partition);
+    }
+}
+
+async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) {
+    let turn = partition.directory.turn().await;
+    // A partition that has gone idle meanwhile would keep the mark until the next start.
+    let is_wanted = !context.is_stopping() && partition.places.active.get().is_some();
+    let is_created = match &turn {
+        Some(turn) if is_wanted => turn.change(caching_mark::create).await.is_ok(),
+        _ => false,
+    };
+    partition.writes.caching_mark.set(if is_created {
+        CachingMark::Present
+    } else {
+        CachingMark::Absent
+    });
+}
+
+/// For a partition whose log is all in its segments.
+pub async fn remove_mark(partition: &HostedPartition, turn: &DirectoryTurn) {
+    if partition.writes.caching_mark.get() == CachingMark::Present {
+        partition.writes.caching_mark.set(CachingMark::Absent);
+        if let Err(error) = turn.change(caching_mark::remove).await {
+            tracing::warn!(%error, "the next start will treat this replica as if it had lost records");
+        }
+    }
+}

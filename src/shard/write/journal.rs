@@ -1,0 +1,248 @@
+//! Writes, syncs and frees the blocks of the shard's journal ring. A block counts as written once all earlier blocks are written too.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use crate::io::chunk::Chunk;
+use crate::io::disk::{DiskError, LogFile};
+use crate::io::event::Event;
+use crate::io::os_error::Shortage;
+use crate::io::planted::Planted;
+use crate::io::turns::Turns;
+use crate::io::{blocking, executor};
+use crate::metrics::Counter;
+use crate::model::FilePosition;
+use crate::model::limits::SHORTAGE_RETRY_MS;
+use crate::shard::command::PartitionError;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::open_ring::OpenRing;
+use crate::shard::write::queue::WriteQueue;
+use crate::storage::journal::block::BlockBuilder;
+use crate::storage::journal::ring::{BlockSequence, Ring, RingPlace};
+use crate::storage::journal::rings::JournalInUse;
+use crate::storage::marks::JournalRange;
+
+/// At the limit, appends gather for later blocks.
+const BLOCKS_IN_FLIGHT_MAX: usize = 4;
+
+/// The log ranges that one block makes durable.
+pub type BlockRanges = Vec<(Rc<HostedPartition>, JournalRange)>;
+
+struct InFlight {
+    ranges: BlockRanges,
+    /// Nothing more was waiting when the block was submitted.
+    is_partial: bool,
+    is_done: bool,
+}
+
+pub struct Journal {
+    context: Rc<ShardContext>,
+    queue: Rc<WriteQueue>,
+    file: LogFile,
+    ring: RefCell<Ring>,
+    in_use: Cell<Option<JournalInUse>>,
+    /// From the oldest block that is not written.
+    in_flight: RefCell<VecDeque<InFlight>>,
+    /// Of the written blocks, until the flusher takes them.
+    written: RefCell<BlockRanges>,
+    syncs: Turns,
+    /// A block was written, space was freed, or the log directory went offline.
+    changes: Event,
+}
+
+impl Journal {
+    pub fn new(context: &Rc<ShardContext>, queue: &Rc<WriteQueue>, open: OpenRing) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            queue: queue.clone(),
+            file: open.file,
+            ring: RefCell::new(open.prepared.ring),
+            in_use: Cell::new(Some(open.prepared.in_use)),
+            in_flight: RefCell::default(),
+            written: RefCell::default(),
+            syncs: Turns::default(),
+            changes: Event::new(),
+        })
+    }
+
+    pub fn ring(&self) -> Ring {
+        self.ring.borrow().clone()
+    }
+
+    /// Whether a block may be submitted. While a partial block is in flight, appends gather for the next one.
+    pub fn is_ready(&self) -> bool {
+        let in_flight = self.in_flight.borrow();
+        in_flight.len() < BLOCKS_IN_FLIGHT_MAX
+            && in_flight.iter().all(|block| !block.is_partial)
+            && self.ring.borrow().has_room()
+    }
+
+    /// Starts the write of a block. Panics unless the ring has room.
+    pub fn submit(self: &Rc<Self>, block: BlockBuilder, ranges: BlockRanges, is_partial: bool) {
+        let (head, position) = self.ring.borrow_mut().place(block.size_bytes());
+        if !self.ring.borrow().has_room() {
+            self.context.metrics().count(Counter::JournalFull, 1);
+        }
+        for (partition, _) in &ranges {
+            partition.writes.last_block.set(Some(head.sequence));
+        }
+        self.in_flight.borrow_mut().push_back(InFlight {
+            ranges,
+            is_partial,
+            is_done: false,
+        });
+        let (journal, chunk) = (self.clone(), block.encode(head, self.context.pool()));
+        if Planted::AckBeforeWrite.is_here() {
+            self.on_written(head.sequence);
+        }
+        executor::spawn_local(async move {
+            let written = journal.write(&chunk, position).await;
+            if written.is_ok() && !Planted::AckBeforeWrite.is_here() {
+                journal.on_written(head.sequence);
+            }
+        })
+        .detach();
+    }
+
+    fn on_written(&self, sequence: BlockSequence) {
+        let (mut in_flight, mut ring) = (self.in_flight.borrow_mut(), self.ring.borrow_mut());
+        in_flight[(sequence.0 - ring.progress().written_below.0) as usize].is_done = true;
+        while let Some(first) = in_flight.front_mut().filter(|first| first.is_done) {
+            self.written.borrow_mut().append(&mut first.ranges);
+            in_flight.pop_front();
+            ring.on_written();
+        }
+        self.queue.wake();
+        self.changes.notify();
+    }
+
+    /// The ranges of the blocks that were written since the last call, in order.
+    pub fn take_written(&self) -> BlockRanges {
+        self.written.take()
+    }
+
+    /// Completes when the blocks below `end`, which must be written, survive a power loss.
+    pub async fn sync(&self, end: BlockSequence) -> Result<(), PartitionError> {
+        let is_synced = || self.ring.borrow().progress().synced_below >= end;
+        if is_synced() {
+            return Ok(());
+        }
+        self.sync_unless(is_synced).await
+    }
+
+    /// One fdatasync runs at a time, and none after a failure.
+    async fn sync_unless(&self, is_synced: impl Fn() -> bool) -> Result<(), PartitionError> {
+        let _turn = self.syncs.take().await;
+        self.check_online()?;
+        if is_synced() {
+            return Ok(());
+        }
+        let end = self.ring.borrow().progress().written_below;
+        let started = self.context.clock().monotonic();
+        self.file.fdatasync().await.map_err(|it| self.fail(&it))?;
+        let took = self.context.clock().monotonic().since(started);
+        self.context
+            .metrics()
+            .record_fdatasync(took.as_nanos() as u64);
+        self.ring.borrow_mut().on_synced(end);
+        Ok(())
+    }
+
+    /// Completes when no entry of the closed `partition` can be replayed any more. Its log must be in synced segments.
+    pub async fn revoke(
+        self: &Rc<Self>,
+        partition: &HostedPartition,
+    ) -> Result<(), PartitionError> {
+        assert!(partition.is_gone(), "a revoked log gets no more entries");
+        let is_live = |ring: &Ring| partition.writes.last_block.get() >= Some(ring.tail().sequence);
+        self.until(|ring| ring.has_room() || !is_live(ring)).await?;
+        if !is_live(&self.ring()) || Planted::RevokeSkipped.is_here() {
+            return Ok(());
+        }
+        let mut block = BlockBuilder::default();
+        block.revoke(partition.partition);
+        self.submit(block, Vec::new(), false);
+        let end = self.ring().head().sequence;
+        self.until(|ring| ring.progress().written_below >= end)
+            .await?;
+        self.sync(end).await
+    }
+
+    /// Writes and syncs the header, and so frees the blocks before `tail`. Their bytes must be in synced segments. One call at a time.
+    pub async fn store_header(&self, tail: RingPlace) -> Result<(), PartitionError> {
+        self.until(|ring| ring.progress().written_below >= tail.sequence)
+            .await?;
+        let (position, bytes) = self.ring.borrow_mut().next_header(tail);
+        let mut page = self.context.pool().take(bytes.len());
+        page.append(&bytes);
+        self.write(&page.freeze(), position).await?;
+        self.sync_unless(|| false).await?;
+        self.ring.borrow_mut().on_freed(tail);
+        self.queue.wake();
+        self.changes.notify();
+        Ok(())
+    }
+
+    /// The ring is empty and gets no more entries.
+    pub async fn close(&self) -> Result<(), PartitionError> {
+        let Some(in_use) = self.in_use.take() else {
+            return Ok(());
+        };
+        let ended = blocking::run(move || in_use.end()).await;
+        ended.map_err(|error| PartitionError::Checkpoint(error.into()))
+    }
+
+    /// Completes when `is_so`, or fails when the log directory is offline.
+    pub async fn until(&self, is_so: impl Fn(&Ring) -> bool) -> Result<(), PartitionError> {
+        loop {
+            let changed = self.changes.wait();
+            self.check_online()?;
+            if is_so(&self.ring.borrow()) {
+                return Ok(());
+            }
+            changed.await;
+        }
+    }
+
+    /// Wakes the tasks in `until`, because the log directory is offline.
+    pub fn give_up(&self) {
+        self.changes.notify();
+    }
+
+    async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), PartitionError> {
+        let started = self.context.clock().monotonic();
+        while let Err(error) = self.file.write(chunk, position).await {
+            match error.shortage() {
+                _ if Planted::FailedWriteConfirmed.is_here() => break,
+                Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {
+                    self.context.metrics().count(Counter::ShortageRetries, 1);
+                    executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+                }
+                // The ring is preallocated, so a lack of space is a fault of the file system.
+                Some(Shortage::Space) | None => return Err(self.fail(&error)),
+            }
+        }
+        let (metrics, size_bytes) = (self.context.metrics(), chunk.padded_len());
+        let took = self.context.clock().monotonic().since(started);
+        metrics.record_disk_write(size_bytes, took.as_nanos() as u64);
+        metrics.count(Counter::JournalWrites, 1);
+        metrics.count(Counter::JournalWriteBytes, size_bytes as u64);
+        Ok(())
+    }
+
+    /// Takes the log directory offline. The shard's next tick fails the pending acks.
+    fn fail(&self, error: &DiskError) -> PartitionError {
+        self.context.metrics().count(Counter::DiskErrors, 1);
+        self.context.log_dir().fail(error);
+        self.give_up();
+        PartitionError::LogDirOffline(error.to_string().into())
+    }
+
+    fn check_online(&self) -> Result<(), PartitionError> {
+        let failure = self.context.log_dir().failure();
+        failure.map_or(Ok(()), |why| Err(PartitionError::LogDirOffline(why)))
+    }
+}

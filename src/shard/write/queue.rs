@@ -1,0 +1,49 @@
+//! The partitions that the flusher has to visit at the end of this event-loop iteration.
+
+use std::rc::Rc;
+
+use crate::io::event::Signal;
+use crate::shard::hosted::list::PartitionList;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::storage::appender::Urgency;
+
+pub struct WriteQueue {
+    dirty: PartitionList,
+    has_work: Signal,
+}
+
+impl WriteQueue {
+    pub fn new() -> Rc<Self> {
+        Rc::new(Self {
+            dirty: PartitionList::new(|places| &places.dirty),
+            has_work: Signal::new(),
+        })
+    }
+
+    /// The partition may have something to write.
+    pub fn add(&self, partition: &Rc<HostedPartition>) {
+        if self.dirty.add(partition) {
+            self.wake();
+        }
+    }
+
+    /// Has everything that was appended so far written to the segment.
+    pub fn write_back(&self, partition: &Rc<HostedPartition>, urgency: Urgency) {
+        let mut replica = partition.replica.borrow_mut();
+        if !replica.log().is_all_in_segment() {
+            replica.log_mut().write_back(urgency);
+            self.add(partition);
+        }
+    }
+
+    /// The journal may take more blocks.
+    pub fn wake(&self) {
+        self.has_work.raise();
+    }
+
+    /// Waits for work. The list may be empty after a `wake`.
+    pub async fn next(&self) -> Vec<Rc<HostedPartition>> {
+        self.has_work.wait().await;
+        self.dirty.take()
+    }
+}

@@ -1,0 +1,169 @@
+//! Writes chunks to their segments, and handles the completions.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::io::disk::{DiskError, OpenMode};
+use crate::io::executor;
+use crate::io::os_error::Shortage;
+use crate::io::planted::Planted;
+use crate::metrics::Counter;
+use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
+use crate::replication::disk_pace::DiskPace;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::cache::Cache;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::slots::{Slot, Slots};
+use crate::shard::write::activity::Activity;
+use crate::shard::write::sealer::Sealer;
+use crate::shard::write::syncer::Syncer;
+use crate::storage::appender::TailWrite;
+use crate::storage::log::SegmentKey;
+
+/// Paced catch-up writes of one shard in flight. The others wait here and not in the device, where a producer's write would queue after them.
+const MAKING_WAY_WRITES_MAX: usize = 2;
+
+pub struct SegmentWriter {
+    context: Rc<ShardContext>,
+    replies: Rc<Replies>,
+    cache: Rc<Cache>,
+    syncer: Rc<Syncer>,
+    sealer: Rc<Sealer>,
+    activity: Rc<Activity>,
+    making_way: Slots,
+    pace: RefCell<DiskPace>,
+}
+
+impl SegmentWriter {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        cache: &Rc<Cache>,
+        syncer: &Rc<Syncer>,
+        sealer: &Rc<Sealer>,
+        activity: &Rc<Activity>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            replies: replies.clone(),
+            cache: cache.clone(),
+            syncer: syncer.clone(),
+            sealer: sealer.clone(),
+            activity: activity.clone(),
+            making_way: Slots::new(MAKING_WAY_WRITES_MAX),
+            pace: RefCell::default(),
+        })
+    }
+
+    /// Completes when the chunk is written and the log knows it, or when the write has failed.
+    pub async fn perform(&self, partition: &Rc<HostedPartition>, write: TailWrite) {
+        let size_bytes = write.chunk.padded_len();
+        // The page that two runs share delays no other write.
+        let makes_way = partition.makes_way.get() && size_bytes > PAGE_BYTES;
+        let slot = if makes_way {
+            Some(self.make_way(size_bytes).await)
+        } else {
+            None
+        };
+        let started = self.context.clock().monotonic();
+        let written = self.write(partition, &write).await;
+        drop(slot);
+        let now = self.context.clock().monotonic();
+        if let Err(error) = written {
+            return self.replies.fail(partition, &error);
+        }
+        if makes_way {
+            self.pace.borrow_mut().on_written(size_bytes, started, now);
+        }
+        self.context
+            .metrics()
+            .record_disk_write(size_bytes, now.since(started).as_nanos() as u64);
+        if partition.is_gone() {
+            return;
+        }
+        self.activity.on_written(size_bytes);
+        self.cache
+            .counting(partition, |replica| replica.log_mut().on_written(write.id));
+        self.syncer.on_written(partition, size_bytes, now);
+        self.sealer.seal_written(partition);
+        self.syncer.sync_ahead(now, makes_way);
+    }
+
+    /// Completes when a write of a backlog may begin.
+    async fn make_way(&self, size_bytes: usize) -> Slot {
+        let slot = self.making_way.take().await;
+        let wait = self
+            .pace
+            .borrow_mut()
+            .admit(size_bytes, self.context.clock().monotonic());
+        if !wait.is_zero() {
+            executor::sleep(wait).await;
+        }
+        slot
+    }
+
+    /// Writes, and as long as the system is short of something for it tries again: the batches have their offsets already, and the same
+    /// bytes at the same place are written as often as it takes.
+    async fn write(&self, partition: &HostedPartition, write: &TailWrite) -> Result<(), DiskError> {
+        let mut was_short = false;
+        let result = loop {
+            let error = match self.try_write(partition, write).await {
+                Ok(()) => break Ok(()),
+                Err(_) if Planted::FailedWriteConfirmed.is_here() => break Ok(()),
+                Err(error) => error,
+            };
+            let may_pass = match error.shortage() {
+                Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => true,
+                // The space was prepared: where it is not there the file system lied, and who knows about what else.
+                Some(Shortage::Space) | None => false,
+            };
+            if !may_pass || partition.check_usable().is_err() {
+                break Err(error);
+            }
+            self.context.metrics().count(Counter::ShortageRetries, 1);
+            was_short = true;
+            let error = Arc::new(error);
+            if partition
+                .write_shortage
+                .replace(Some(error.clone()))
+                .is_none()
+            {
+                let (topic, index) = (&partition.topic, partition.partition.partition);
+                tracing::debug!(%topic, partition = %index, %error, "a write is pending");
+            }
+            executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
+        };
+        if was_short {
+            partition.write_shortage.replace(None);
+        }
+        result
+    }
+
+    async fn try_write(
+        &self,
+        partition: &HostedPartition,
+        write: &TailWrite,
+    ) -> Result<(), DiskError> {
+        let key = SegmentKey::appended(partition.log_id(), write.segment);
+        let file = match self.context.files().opened(key) {
+            Some(file) => file,
+            None => {
+                let path = partition.replica.borrow().log().segment_path(write.segment);
+                self.context
+                    .files()
+                    .get(key, &path, OpenMode::Existing)
+                    .await?
+            }
+        };
+        if Planted::AckBeforeWrite.is_here() {
+            let (chunk, position) = (write.chunk.clone(), write.position);
+            let write = async move { file.write(&chunk, position).await };
+            executor::spawn_local(write).detach();
+            return Ok(());
+        }
+        file.write(&write.chunk, write.position).await
+    }
+}

@@ -1,0 +1,123 @@
+//! Limits the memory and the disk time of write-back: the segment writes of bytes that are already acknowledged.
+//!
+//! Few such writes are in flight at a time. The others wait here and not in the device, where a journal write would queue after them.
+
+use std::cell::Cell;
+use std::rc::Rc;
+
+use crate::shard::hosted::list::PartitionList;
+use crate::shard::hosted::partition::HostedPartition;
+
+/// Background writes of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
+const IN_FLIGHT_BYTES_MAX: usize = 1024 * 1024;
+const WRITE_COST_BYTES_MIN: usize = 64 * 1024;
+
+pub struct WriteBack {
+    held_bytes_max: usize,
+    held_bytes: Cell<usize>,
+    in_flight_bytes: Cell<usize>,
+    /// In the order in which they began to hold memory.
+    gathering: PartitionList,
+    backlog: PartitionList,
+    journaled: PartitionList,
+    /// The lists may contain a closed partition.
+    has_gone: Cell<bool>,
+}
+
+/// The next partition that may use the disk in the background.
+pub enum Next {
+    /// It has a write ready.
+    Ready(Rc<HostedPartition>),
+    /// It has gathered for longest, and memory is short.
+    Oldest(Rc<HostedPartition>),
+}
+
+impl WriteBack {
+    pub fn new(held_bytes_max: usize) -> Rc<Self> {
+        Rc::new(Self {
+            held_bytes_max,
+            held_bytes: Cell::new(0),
+            in_flight_bytes: Cell::new(0),
+            gathering: PartitionList::new(|places| &places.gathering),
+            backlog: PartitionList::new(|places| &places.backlogged),
+            journaled: PartitionList::new(|places| &places.journaled),
+            has_gone: Cell::new(false),
+        })
+    }
+
+    pub fn held_bytes(&self) -> usize {
+        self.held_bytes.get()
+    }
+
+    /// Whether more bytes may be acknowledged before they are in their segments.
+    pub fn has_memory(&self) -> bool {
+        self.held_bytes() < self.held_bytes_max
+    }
+
+    /// Counts the partition's memory after a change of its log.
+    pub fn recount(&self, partition: &Rc<HostedPartition>) {
+        let held_bytes = partition.replica.borrow().log().held_bytes();
+        self.set_held(partition, held_bytes);
+        if held_bytes > 0 {
+            self.gathering.add(partition);
+        }
+    }
+
+    fn set_held(&self, partition: &HostedPartition, held_bytes: usize) {
+        let before_bytes = partition.writes.held_bytes.replace(held_bytes);
+        self.held_bytes
+            .update(|all_bytes| all_bytes - before_bytes + held_bytes);
+    }
+
+    /// The partition has a background write ready.
+    pub fn enqueue(&self, partition: &Rc<HostedPartition>) {
+        self.backlog.add(partition);
+    }
+
+    /// `None` if the disk has enough to do, or if nothing needs to be written yet.
+    pub fn next(&self) -> Option<Next> {
+        if self.in_flight_bytes.get() >= IN_FLIGHT_BYTES_MAX {
+            return None;
+        }
+        if let Some(partition) = self.backlog.pop() {
+            return Some(Next::Ready(partition));
+        }
+        let is_short = self.held_bytes() > self.held_bytes_max / 2;
+        is_short.then(|| self.gathering.pop().map(Next::Oldest))?
+    }
+
+    pub fn on_started(&self, size_bytes: usize) {
+        self.in_flight_bytes
+            .update(|bytes| bytes + size_bytes.max(WRITE_COST_BYTES_MIN));
+    }
+
+    pub fn on_completed(&self, size_bytes: usize) {
+        self.in_flight_bytes
+            .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
+    }
+
+    /// The partition has an entry in the journal's newest block.
+    pub fn on_journaled(&self, partition: &Rc<HostedPartition>) {
+        self.journaled.add(partition);
+    }
+
+    /// The partitions that were journaled since the last call, oldest first.
+    pub fn take_journaled(&self) -> Vec<Rc<HostedPartition>> {
+        self.journaled.take()
+    }
+
+    /// The partition is closed.
+    pub fn forget(&self, partition: &HostedPartition) {
+        self.set_held(partition, 0);
+        self.has_gone.set(true);
+    }
+
+    /// Drops the references to closed partitions. It is called periodically, so a deletion of many partitions needs few passes.
+    pub fn remove_gone(&self) {
+        if self.has_gone.take() {
+            for list in [&self.gathering, &self.backlog, &self.journaled] {
+                list.remove_gone();
+            }
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! The format of a journal block, which is one disk write. Numbers are little-endian.
+//!
+//! ```text
+//!  0      3         4        8               24         32              40             48        length
+//! | CLJ  | version | length | ring identity | sequence | written below | synced below | entries | CRC-32 | zeros to the end of the page
+//!
+//!          0   1          17          21        29         37       41
+//! append  | 1 | topic id | partition | segment | position | length | bytes
+//! revoke  | 2 | topic id | partition |
+//! ```
+//!
+//! The CRC covers everything before it. The ring identity is random, so record bytes cannot imitate a block.
+
+use bytes::{Buf, BufMut};
+use uuid::Uuid;
+
+use super::ring::{BlockSequence, RingId, RingProgress};
+use super::slots::JOURNAL_VERSION;
+use crate::io::checksum_frame::checksum;
+use crate::io::chunk::{Chunk, ChunkPool};
+use crate::model::limits::PAGE_BYTES;
+use crate::model::{FilePosition, Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::storage::reading::byte_run::ByteRun;
+
+const MAGIC: [u8; 3] = *b"CLJ";
+const HEAD_BYTES: usize = 48;
+const CRC_BYTES: usize = 4;
+const APPEND: u8 = 1;
+const REVOKE: u8 = 2;
+const REVOKE_BYTES: usize = 21;
+
+/// What an append entry takes besides its bytes.
+pub const ENTRY_HEAD_BYTES: usize = 41;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct BlockHead {
+    pub ring: RingId,
+    pub sequence: BlockSequence,
+    /// The ring's state when the block was submitted.
+    pub progress: RingProgress,
+}
+
+/// `B` holds or locates the bytes of an append.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Entry<B> {
+    Append {
+        partition: TopicPartition,
+        segment: Offset,
+        position: FilePosition,
+        bytes: B,
+    },
+    /// Voids all earlier entries of the partition.
+    Revoke(TopicPartition),
+}
+
+/// Collects the entries of one block.
+#[derive(Default)]
+pub struct BlockBuilder {
+    entries: Vec<Entry<ByteRun>>,
+    entry_bytes: usize,
+}
+
+impl BlockBuilder {
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    /// Without the padding.
+    pub fn size_bytes(&self) -> usize {
+        HEAD_BYTES + self.entry_bytes + CRC_BYTES
+    }
+
+    pub fn append(&mut self, partition: TopicPartition, segment: Offset, bytes: ByteRun) {
+        self.entry_bytes += ENTRY_HEAD_BYTES + bytes.len();
+        self.entries.push(Entry::Append {
+            partition,
+            segment,
+            position: bytes.start(),
+            bytes,
+        });
+    }
+
+    pub fn revoke(&mut self, partition: TopicPartition) {
+        self.entry_bytes += REVOKE_BYTES;
+        self.entries.push(Entry::Revoke(partition));
+    }
+
+    pub fn encode(self, head: BlockHead, pool: &ChunkPool) -> Chunk {
+        let mut chunk = pool.take(self.size_bytes());
+        let mut fields = Vec::with_capacity(HEAD_BYTES);
+        fields.put_slice(&MAGIC);
+        fields.put_u8(JOURNAL_VERSION);
+        fields.put_u32_le((HEAD_BYTES + self.entry_bytes) as u32);
+        fields.put_u128_le(head.ring.0);
+        fields.put_u64_le(head.sequence.0);
+        head.progress.put(&mut fields);
+        chunk.append(&fields);
+        for entry in self.entries {
+            fields.clear();
+            match entry {
+                Entry::Append {
+                    partition,
+                    segment,
+                    position,
+                    bytes,
+                } => {
+                    fields.put_u8(APPEND);
+                    put_partition(&mut fields, partition);
+                    fields.put_i64_le(segment.0);
+                    fields.put_u64_le(position.0);
+                    fields.put_u32_le(bytes.len() as u32);
+                    chunk.append(&fields);
+                    for piece in bytes.into_pieces() {
+                        chunk.append(&piece);
+                    }
+                }
+                Entry::Revoke(partition) => {
+                    fields.put_u8(REVOKE);
+                    put_partition(&mut fields, partition);
+                    chunk.append(&fields);
+                }
+            }
+        }
+        chunk.append(&checksum(&[chunk.bytes()]).to_le_bytes());
+        chunk.freeze()
+    }
+}
+
+/// Where the bytes of an append lie in their block.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct InBlock {
+    pub start_bytes: usize,
+    pub len_bytes: usize,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub struct Block {
+    pub head: BlockHead,
+    pub entries: Vec<Entry<InBlock>>,
+    /// With the padding.
+    pub size_bytes: usize,
+}
+
+impl Block {
+    /// The valid block at the start of `bytes`, if there is one and `is_wanted` accepts its head.
+    pub fn decode(bytes: &[u8], is_wanted: impl Fn(&BlockHead) -> bool) -> Option<Self> {
+        let mut fields = bytes
+            .strip_prefix(&MAGIC)?
+            .strip_prefix(&[JOURNAL_VERSION])?;
+        let length = fields.try_get_u32_le().ok()? as usize;
+        let head = BlockHead {
+            ring: RingId(fields.try_get_u128_le().ok()?),
+            sequence: BlockSequence(fields.try_get_u64_le().ok()?),
+            progress: RingProgress::take(&mut fields)?,
+        };
+        let (covered, mut after) = bytes.split_at_checked(length)?;
+        if !is_wanted(&head) || after.try_get_u32_le().ok()? != checksum(&[covered]) {
+            return None;
+        }
+        let mut rest = covered.get(HEAD_BYTES..)?;
+        let mut entries = Vec::new();
+        while let Ok(kind) = rest.try_get_u8() {
+            let partition = take_partition(&mut rest)?;
+            entries.push(match kind {
+                APPEND => {
+                    let segment = Offset(rest.try_get_i64_le().ok().filter(|it| *it >= 0)?);
+                    let position = rest.try_get_u64_le().ok();
+                    let position = position.filter(|it| *it <= u64::from(u32::MAX))?;
+                    let len_bytes = rest.try_get_u32_le().ok()? as usize;
+                    let start_bytes = length - rest.len();
+                    rest = rest.get(len_bytes..)?;
+                    Entry::Append {
+                        partition,
+                        segment,
+                        position: FilePosition(position),
+                        bytes: InBlock {
+                            start_bytes,
+                            len_bytes,
+                        },
+                    }
+                }
+                REVOKE => Entry::Revoke(partition),
+                _ => return None,
+            });
+        }
+        Some(Self {
+            head,
+            entries,
+            size_bytes: (length + CRC_BYTES).next_multiple_of(PAGE_BYTES),
+        })
+    }
+}
+
+pub(super) fn put_partition(out: &mut Vec<u8>, partition: TopicPartition) {
+    out.put_slice(partition.topic.0.as_bytes());
+    out.put_i32_le(partition.partition.0);
+}
+
+pub(super) fn take_partition(bytes: &mut &[u8]) -> Option<TopicPartition> {
+    Some(TopicPartition {
+        topic: TopicId(Uuid::from_u128(bytes.try_get_u128().ok()?)),
+        partition: PartitionIndex(bytes.try_get_i32_le().ok()?),
+    })
+}

@@ -1,0 +1,244 @@
+//! The space of one ring, and its header. Nothing here does I/O.
+//!
+//! ```text
+//! | header | header | ... free ... | tail: oldest block | block | block | head ... free ... |
+//! ```
+//!
+//! Blocks follow each other on page boundaries. A block that does not fit before the end of the file goes to the start. The space before a
+//! new tail is reused only after a header with that tail is synced, so replay never looks for a block that was overwritten on purpose.
+//!
+//! Each of the two header pages is a slot (see `slots`) with this body, little-endian:
+//!
+//! ```text
+//!  0               16          24              32              40              48             56
+//! | ring identity | file size | tail sequence | tail position | written below | synced below |
+//! ```
+
+use bytes::{Buf, BufMut};
+
+use super::block::BlockHead;
+use super::slots::{self, SlotsError};
+use crate::model::FilePosition;
+use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+
+/// The two header pages.
+pub const HEADER_BYTES: u64 = 2 * PAGE_BYTES as u64;
+
+/// A smaller ring is not used.
+pub const RING_BYTES_MIN: u64 = 256 * 1024;
+
+/// A ring holds at least this many of its largest blocks.
+const BLOCKS_MIN: u64 = 8;
+
+/// Drawn at each start, and different for each shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RingId(pub u128);
+
+/// Counts the blocks of one ring identity from 0.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BlockSequence(pub u64);
+
+/// How far a ring's blocks are complete without a gap. It tells replay whether a missing block was acknowledged.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RingProgress {
+    pub written_below: BlockSequence,
+    pub synced_below: BlockSequence,
+}
+
+impl RingProgress {
+    pub(super) fn put(self, out: &mut Vec<u8>) {
+        out.put_u64_le(self.written_below.0);
+        out.put_u64_le(self.synced_below.0);
+    }
+
+    pub(super) fn take(bytes: &mut &[u8]) -> Option<Self> {
+        Some(Self {
+            written_below: BlockSequence(bytes.try_get_u64_le().ok()?),
+            synced_below: BlockSequence(bytes.try_get_u64_le().ok()?),
+        })
+    }
+}
+
+/// The place of a block, or of the next block.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct RingPlace {
+    pub sequence: BlockSequence,
+    /// Counted over all laps.
+    pub(super) passed_bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct RingHeader {
+    pub id: RingId,
+    pub size_bytes: u64,
+    pub tail: RingPlace,
+    pub progress: RingProgress,
+}
+
+impl RingHeader {
+    fn body(&self) -> Vec<u8> {
+        let mut body = Vec::new();
+        body.put_u128_le(self.id.0);
+        body.put_u64_le(self.size_bytes);
+        body.put_u64_le(self.tail.sequence.0);
+        body.put_u64_le(self.tail.passed_bytes);
+        self.progress.put(&mut body);
+        body
+    }
+
+    /// From the first `HEADER_BYTES` of a ring.
+    pub(super) fn decode(pages: &[u8]) -> Result<Self, SlotsError> {
+        let (_, mut body) = slots::decode(pages, PAGE_BYTES)?;
+        let mut take = || {
+            Some(Self {
+                id: RingId(body.try_get_u128_le().ok()?),
+                size_bytes: body.try_get_u64_le().ok()?,
+                tail: RingPlace {
+                    sequence: BlockSequence(body.try_get_u64_le().ok()?),
+                    passed_bytes: body.try_get_u64_le().ok()?,
+                },
+                progress: RingProgress::take(&mut body)?,
+            })
+        };
+        let is_aligned = |bytes: u64| bytes.is_multiple_of(PAGE_BYTES as u64);
+        let is_usable = |header: &Self| {
+            header.size_bytes >= RING_BYTES_MIN
+                && is_aligned(header.size_bytes)
+                && is_aligned(header.tail.passed_bytes)
+        };
+        take().filter(is_usable).ok_or(SlotsError::Damaged)
+    }
+
+    /// The space for blocks.
+    pub(super) fn capacity_bytes(&self) -> u64 {
+        self.size_bytes - HEADER_BYTES
+    }
+
+    pub(super) fn position_of(&self, place: RingPlace) -> FilePosition {
+        FilePosition(HEADER_BYTES + place.passed_bytes % self.capacity_bytes())
+    }
+}
+
+/// A ring that is being written. `tail <= head` and `synced <= written <= head`, and at most the capacity lies between tail and head.
+#[derive(Clone, Debug)]
+pub struct Ring {
+    /// Its tail is the one that is synced.
+    header: RingHeader,
+    header_generation: u64,
+    head: RingPlace,
+}
+
+impl Ring {
+    pub fn new(id: RingId, size_bytes: u64) -> Self {
+        assert!(size_bytes >= RING_BYTES_MIN && size_bytes.is_multiple_of(PAGE_BYTES as u64));
+        Self {
+            header: RingHeader {
+                id,
+                size_bytes,
+                tail: RingPlace::default(),
+                progress: RingProgress::default(),
+            },
+            header_generation: slots::FIRST_GENERATION,
+            head: RingPlace::default(),
+        }
+    }
+
+    /// The two header pages of a new ring.
+    pub(super) fn first_header(&self) -> Vec<u8> {
+        slots::encode_first(&self.header.body(), PAGE_BYTES)
+    }
+
+    pub fn size_bytes(&self) -> u64 {
+        self.header.size_bytes
+    }
+
+    pub fn used_bytes(&self) -> u64 {
+        self.head.passed_bytes - self.header.tail.passed_bytes
+    }
+
+    pub fn head(&self) -> RingPlace {
+        self.head
+    }
+
+    pub fn tail(&self) -> RingPlace {
+        self.header.tail
+    }
+
+    pub fn progress(&self) -> RingProgress {
+        self.header.progress
+    }
+
+    pub fn block_bytes_max(&self) -> usize {
+        let share_bytes = CHUNK_BYTES_MAX.min((self.size_bytes() / BLOCKS_MIN) as usize);
+        share_bytes - share_bytes % PAGE_BYTES
+    }
+
+    /// Whether a block of any size fits, even if it has to skip the end of the file.
+    pub fn has_room(&self) -> bool {
+        self.used_bytes() + 2 * self.block_bytes_max() as u64 <= self.header.capacity_bytes()
+    }
+
+    /// Takes the space for the next block. Panics unless `has_room`.
+    pub fn place(&mut self, size_bytes: usize) -> (BlockHead, FilePosition) {
+        assert!(self.has_room() && size_bytes <= self.block_bytes_max());
+        let padded_bytes = size_bytes.next_multiple_of(PAGE_BYTES) as u64;
+        let left_bytes = self.size_bytes() - self.header.position_of(self.head).0;
+        if padded_bytes > left_bytes {
+            self.head.passed_bytes += left_bytes;
+        }
+        let head = BlockHead {
+            ring: self.header.id,
+            sequence: self.head.sequence,
+            progress: self.header.progress,
+        };
+        let position = self.header.position_of(self.head);
+        self.head.sequence.0 += 1;
+        self.head.passed_bytes += padded_bytes;
+        self.assert_order();
+        (head, position)
+    }
+
+    /// The oldest block in flight is written.
+    pub fn on_written(&mut self) {
+        self.header.progress.written_below.0 += 1;
+        self.assert_order();
+    }
+
+    pub fn on_synced(&mut self, below: BlockSequence) {
+        let synced = &mut self.header.progress.synced_below;
+        *synced = below.max(*synced);
+        self.assert_order();
+    }
+
+    /// The next version of the header, with `tail`: its position and its bytes. One header write may be in flight at a time.
+    pub fn next_header(&mut self, tail: RingPlace) -> (FilePosition, Vec<u8>) {
+        self.header_generation += 1;
+        let header = RingHeader {
+            tail,
+            ..self.header
+        };
+        let (position, bytes) = slots::encode(self.header_generation, &header.body(), PAGE_BYTES);
+        (FilePosition(position), bytes)
+    }
+
+    /// A header with `tail` is synced.
+    pub fn on_freed(&mut self, tail: RingPlace) {
+        assert!(self.header.tail.sequence <= tail.sequence);
+        self.header.tail = tail;
+        self.assert_order();
+    }
+
+    fn assert_order(&self) {
+        let RingProgress {
+            written_below,
+            synced_below,
+        } = self.header.progress;
+        assert!(
+            self.header.tail.sequence <= written_below
+                && synced_below <= written_below
+                && written_below <= self.head.sequence
+                && self.used_bytes() <= self.header.capacity_bytes(),
+            "the places of a journal ring are out of order: {self:?}"
+        );
+    }
+}

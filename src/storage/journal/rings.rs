@@ -1,0 +1,141 @@
+//! Prepares the ring files at start, and marks the journal as empty at a clean stop. A ring file is kept between starts: once a lap has
+//! written all of it, further writes change no file system metadata.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+
+use super::manifest::Manifest;
+use super::ring::{RING_BYTES_MIN, Ring};
+use crate::io::disk::FileSystemSpace;
+use crate::io::file_error::FileError;
+use crate::io::fs::{self, File};
+use crate::io::{atomic_file, boot, dir, random};
+use crate::model::ShardId;
+use crate::model::limits::PAGE_BYTES;
+
+/// It cannot collide with a partition directory, whose name ends in a number.
+const RINGS_DIRECTORY: &str = "__journal";
+
+/// The default size of a ring is this, plus `BYTES_PER_PARTITION` for each partition of its shard, up to `DEFAULT_BYTES_MAX`. Freeing half
+/// of a ring costs one write and one fdatasync for each partition in it.
+const BASE_BYTES: u64 = 256 * 1024 * 1024;
+const BYTES_PER_PARTITION: u64 = 128 * 1024;
+const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+
+/// By default, all rings together take at most this part of the free space.
+const FREE_SPACE_DIVISOR: u64 = 50;
+
+/// One shard's ring, ready for its first block.
+#[derive(Debug)]
+pub struct PreparedRing {
+    pub path: PathBuf,
+    pub ring: Ring,
+    pub in_use: JournalInUse,
+}
+
+/// Each shard holds one while its ring may have entries.
+#[derive(Debug)]
+pub struct JournalInUse(Arc<PathBuf>);
+
+impl JournalInUse {
+    /// This shard's ring is empty and stays so. The last shard removes the manifest. Blocks.
+    pub fn end(self) -> Result<(), FileError> {
+        Arc::into_inner(self.0).map_or(Ok(()), |data| Manifest::remove(&data))
+    }
+}
+
+pub(super) fn ring_path(data: &Path, shard: ShardId) -> PathBuf {
+    data.join(RINGS_DIRECTORY).join(format!("{shard}.ring"))
+}
+
+/// The size of each ring, or 0 if the broker is to run without a journal. Blocks.
+pub fn ring_bytes(
+    data: &Path,
+    configured_bytes: Option<u64>,
+    shard_count: u16,
+    partition_count: usize,
+) -> Result<u64, FileError> {
+    let shard_count = u64::from(shard_count);
+    let bytes = if let Some(bytes) = configured_bytes {
+        bytes
+    } else {
+        let space = FileSystemSpace::of(data).map_err(FileError::of("measure", data))?;
+        let own_bytes: u64 = existing_rings(data)?.iter().map(|ring| ring.1).sum();
+        let wanted_bytes = BASE_BYTES + BYTES_PER_PARTITION * partition_count as u64 / shard_count;
+        let allowed_bytes = (space.free_bytes + own_bytes) / FREE_SPACE_DIVISOR / shard_count;
+        wanted_bytes.min(DEFAULT_BYTES_MAX).min(allowed_bytes)
+    };
+    let aligned_bytes = bytes - bytes % PAGE_BYTES as u64;
+    Ok(if aligned_bytes < RING_BYTES_MIN {
+        0
+    } else {
+        aligned_bytes
+    })
+}
+
+/// Gives each shard an empty ring of `size_bytes` with a new identity, and removes all other rings. The journal must be empty. Blocks.
+pub fn prepare(
+    data: &Path,
+    shard_count: u16,
+    size_bytes: u64,
+) -> Result<Vec<PreparedRing>, FileError> {
+    let shards = (0..shard_count).map(ShardId).filter(|_| size_bytes > 0);
+    let paths: Vec<_> = shards.clone().map(|it| ring_path(data, it)).collect();
+    for (path, _) in existing_rings(data)? {
+        if !paths.contains(&path) {
+            atomic_file::remove(&path)?;
+        }
+    }
+    if paths.is_empty() {
+        return Ok(Vec::new());
+    }
+    let directory = data.join(RINGS_DIRECTORY);
+    dir::create_dir_all(&directory)?;
+    let manifest = Manifest::new(random::uuid().as_u128(), boot::id(), shard_count);
+    let in_use = Arc::new(data.to_owned());
+    let mut prepared = Vec::new();
+    for (shard, path) in shards.zip(paths) {
+        let ring = Ring::new(manifest.ring_id(shard), size_bytes);
+        format(&path, &ring).map_err(FileError::of("prepare", &path))?;
+        let in_use = JournalInUse(in_use.clone());
+        prepared.push(PreparedRing { path, ring, in_use });
+    }
+    dir::sync_dir(&directory)?;
+    manifest.create(data)?;
+    Ok(prepared)
+}
+
+/// Undoes a `prepare` that has failed, so that its files take no space. Blocks.
+pub fn abandon(data: &Path) -> Result<(), FileError> {
+    Manifest::remove(data)?;
+    prepare(data, 0, 0).map(drop)
+}
+
+fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {
+    let file = File::options().write(true).create(true).open(path)?;
+    if file.metadata()?.size_bytes() > ring.size_bytes() {
+        file.set_len(ring.size_bytes())?;
+    }
+    file.allocate(ring.size_bytes())?;
+    file.write_all_at(&ring.first_header(), 0)?;
+    file.sync_all()
+}
+
+/// Their paths and sizes.
+fn existing_rings(data: &Path) -> Result<Vec<(PathBuf, u64)>, FileError> {
+    let directory = data.join(RINGS_DIRECTORY);
+    let list = || -> std::io::Result<_> {
+        let mut rings = Vec::new();
+        if fs::try_exists(&directory)? {
+            for entry in fs::read_dir(&directory)? {
+                let entry = entry?;
+                if entry.path().extension().is_some_and(|it| it == "ring") {
+                    rings.push((entry.path(), entry.metadata()?.size_bytes()));
+                }
+            }
+        }
+        rings.sort();
+        Ok(rings)
+    };
+    list().map_err(FileError::of("list", &directory))
+}

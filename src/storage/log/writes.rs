@@ -1,0 +1,102 @@
+//! Connects a log's appender with its marks: what to write to the journal and to the segments, what to sync, and their completions.
+
+use std::path::PathBuf;
+
+use crate::model::{FilePosition, Offset};
+use crate::storage::appender::{TailWrite, Urgency, WriteId};
+use crate::storage::marks::{JournalRange, SyncPlan};
+use crate::storage::reading::byte_run::ByteRun;
+
+use super::{Log, SegmentKey};
+
+/// The bytes of a log for one journal entry.
+pub struct JournalPart {
+    pub segment: Offset,
+    pub bytes: ByteRun,
+    /// For [`Log::on_journaled`].
+    pub range: JournalRange,
+}
+
+impl Log {
+    /// The bytes at the end that are neither in the journal nor left to a segment write.
+    pub fn uncovered_bytes(&self) -> u64 {
+        self.appender.uncovered_bytes()
+    }
+
+    /// The memory that waits for write-back.
+    pub fn held_bytes(&self) -> usize {
+        self.appender.held_bytes()
+    }
+
+    pub fn bypass_full_chunks(&mut self, threshold_bytes: u64) {
+        self.appender.bypass_full_chunks(threshold_bytes);
+    }
+
+    /// The log's next journal entry, which is shorter than `threshold_bytes`.
+    pub fn take_for_journal(&mut self, threshold_bytes: u64) -> Option<JournalPart> {
+        let range = self.appender.take_for_journal(threshold_bytes)?;
+        let (end, len_bytes) = (range.end.mark, range.end.bytes - range.start_bytes);
+        let start = FilePosition(end.position.0 - len_bytes);
+        let bytes = self.unwritten(end.segment, start..end.position);
+        assert_eq!(bytes.end(), end.position, "uncovered bytes are in memory");
+        Some(JournalPart {
+            segment: end.segment,
+            bytes,
+            range,
+        })
+    }
+
+    pub fn on_journaled(&mut self, range: JournalRange) {
+        self.marks.on_journaled(range);
+    }
+
+    /// Counts everything that was appended as durable, for `write.caching`.
+    pub fn cache_writes(&mut self) {
+        self.appender.skip_journal();
+        self.marks.on_durable_without_journal(self.appender.end());
+    }
+
+    /// Makes `next_write` return everything that was appended so far.
+    pub fn write_back(&mut self, urgency: Urgency) {
+        self.appender.write_back(urgency);
+    }
+
+    /// The urgency of the segment write that may start now, if any.
+    pub fn next_urgency(&self) -> Option<Urgency> {
+        self.appender.next_urgency()
+    }
+
+    pub fn next_write(&mut self) -> Option<TailWrite> {
+        self.appender.next_write()
+    }
+
+    /// Segment write `id` has completed with its full length.
+    pub fn on_written(&mut self, id: WriteId) {
+        let tail = &mut self.tail;
+        if let Some(end) = self.appender.on_written(id, |frozen| tail.push(frozen)) {
+            self.marks.on_in_segment(end);
+        }
+    }
+
+    /// The segment files that `plan` must sync.
+    pub fn files_to_sync(&self, plan: SyncPlan) -> Vec<(SegmentKey, PathBuf)> {
+        let Some(end) = plan.segments.map(|end| end.mark) else {
+            return Vec::new();
+        };
+        let synced = self.marks.segment_synced().offset;
+        let sealed = self.sealed.iter().filter(|segment| {
+            segment.next_offset() > synced && segment.base_offset() <= end.segment
+        });
+        let mut files: Vec<_> = sealed
+            .map(|segment| (segment.key(self.id), segment.path().to_owned()))
+            .collect();
+        if end.segment == self.active.base_offset() && end.position > FilePosition::ZERO {
+            files.push((self.active_key(), self.active.path().to_owned()));
+        }
+        files
+    }
+
+    pub fn on_synced(&mut self, plan: SyncPlan) {
+        self.marks.on_synced(plan);
+    }
+}

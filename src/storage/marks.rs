@@ -1,0 +1,245 @@
+//! Tracks how far a log is durable. A byte becomes durable through the shard's journal or through its segment, whichever is written first.
+//!
+//! ```text
+//!                     written           synced
+//! journal or segment  durable       >=  durable_synced     acks, high watermark | flush.messages, flush.ms
+//!                        >=                >=
+//! segment             in_segment    >=  segment_synced     eviction, disk reads, sealing | recovery point, freeing the journal
+//! ```
+//!
+//! No mark ever decreases. With `write.caching`, `durable` also counts bytes that are only in memory.
+
+use std::collections::VecDeque;
+
+use crate::io::planted::Planted;
+use crate::model::LogMark;
+
+/// A place in a log, which may lie inside a batch. The offset of `mark` is a batch boundary at or before that place.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Reach {
+    /// The bytes appended before this place since the log was opened.
+    pub bytes: u64,
+    pub mark: LogMark,
+}
+
+impl Reach {
+    fn raise(&mut self, to: Self) {
+        let offset = self.mark.offset.max(to.mark.offset);
+        if (to.bytes, to.mark.segment) >= (self.bytes, self.mark.segment) {
+            *self = to;
+        }
+        self.mark.offset = offset;
+    }
+}
+
+/// The bytes of one journal entry.
+#[derive(Clone, Copy, Debug)]
+pub struct JournalRange {
+    pub start_bytes: u64,
+    pub end: Reach,
+}
+
+/// The fdatasyncs that advance the synced marks.
+#[derive(Clone, Copy, Debug)]
+pub struct SyncPlan {
+    /// The segments are to be synced, and `segment_synced` then has this value.
+    pub segments: Option<Reach>,
+    pub needs_journal: bool,
+    durable: Reach,
+}
+
+#[derive(Debug)]
+pub struct LogMarks {
+    durable: Reach,
+    durable_synced: Reach,
+    in_segment: Reach,
+    segment_synced: Reach,
+    /// The journal has all durable bytes from here on.
+    journaled_from_bytes: u64,
+    /// Written journal entries that follow bytes whose segment write has not completed.
+    after_gap: VecDeque<JournalRange>,
+}
+
+impl LogMarks {
+    /// For a log that is synced up to its `end`.
+    pub fn new(end: Reach) -> Self {
+        Self {
+            durable: end,
+            durable_synced: end,
+            in_segment: end,
+            segment_synced: end,
+            journaled_from_bytes: end.bytes,
+            after_gap: VecDeque::new(),
+        }
+    }
+
+    pub fn durable(&self) -> LogMark {
+        self.durable.mark
+    }
+
+    pub fn durable_synced(&self) -> LogMark {
+        self.durable_synced.mark
+    }
+
+    pub fn in_segment(&self) -> LogMark {
+        self.in_segment.mark
+    }
+
+    pub fn segment_synced(&self) -> LogMark {
+        self.segment_synced.mark
+    }
+
+    /// Whether bytes count as durable that are only in memory.
+    pub fn has_cached_writes(&self) -> bool {
+        self.journaled_from_bytes > self.in_segment.bytes
+    }
+
+    /// All segment writes up to `end` have completed.
+    pub fn on_in_segment(&mut self, end: Reach) {
+        self.in_segment.raise(end);
+        self.on_durable_without_journal(end);
+    }
+
+    /// Counts the log as durable up to `end`: it is in its segments, or the topic acknowledges from memory.
+    pub fn on_durable_without_journal(&mut self, end: Reach) {
+        if end.bytes > self.durable.bytes {
+            self.journaled_from_bytes = end.bytes;
+        }
+        self.durable.raise(end);
+        self.close_gaps();
+    }
+
+    /// The journal is written up to the block that holds `range`. Entries arrive in order.
+    pub fn on_journaled(&mut self, range: JournalRange) {
+        if range.start_bytes <= self.durable.bytes || Planted::DurableAcrossHole.is_here() {
+            self.durable.raise(range.end);
+            self.assert_order();
+        } else {
+            self.after_gap.push_back(range);
+        }
+    }
+
+    fn close_gaps(&mut self) {
+        while let Some(&next) = self.after_gap.front()
+            && next.start_bytes <= self.durable.bytes
+        {
+            self.durable.raise(next.end);
+            self.after_gap.pop_front();
+        }
+        self.assert_order();
+    }
+
+    /// What makes all written bytes survive a power loss. Segments are synced only for bytes that the journal lacks.
+    pub fn plan_sync(&self) -> SyncPlan {
+        if self.has_cached_writes() {
+            return self.plan_segment_sync();
+        }
+        let needs_segments = self.journaled_from_bytes > self.segment_synced.bytes;
+        let segments = needs_segments.then_some(self.in_segment);
+        let covered_bytes = segments.map_or(0, |end| end.bytes);
+        SyncPlan {
+            segments,
+            needs_journal: self.durable.bytes > covered_bytes.max(self.durable_synced.bytes),
+            durable: self.durable,
+        }
+    }
+
+    /// What advances `segment_synced` to `in_segment`.
+    pub fn plan_segment_sync(&self) -> SyncPlan {
+        let is_behind = self.in_segment.bytes > self.segment_synced.bytes;
+        SyncPlan {
+            segments: is_behind.then_some(self.in_segment),
+            needs_journal: false,
+            durable: self.in_segment,
+        }
+    }
+
+    /// The fdatasyncs of `plan` have completed.
+    pub fn on_synced(&mut self, plan: SyncPlan) {
+        if let Some(end) = plan.segments {
+            self.segment_synced.raise(end);
+        }
+        self.durable_synced.raise(plan.durable);
+        self.assert_order();
+    }
+
+    fn assert_order(&self) {
+        let in_order = |low: Reach, high: Reach| {
+            low.bytes <= high.bytes && low.mark.offset <= high.mark.offset
+        };
+        assert!(
+            in_order(self.segment_synced, self.in_segment)
+                && in_order(self.segment_synced, self.durable_synced)
+                && in_order(self.in_segment, self.durable)
+                && in_order(self.durable_synced, self.durable),
+            "the marks of a log are out of order: {self:?}"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{FilePosition, Offset};
+
+    /// After `count` batches of 100 bytes.
+    fn after(count: i64) -> Reach {
+        let bytes = 100 * count as u64;
+        let mark = LogMark {
+            segment: Offset::ZERO,
+            position: FilePosition(bytes),
+            offset: Offset(count),
+        };
+        Reach { bytes, mark }
+    }
+
+    fn entry(from: i64, to: i64) -> JournalRange {
+        JournalRange {
+            start_bytes: after(from).bytes,
+            end: after(to),
+        }
+    }
+
+    #[test]
+    fn a_journal_entry_after_an_unwritten_range_is_not_durable() {
+        let mut marks = LogMarks::new(after(0));
+        marks.on_journaled(entry(5, 6));
+        assert_eq!(marks.durable().offset, Offset(0));
+        marks.on_in_segment(after(5));
+        assert_eq!(marks.durable().offset, Offset(6));
+    }
+
+    #[test]
+    fn journaled_bytes_need_only_a_journal_sync_which_leaves_the_segment_unsynced() {
+        let mut marks = LogMarks::new(after(0));
+        marks.on_journaled(entry(0, 3));
+        marks.on_in_segment(after(2));
+        let plan = marks.plan_sync();
+        assert!(plan.needs_journal && plan.segments.is_none());
+        marks.on_synced(plan);
+        assert_eq!(marks.durable_synced().offset, Offset(3));
+        assert_eq!(marks.segment_synced().offset, Offset(0));
+    }
+
+    #[test]
+    fn bytes_that_bypassed_the_journal_need_a_segment_sync() {
+        let mut marks = LogMarks::new(after(0));
+        marks.on_in_segment(after(2));
+        let plan = marks.plan_sync();
+        assert!(!plan.needs_journal && plan.segments == Some(after(2)));
+        marks.on_journaled(entry(2, 3));
+        let plan = marks.plan_sync();
+        assert!(plan.needs_journal && plan.segments == Some(after(2)));
+    }
+
+    #[test]
+    fn no_sync_covers_bytes_that_are_only_in_memory() {
+        let mut marks = LogMarks::new(after(0));
+        marks.on_durable_without_journal(after(4));
+        marks.on_journaled(entry(4, 5));
+        marks.on_in_segment(after(1));
+        marks.on_synced(marks.plan_sync());
+        assert_eq!(marks.durable().offset, Offset(5));
+        assert_eq!(marks.durable_synced().offset, Offset(1));
+    }
+}

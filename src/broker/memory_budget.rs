@@ -281,7 +281,7 @@ impl Wishes {
             of_process(16 * MIB, tail_cache_wanted.min(limit_bytes / 2)),
             of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
             of_shards(4 * MIB, READ_BLOCKS_BYTES_MAX_PER_SHARD),
-            of_shards(2 * MIB, CHUNK_POOL_FREE_BYTES_MAX),
+            of_shards(MIB, CHUNK_POOL_FREE_BYTES_MAX),
             of_shards(4 * MIB, RECV_POOL_BYTES_PER_SHARD),
             of_shards(
                 REQUEST_COST * 8 * MIB,

@@ -218,6 +218,7 @@ mod tests {
     fn a_broker_shows_the_value_in_force_of_every_computed_default() {
         let mut config = broker(&[("log.retention.hours", "2")], &[]);
         config.note_in_force("log.tail.cache.bytes", 1 << 26);
+        config.note_in_force("log.journal.bytes", 1 << 28);
         let config = config
             .with_online(&Overrides::default(), &Overrides::default())
             .unwrap();

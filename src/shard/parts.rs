@@ -83,7 +83,7 @@ impl Parts {
         let replies = Replies::new(&context);
 
         let queue = WriteQueue::new();
-        let journal = ring.map(|ring| Journal::new(&context, &queue, ring));
+        let journal = ring.map(|ring| Journal::new(&context, &replies, &queue, ring));
         let write_back = WriteBack::new(context.memory().write_back_bytes);
         let caching = Caching::new(&context, &queue);
         let syncer = Syncer::new(&context, &replies, &queue, journal.as_ref());

@@ -51,7 +51,7 @@ pub struct TestShard {
     /// The last update that the shard was sent.
     sent: RefCell<(MetadataVersion, Arc<MetadataImage>)>,
     /// It ends with this shard, so that it does not write to the ring of the next one.
-    _reclaimer: executor::Task<()>,
+    reclaimer: executor::Task<()>,
 }
 
 impl TestShard {
@@ -125,7 +125,7 @@ impl TestShard {
         executor::spawn_local(parts.flusher.clone().run()).detach();
         executor::spawn_local(parts.applier.clone().run()).detach();
         Self {
-            _reclaimer: executor::spawn_local(parts.reclaimer.clone().unwrap().run()),
+            reclaimer: executor::spawn_local(parts.reclaimer.clone().unwrap().run()),
             parts,
             disk,
             figures: metrics.shards()[0].clone(),
@@ -136,11 +136,12 @@ impl TestShard {
     /// Stops it, and starts another on the same directory.
     pub async fn restart(self) -> Self {
         self.parts.stop().await.unwrap();
-        Self::start(self.disk, self.parts.context.image()).await
+        self.restart_after_kill().await
     }
 
     /// Starts another on the same directory, without a stop. This one must have nothing in flight.
     pub async fn restart_after_kill(self) -> Self {
+        drop(self.reclaimer);
         Self::start(self.disk, self.parts.context.image()).await
     }
 

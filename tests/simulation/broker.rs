@@ -305,7 +305,8 @@ pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
         ));
     }
     // Small rings wrap often. 0 is a broker without a journal.
-    let journal_bytes = [0, 256 << 10, 256 << 10, 256 << 10, 1 << 20, 1 << 20][rng.random_range(0..6)];
+    let journal_bytes =
+        [0, 256 << 10, 256 << 10, 256 << 10, 1 << 20, 1 << 20][rng.random_range(0..6)];
     settings.push(("log.journal.bytes", journal_bytes.to_string()));
     if rng.random_bool(0.5) {
         settings.push(("log.journal.bypass.bytes", "8192".to_owned()));

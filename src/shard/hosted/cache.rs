@@ -80,7 +80,7 @@ mod tests {
                 shard.create("old", &[]).await,
                 shard.create("new", &[]).await,
             );
-            shard.produce(&old, 100).await.unwrap();
+            shard.produce(&old, 40_000).await.unwrap();
             assert!(cached(&old.replica.borrow()).1 > 0);
             shard.fill_segments(&new, 4).await;
             assert_eq!(cached(&old.replica.borrow()), (0, 0));

@@ -165,7 +165,9 @@ mod tests {
             shard.delete(&partition).await;
             shard.pass(5).await;
             let left = fs::read_dir(shard.parts.context.log_dir().path()).unwrap();
-            assert_eq!(left.count(), 1);
+            let names = left.map(|entry| entry.unwrap().file_name());
+            let of_topic = names.filter(|name| name.to_string_lossy().starts_with("t-0"));
+            assert_eq!(of_topic.count(), 1);
         });
     }
 }

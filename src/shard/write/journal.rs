@@ -18,6 +18,7 @@ use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
 use crate::shard::open_ring::OpenRing;
 use crate::shard::write::queue::WriteQueue;
 use crate::storage::journal::block::BlockBuilder;
@@ -40,6 +41,7 @@ struct InFlight {
 
 pub struct Journal {
     context: Rc<ShardContext>,
+    replies: Rc<Replies>,
     queue: Rc<WriteQueue>,
     file: LogFile,
     ring: RefCell<Ring>,
@@ -54,9 +56,15 @@ pub struct Journal {
 }
 
 impl Journal {
-    pub fn new(context: &Rc<ShardContext>, queue: &Rc<WriteQueue>, open: OpenRing) -> Rc<Self> {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        replies: &Rc<Replies>,
+        queue: &Rc<WriteQueue>,
+        open: OpenRing,
+    ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
+            replies: replies.clone(),
             queue: queue.clone(),
             file: open.file,
             ring: RefCell::new(open.prepared.ring),
@@ -233,12 +241,16 @@ impl Journal {
         Ok(())
     }
 
-    /// Takes the log directory offline. The shard's next tick fails the pending acks.
+    /// Takes the log directory offline. The shard's next tick fails the acks that are not in a block yet.
     fn fail(&self, error: &DiskError) -> PartitionError {
         self.context.metrics().count(Counter::DiskErrors, 1);
         self.context.log_dir().fail(error);
         self.give_up();
-        PartitionError::LogDirOffline(error.to_string().into())
+        let why = PartitionError::LogDirOffline(error.to_string().into());
+        for (partition, _) in self.in_flight.borrow().iter().flat_map(|it| &it.ranges) {
+            self.replies.give_up(partition, &why);
+        }
+        why
     }
 
     fn check_online(&self) -> Result<(), PartitionError> {

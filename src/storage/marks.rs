@@ -111,7 +111,7 @@ impl LogMarks {
 
     /// The journal is written up to the block that holds `range`. Entries arrive in order.
     pub fn on_journaled(&mut self, range: JournalRange) {
-        if range.start_bytes <= self.durable.bytes || Planted::DurableAcrossHole.is_here() {
+        if self.follows_written(range) || Planted::DurableAcrossHole.is_here() {
             self.durable.raise(range.end);
             self.assert_order();
         } else {
@@ -119,9 +119,14 @@ impl LogMarks {
         }
     }
 
+    /// Bytes that `write.caching` has left in memory are a gap too: a kill would lose them, and everything after them.
+    fn follows_written(&self, range: JournalRange) -> bool {
+        range.start_bytes <= self.durable.bytes && !self.has_cached_writes()
+    }
+
     fn close_gaps(&mut self) {
         while let Some(&next) = self.after_gap.front()
-            && next.start_bytes <= self.durable.bytes
+            && self.follows_written(next)
         {
             self.durable.raise(next.end);
             self.after_gap.pop_front();
@@ -236,10 +241,20 @@ mod tests {
     fn no_sync_covers_bytes_that_are_only_in_memory() {
         let mut marks = LogMarks::new(after(0));
         marks.on_durable_without_journal(after(4));
-        marks.on_journaled(entry(4, 5));
         marks.on_in_segment(after(1));
         marks.on_synced(marks.plan_sync());
-        assert_eq!(marks.durable().offset, Offset(5));
+        assert_eq!(marks.durable().offset, Offset(4));
         assert_eq!(marks.durable_synced().offset, Offset(1));
+    }
+
+    #[test]
+    fn a_journal_entry_after_cached_bytes_is_durable_once_they_are_in_the_segment() {
+        let mut marks = LogMarks::new(after(0));
+        marks.on_durable_without_journal(after(4));
+        marks.on_journaled(entry(4, 5));
+        marks.on_in_segment(after(3));
+        assert_eq!(marks.durable().offset, Offset(4));
+        marks.on_in_segment(after(4));
+        assert_eq!(marks.durable().offset, Offset(5));
     }
 }

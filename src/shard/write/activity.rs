@@ -99,6 +99,13 @@ impl Activity {
                 &partition,
                 now + wait.max(Duration::from_millis(LOOK_AGAIN_MS)),
             );
+            if caching::has_outdated_mark(&partition)
+                && let Some(turn) = partition.directory.free_turn()
+            {
+                let partition = partition.clone();
+                executor::spawn_local(async move { caching::remove_mark(&partition, &turn).await })
+                    .detach();
+            }
             if partition.is_behind() {
                 if wait.is_zero() && partition.checkpoints.may_begin(now) {
                     checkpoints_left -= 1;

@@ -35,11 +35,7 @@ impl Caching {
 
     /// Whether the partition's new bytes may be acknowledged from memory. Until the mark exists, they take the usual path.
     pub fn applies_to(&self, partition: &Rc<HostedPartition>) -> bool {
-        let config = partition.config.get();
-        if !config.write_caching
-            || config.flush_message_count == 1
-            || is_internal(partition.topic.as_str())
-        {
+        if !is_enabled(partition) {
             return false;
         }
         let mark = partition.writes.caching_mark.get();
@@ -75,6 +71,20 @@ impl Caching {
     }
 }
 
+fn is_enabled(partition: &HostedPartition) -> bool {
+    let config = partition.config.get();
+    config.write_caching
+        && config.flush_message_count != 1
+        && !is_internal(partition.topic.as_str())
+}
+
+/// Whether the mark remains from an earlier config, and everything that was acknowledged from memory is written.
+pub fn has_outdated_mark(partition: &HostedPartition) -> bool {
+    partition.writes.caching_mark.get() == CachingMark::Present
+        && !is_enabled(partition)
+        && !partition.replica.borrow().log().marks().has_cached_writes()
+}
+
 async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) {
     let turn = partition.directory.turn().await;
     // A partition that has gone idle meanwhile would keep the mark until the next start.
@@ -90,7 +100,7 @@ async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) 
     });
 }
 
-/// For a partition whose log is all in its segments.
+/// For a partition that has no acknowledged bytes only in memory.
 pub async fn remove_mark(partition: &HostedPartition, turn: &DirectoryTurn) {
     if partition.writes.caching_mark.get() == CachingMark::Present {
         partition.writes.caching_mark.set(CachingMark::Absent);

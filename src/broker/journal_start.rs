@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use super::recovery::RecoveredAll;
 use crate::config::BrokerConfig;
+use crate::io::reached::Reached;
 use crate::metadata::{Loss, MetadataImage};
 use crate::model::{NodeId, TopicPartition};
 use crate::shard::log_dir::LogDir;
@@ -64,8 +65,11 @@ pub fn restart(
         );
     }
     let unopened: BTreeSet<_> = recovered.unopened.iter().map(|it| it.partition).collect();
+    Reached::ReplayedWithOtherShardCount
+        .count_if(stored.waiting_count() > 0 && stored.ring_count() != shard_count);
     stored.hold_only(&unopened)?;
     if stored.waiting_count() > 0 {
+        Reached::EntriesHeld.count();
         tracing::warn!(
             partitions = stored.waiting_count(),
             "the journal keeps the records of partitions that could not be opened; until the next start the broker runs without a \

@@ -44,6 +44,7 @@ pub mod parallel;
 pub mod planted;
 mod pool;
 pub mod random;
+pub mod reached;
 pub mod recv;
 #[cfg(feature = "simulation")]
 pub mod simulation;

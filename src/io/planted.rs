@@ -98,10 +98,12 @@ pub enum Planted {
     RecoveryPointByJournalSync,
     /// A missing journal ring counts as an empty one.
     MissingRingIgnored,
+    /// A start ignores the mark of a replica that acknowledged records from memory.
+    CachingMarkIgnored,
 }
 
 impl Planted {
-    pub const ALL: [Self; 47] = [
+    pub const ALL: [Self; 48] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -149,6 +151,7 @@ impl Planted {
         Self::EvictedBeforeSegment,
         Self::RecoveryPointByJournalSync,
         Self::MissingRingIgnored,
+        Self::CachingMarkIgnored,
     ];
 
     /// Whether it is planted in the world that asks.

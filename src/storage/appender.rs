@@ -21,6 +21,7 @@
 use std::collections::VecDeque;
 
 use crate::io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
+use crate::io::reached::Reached;
 use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use crate::model::{FilePosition, LogMark, Offset};
 use crate::storage::marks::{JournalRange, Reach};
@@ -287,6 +288,7 @@ impl Appender {
             self.freeze_whole_pages();
             self.await_frozen();
             self.bypass_bytes = self.frozen_bytes;
+            Reached::JournalBypassed.count();
         }
         let start_bytes = std::mem::replace(&mut self.covered_bytes, self.end.bytes);
         (start_bytes < self.end.bytes).then_some(JournalRange {

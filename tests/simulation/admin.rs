@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use crate::ledger::{Name, Partition, Topic, TopicRules};
+use crate::ledger::{Caching, Name, Partition, Topic, TopicRules};
 use crate::load::Load;
 use crate::wire::Client;
 
@@ -60,6 +60,7 @@ pub async fn run(load: Load) {
                 1 => grow(&load, &mut client, name, id, &partition_counts).await,
                 2..5 => mark(&load, &mut client, name, &markers).await,
                 5..8 => delete_records(&load, &mut client, name, id).await,
+                8 => switch_caching(&load, &mut client, name, id).await,
                 _ => {
                     corelog::io::executor::sleep(Duration::from_millis(500)).await;
                 }
@@ -124,6 +125,11 @@ fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
         if is_durable {
             settings.push(("flush.messages", "1"));
         }
+        let mut caching = Caching::OffSince(Duration::ZERO);
+        if rng.random_bool(0.25) {
+            caching = Caching::On;
+            settings.push(("write.caching", "true"));
+        }
         let delete_retention_ms = [0, 4_000, 30_000][rng.random_range(0..3)];
         if is_compacted {
             settings.push(("min.cleanable.dirty.ratio", "0.01"));
@@ -141,6 +147,7 @@ fn creation(load: &Load, name: &str) -> (CreateTopicsRequest, TopicRules, i32) {
             retention,
             is_durable,
             delete_retention: Duration::from_millis(delete_retention_ms),
+            caching,
         };
         (rules, rng.random_range(1..=3), settings)
     });
@@ -291,18 +298,49 @@ async fn grow(load: &Load, client: &mut Client, name: &str, id: Uuid, counts: &[
     }
 }
 
+fn config_change(topic: &str, name: &str, value: &str) -> IncrementalAlterConfigsRequest {
+    let config = AlterableConfig::default()
+        .with_name(text(name))
+        .with_config_operation(0)
+        .with_value(Some(text(value)));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(2)
+        .with_resource_name(text(topic))
+        .with_configs(vec![config]);
+    IncrementalAlterConfigsRequest::default().with_resources(vec![resource])
+}
+
+/// Disables `write.caching` if it is enabled, and sometimes enables it otherwise.
+async fn switch_caching(load: &Load, client: &mut Client, name: &str, id: Uuid) {
+    let before = load.with(|ledger| ledger.topics.get(&id).map(|topic| topic.rules.caching));
+    let set = |caching| {
+        load.with(|ledger| {
+            if let Some(topic) = ledger.topics.get_mut(&id) {
+                topic.rules.caching = caching;
+            }
+        });
+    };
+    let enables = match before {
+        Some(Caching::On) => false,
+        Some(Caching::OffSince(_)) if load.chance(0.3) => true,
+        _ => return,
+    };
+    if enables {
+        set(Caching::Unknown);
+    }
+    let request = config_change(name, "write.caching", &enables.to_string());
+    match client.ask(1, &request).await {
+        Ok(response) if response.responses[0].error_code != 0 => {}
+        Ok(_) if enables => set(Caching::On),
+        Ok(_) => set(Caching::OffSince(load.now())),
+        Err(lost) => load.check_lost(lost, "IncrementalAlterConfigs"),
+    }
+}
+
 /// Changes a setting that can be looked at later.
 async fn mark(load: &Load, client: &mut Client, name: &str, markers: &[i64]) {
     let marker = load.one_of(50) as i64;
-    let config = AlterableConfig::default()
-        .with_name(text(MARKER))
-        .with_config_operation(0)
-        .with_value(Some(text(&marker.to_string())));
-    let resource = AlterConfigsResource::default()
-        .with_resource_type(2)
-        .with_resource_name(text(name))
-        .with_configs(vec![config]);
-    let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    let request = config_change(name, MARKER, &marker.to_string());
     let mut possible = markers.to_vec();
     possible.push(marker);
     load.with(|it| it.set_markers(name, possible));

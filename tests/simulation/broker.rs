@@ -27,7 +27,7 @@ use crate::ledger::Place;
 
 pub const PORT: u16 = 9092;
 pub const PEER_PORT: u16 = 9093;
-const DATA: &str = "/data";
+pub const DATA: &str = "/data";
 
 /// Of each shard.
 const MEMORY: MemoryShare = MemoryShare {
@@ -48,8 +48,37 @@ const TAIL_CACHE_BYTES: usize = 2 << 20;
 /// How a broker is set up, in one of its lives.
 #[derive(Clone, Debug)]
 pub struct Setup {
-    pub settings: Vec<(String, String)>,
-    pub shard_count: usize,
+    settings: Vec<(String, String)>,
+    shard_count: usize,
+    write_back_bytes: usize,
+}
+
+impl Setup {
+    /// Draws the number of shards and the journal's limits. Small rings wrap and fill; 0 bytes is a broker without a journal.
+    pub fn draw(settings: &[(String, String)], shard_count_max: usize, rng: &mut StdRng) -> Self {
+        let mut one_of = |values: &[usize]| values[rng.random_range(0..values.len())];
+        let ring_bytes = one_of(&[
+            0,
+            256 << 10,
+            256 << 10,
+            256 << 10,
+            300 << 10,
+            1 << 20,
+            1 << 20,
+        ]);
+        let bypass_bytes = one_of(&[8 << 10, 8 << 10, 32 << 10, 1 << 20]);
+        let write_back_bytes = one_of(&[64 << 10, 256 << 10, MEMORY.write_back_bytes]);
+        let journal = [
+            ("log.journal.bytes", ring_bytes),
+            ("log.journal.bypass.bytes", bypass_bytes),
+        ];
+        let journal = journal.map(|(name, bytes)| (name.to_owned(), bytes.to_string()));
+        Self {
+            settings: [settings, &journal].concat(),
+            shard_count: rng.random_range(1..=shard_count_max),
+            write_back_bytes,
+        }
+    }
 }
 
 /// The broker of a node.
@@ -164,6 +193,7 @@ impl Broker {
     pub fn begin(&mut self, world: &World, setup: &Setup) -> Option<Started> {
         self.stage = Stage::Off;
         world.begin_life(self.node);
+        world.tell(format_args!("{setup:?}"));
         let parts = parts(setup, self.address());
         (self.metrics, self.cluster) = (parts.metrics.clone(), parts.cluster.clone());
         self.enter(world, || {
@@ -269,7 +299,10 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         listeners: vec![address],
         peer_listener,
         cluster: ClusterWatch::default(),
-        memory: MEMORY,
+        memory: MemoryShare {
+            write_back_bytes: setup.write_back_bytes,
+            ..MEMORY
+        },
         tail_cache_bytes: TAIL_CACHE_BYTES,
         connections_max: 100,
         open_segments_per_shard: 24,
@@ -303,13 +336,6 @@ pub fn settings(rng: &mut StdRng) -> Vec<(String, String)> {
             "metadata.log.max.record.bytes.between.snapshots",
             rng.random_range(100..4_000).to_string(),
         ));
-    }
-    // Small rings wrap often. 0 is a broker without a journal.
-    let journal_bytes =
-        [0, 256 << 10, 256 << 10, 256 << 10, 1 << 20, 1 << 20][rng.random_range(0..6)];
-    settings.push(("log.journal.bytes", journal_bytes.to_string()));
-    if rng.random_bool(0.5) {
-        settings.push(("log.journal.bypass.bytes", "8192".to_owned()));
     }
     settings
         .into_iter()

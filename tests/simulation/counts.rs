@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use corelog::io::reached::Reached;
+
 /// What was injected and done, for the summary.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
@@ -18,6 +20,9 @@ pub struct Counts {
     pub link_cuts: u64,
     pub elections: u64,
     pub swapped_disks: u64,
+    pub damaged_journals: u64,
+    /// Kills of a replica that acknowledged from memory.
+    pub caching_kills: u64,
     pub voter_changes: u64,
     /// Partitions that had to serve their clients without a controller majority.
     pub served_without_majority: u64,
@@ -33,11 +38,14 @@ pub struct Counts {
     pub events: u64,
     /// The most calls of io in one turn of a task.
     pub turn_steps_max: u64,
+    /// In the order of [`Reached::ALL`].
+    pub reached: [u64; Reached::ALL.len()],
 }
 
 impl Counts {
     /// Work of which nothing succeeded. Many seeds without it have passed for no reason.
     pub fn never_done(&self, is_cluster: bool) -> Option<&'static str> {
+        let reached = |path: Reached| self.reached[path as usize];
         let work = [
             (
                 "plain produce",
@@ -48,6 +56,10 @@ impl Counts {
             ("commit", self.commits),
             ("assignment", self.assignments),
             ("truncation", self.truncations),
+            ("wrap of a journal ring", reached(Reached::RingWrapped)),
+            ("bypass of the journal", reached(Reached::JournalBypassed)),
+            ("replay of the journal", reached(Reached::JournalReplayed)),
+            ("cached write", reached(Reached::WriteCached)),
         ];
         let of_cluster = [
             ("admin step", self.admin),
@@ -75,6 +87,8 @@ impl Counts {
         self.resets += other.resets;
         self.link_cuts += other.link_cuts;
         self.swapped_disks += other.swapped_disks;
+        self.damaged_journals += other.damaged_journals;
+        self.caching_kills += other.caching_kills;
         self.voter_changes += other.voter_changes;
         self.elections += other.elections;
         self.served_without_majority += other.served_without_majority;
@@ -89,6 +103,9 @@ impl Counts {
         self.virtual_seconds += other.virtual_seconds;
         self.events += other.events;
         self.turn_steps_max = self.turn_steps_max.max(other.turn_steps_max);
+        for (count, more) in self.reached.iter_mut().zip(other.reached) {
+            *count += more;
+        }
     }
 }
 
@@ -98,7 +115,7 @@ impl fmt::Display for Counts {
             f,
             "{} lives ({} starts refused for a fault), {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
              {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations, {} swapped disks, \
-             {} changes of voters, {} partitions served without a controller majority; \
+             {} damaged journals, {} kills with write caching, {} changes of voters, {} partitions served without a controller majority; \
              {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps; \
              {} virtual seconds, {} events, at most {} steps in a turn",
             self.lives,
@@ -116,6 +133,8 @@ impl fmt::Display for Counts {
             self.elections,
             self.truncations,
             self.swapped_disks,
+            self.damaged_journals,
+            self.caching_kills,
             self.voter_changes,
             self.served_without_majority,
             self.confirmed,
@@ -127,6 +146,8 @@ impl fmt::Display for Counts {
             self.virtual_seconds,
             self.events,
             self.turn_steps_max,
-        )
+        )?;
+        let reached = Reached::ALL.map(|path| format!("{path:?} {}", self.reached[path as usize]));
+        write!(f, "\nreached: {}", reached.join(", "))
     }
 }

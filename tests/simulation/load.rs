@@ -37,6 +37,8 @@ struct Inner {
     is_slow: Cell<bool>,
     /// How often the power was lost: what a producer is told by sequences depends on it.
     power_losses: Cell<u64>,
+    /// The same for kills, in topics with `write.caching`.
+    kills: Cell<u64>,
 }
 
 impl Load {
@@ -55,6 +57,7 @@ impl Load {
             large_count: Cell::new(if seed.is_multiple_of(4) { 8 } else { 0 }),
             is_slow: Cell::new(false),
             power_losses: Cell::new(0),
+            kills: Cell::new(0),
         }))
     }
 
@@ -137,6 +140,14 @@ impl Load {
 
     pub fn power_losses(&self) -> u64 {
         self.0.power_losses.get()
+    }
+
+    pub fn note_kill(&self) {
+        self.0.kills.update(|count| count + 1);
+    }
+
+    pub fn kills(&self) -> u64 {
+        self.0.kills.get()
     }
 
     /// Waits until clients may ask, and a moment of thought.

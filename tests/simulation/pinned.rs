@@ -91,6 +91,10 @@ const STALE_LEADER: &[&str] = &[
     "the latest offset is stale",
     "the committed offset goes back",
 ];
+const ELIGIBLE_AFTER_LOSS: &[&str] = &[
+    "may have lost records is eligible",
+    "a confirmed record is lost or changed",
+];
 const REFUSED_START: &[&str] = &["a start is refused"];
 
 const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
@@ -119,6 +123,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::LeaderCheckSkipped
         | Planted::FollowerBeyondHighWatermark
         | Planted::TimedOutGroupWriteDropped
+        | Planted::MissingRingIgnored
+        | Planted::CachingMarkIgnored
         | Planted::PowerLostStaysElectable => Kind::Copies,
         _ => Kind::Single,
     }
@@ -172,7 +178,8 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::RevokeSkipped => (0, LOSS),
         Planted::EvictedBeforeSegment => (0, LOSS),
         Planted::RecoveryPointByJournalSync => (0, LOSS),
-        Planted::MissingRingIgnored => (0, LOSS),
+        Planted::MissingRingIgnored => (0, ELIGIBLE_AFTER_LOSS),
+        Planted::CachingMarkIgnored => (0, ELIGIBLE_AFTER_LOSS),
         Planted::PowerLostStaysElectable => (0, &["may have lost records is electable"]),
     }
 }

@@ -1,6 +1,7 @@
 //! Producers: plain ones, which send a value once, and idempotent ones, which repeat a batch until they know.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
 
 use bytes::Bytes;
 use corelog::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
@@ -266,6 +267,7 @@ pub async fn try_value(load: &Load, client: &mut Client, producer: u64, place: P
 struct Sequences {
     next: i32,
     power_losses: u64,
+    kills: u64,
 }
 
 /// Repeats what it sent until it knows; a value stands once, in order. Up to five requests are under way, as clients have them.
@@ -289,6 +291,7 @@ pub async fn run_idempotent(load: Load) {
         let sequence = sequences.entry(place).or_insert(Sequences {
             next: 0,
             power_losses: now_lost,
+            kills: load.kills(),
         });
         // A partition takes any sequence from a producer that it does not know, as Kafka's does: the first batch goes alone.
         let count = if sequence.next == 0 {
@@ -363,6 +366,7 @@ async fn send_in_sequence(
                     sequence.next += ids.len() as i32;
                     // What came before this one is there, so that only a loss from here on excuses a refusal.
                     sequence.power_losses = load.power_losses();
+                    sequence.kills = load.kills();
                     continue;
                 }
                 Verdict::Refused(code) => {
@@ -386,13 +390,14 @@ async fn send_in_sequence(
                     }
                 }
                 Verdict::WrongSequence => {
-                    // A power loss may have taken what came before.
-                    let is_durable = load.with(|it| {
-                        it.topics
-                            .get(&place.topic)
-                            .is_some_and(|it| it.rules.is_durable)
-                    });
-                    if is_durable || sequence.power_losses == load.power_losses() {
+                    // A power loss, or a kill with `write.caching`, may have taken what came before.
+                    let rules =
+                        load.with(|ledger| Some(ledger.topics.get(&place.topic)?.rules.clone()));
+                    let is_durable = rules.as_ref().is_some_and(|rules| rules.is_durable);
+                    let has_cached = rules.is_none_or(|rules| rules.may_cache(Duration::ZERO));
+                    let may_have_lost = sequence.power_losses != load.power_losses()
+                        || has_cached && sequence.kills != load.kills();
+                    if is_durable || !may_have_lost {
                         let next = sequence.next;
                         load.with(|it| {
                             it.violation(format!(

@@ -4,18 +4,18 @@ use std::time::Duration;
 
 use corelog::io::planted::Planted;
 use corelog::io::simulation::{DiskFaults, NetworkFaults, NodeId, Outcome, PowerLoss, World};
-use corelog::model::TimestampMs;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::broker::{Broker, Setup, Started, settings};
 use crate::clients::Clients;
 use crate::counts::Counts;
-use crate::inspection;
-use crate::ledger::{Ending, Place};
+use crate::ledger::Ending;
 use crate::load::Load;
 use crate::struck::{self, Struck};
-use crate::{faults, probe};
+use crate::{faults, inspection};
+
+mod disturbances;
 
 const DISK_BYTES: u64 = 96 << 20;
 const SLOW_SYNC_MAX: Duration = Duration::from_secs(10);
@@ -117,6 +117,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
         counts.assignments = it.assignment_count;
     });
     counts.virtual_seconds = world.now().as_secs();
+    counts.reached = world.reached_counts();
     counts.events = world.event_count();
     counts.turn_steps_max = world.turn_steps_max();
     Report {
@@ -169,7 +170,7 @@ impl Scenario {
             self.world
                 .fail("an undisturbed stop was not clean".to_owned());
         }
-        self.ended(Ending::Killed);
+        self.ended(Ending::Stopped);
         if !self.has_failed() && self.start_and_inspect() {
             self.world.kill(self.node);
         }
@@ -177,13 +178,6 @@ impl Scenario {
 
     fn has_failed(&self) -> bool {
         self.world.failure().is_some() || self.load.with(|it| !it.violations().is_empty())
-    }
-
-    fn setup(&mut self) -> Setup {
-        Setup {
-            settings: self.settings.clone(),
-            shard_count: self.rng.random_range(1..4),
-        }
     }
 
     /// False where there is no more to see.
@@ -203,7 +197,7 @@ impl Scenario {
                 let after = self.rng.random_range(0..within);
                 self.world.kill_at_operation(self.node, after);
             }
-            let setup = self.setup();
+            let setup = Setup::draw(&self.settings, 3, &mut self.rng);
             self.counts.lives += 1;
             self.counts.truncations += self.broker.truncation_count();
             let is_disturbed = self.rng.random_bool(0.15);
@@ -339,144 +333,6 @@ impl Scenario {
         }
     }
 
-    /// For a while nothing gets through, one way or both.
-    fn cut_link(&mut self) {
-        self.counts.link_cuts += 1;
-        self.load.set_slow(true);
-        let ways = [(self.node, self.clients), (self.clients, self.node)];
-        let ways = [&ways[..1], &ways[1..], &ways[..]][self.rng.random_range(0..3)];
-        ways.iter()
-            .for_each(|&(from, to)| self.world.set_link(from, to, false));
-        let time = Duration::from_millis(self.rng.random_range(10..2_000));
-        self.run_for(time);
-        ways.iter()
-            .for_each(|&(from, to)| self.world.set_link(from, to, true));
-    }
-
-    /// Partitions get new leader epochs, those of the groups too.
-    fn elect_leaders(&mut self) {
-        let mut places = self.load.places();
-        let offsets_topic = self.load.with(|it| it.offsets_topic);
-        for partition in 0..2 {
-            places.extend(offsets_topic.map(|topic| Place { topic, partition }));
-        }
-        for place in places {
-            if self.rng.random_bool(0.6) {
-                self.counts.elections += 1;
-                self.broker.elect_leader(place);
-                let pause = Duration::from_millis(self.rng.random_range(0..3) * 40);
-                self.run_for(pause);
-            }
-        }
-    }
-
-    /// For a while there is no space, or next to none. Afterwards all works again by itself.
-    fn fill_disk(&mut self) {
-        self.counts.full_disks += 1;
-        let used = self.world.disk_used_bytes(self.node);
-        let left = match self.rng.random_bool(0.5) {
-            true => self.rng.random_range(0..300_000),
-            false => self.rng.random_range(0..3 << 20),
-        };
-        self.world
-            .set_disk_capacity_bytes(self.node, (used + left) & !4095);
-        let time = Duration::from_millis(self.rng.random_range(500..8_000));
-        self.run_for(time);
-        if self.rng.random_bool(0.3) {
-            // The next start finds it full, and must serve readers all the same.
-            self.is_disk_full = true;
-            return;
-        }
-        self.world.set_disk_capacity_bytes(self.node, DISK_BYTES);
-        self.expect_service("the disk had been full");
-    }
-
-    fn use_up_descriptors(&mut self) {
-        let faults = DiskFaults {
-            no_descriptor: self.rng.random_range(0.0..0.5),
-            ..DiskFaults::default()
-        };
-        self.counts.used_up_descriptors += 1;
-        self.is_disk_slow = true;
-        self.world.set_disk_faults(self.node, faults);
-        let time = Duration::from_millis(self.rng.random_range(500..5_000));
-        self.run_for(time);
-        self.world.set_disk_faults(self.node, DiskFaults::default());
-        self.expect_service("descriptors had been used up");
-    }
-
-    /// Some operations fail from now on, to the end of this life.
-    fn break_disk(&mut self) {
-        self.counts.disk_faults += 1;
-        self.is_disk_broken = true;
-        self.note_unsynced();
-        let faults = faults::of_broken_disk(&mut self.rng);
-        self.world.set_disk_faults(self.node, faults);
-        if faults.fails_in.is_some() {
-            // So that the metadata changes meanwhile.
-            self.elect_leaders();
-        }
-    }
-
-    fn jump_clock(&mut self) {
-        self.counts.clock_jumps += 1;
-        let by_ms: i64 = self.rng.random_range(-1_500_000..1_500_000);
-        let drift_ppm = self.rng.random_range(-2_000..2_000);
-        let clock = self.world.clock(self.node);
-        clock.set_wall(TimestampMs(clock.now().0 + by_ms));
-        self.world.set_clock_drift(self.node, drift_ppm);
-        // The time of day changes for all of them, or for the broker alone.
-        let is_for_all = self.rng.random_bool(0.5);
-        if is_for_all {
-            let clients = self.world.clock(self.clients);
-            clients.set_wall(clock.now());
-        }
-        let is_for = if is_for_all { "all" } else { "the broker" };
-        self.world.tell(format_args!(
-            "the wall clock jumps by {by_ms} ms, for {is_for}"
-        ));
-        let until = match is_for_all {
-            true => self.load.now(),
-            false => Duration::MAX,
-        };
-        self.load.with(|it| it.note_clock_jump(until));
-    }
-
-    /// Where nothing is broken, everything works within half a minute.
-    fn expect_service(&mut self, after: &str) {
-        if self.is_disk_broken
-            || self.is_disk_full
-            || self.has_failed()
-            || !self.world.is_alive(self.node)
-        {
-            return;
-        }
-        self.end_stalls();
-        let load = self.load.clone();
-        let probe = self
-            .world
-            .spawn_on(self.clients, "probe", || probe::run(load));
-        let (world, node) = (&self.world, self.node);
-        let is_over = || probe.is_finished() || !world.is_alive(node);
-        let outcome = world.run_until(Duration::from_secs(120), is_over);
-        if outcome == Outcome::TimedOut {
-            world.fail(format!("a probe has not ended: {after}"));
-        } else if probe.is_finished()
-            && let Err(what) = probe.join()
-        {
-            world.fail(format!(
-                "{what} for 30 s although nothing is broken: {after}"
-            ));
-        }
-    }
-
-    /// Before the broker is held to a time.
-    fn end_stalls(&self) {
-        if self.is_disk_slow {
-            self.world.set_disk_faults(self.node, DiskFaults::default());
-        }
-    }
-
     fn end_life(&mut self) {
         let end = match self.rng.random_range(0..10) {
             0..2 => End::Kill,
@@ -486,6 +342,7 @@ impl Scenario {
             _ => End::Stop,
         };
         self.world.tell(format_args!("this life ends: {end:?}"));
+        let mut is_clean = false;
         match end {
             End::Kill | End::PowerLoss => {}
             End::KillAtOperation | End::PowerLossAtOperation => {
@@ -511,7 +368,8 @@ impl Scenario {
                 }
                 self.counts.stops += 1;
                 self.end_stalls();
-                if self.broker.stop(&self.world) {
+                is_clean = self.broker.stop(&self.world);
+                if is_clean {
                     // No allowance: after a clean stop the power takes nothing.
                     self.world
                         .lose_power(self.node, PowerLoss::random(&mut self.rng));
@@ -525,10 +383,16 @@ impl Scenario {
         if self.world.is_alive(self.node) {
             self.world.kill(self.node);
         }
-        self.note_unsynced();
+        let at = self.note_unsynced();
         self.load.close();
         self.counts.kills += 1;
-        self.ended(Ending::Killed);
+        if is_clean {
+            self.ended(Ending::Stopped);
+        } else {
+            self.counts.caching_kills += u64::from(self.load.with(|ledger| ledger.is_caching()));
+            self.load.note_kill();
+            self.ended(Ending::Killed { at });
+        }
         // Answers that had left it still arrive.
         self.run_for(Duration::from_secs(1));
         match end {
@@ -539,11 +403,12 @@ impl Scenario {
         self.world.set_network_faults(NetworkFaults::default());
     }
 
-    /// From now on nothing is synced any more.
-    fn note_unsynced(&mut self) {
+    /// From now on nothing is synced any more. Returns since when that may be so.
+    fn note_unsynced(&mut self) -> Duration {
         let late = SLOW_SYNC_MAX * u32::from(self.is_disk_slow);
-        self.unsynced_since
-            .get_or_insert(self.load.now().saturating_sub(late));
+        *self
+            .unsynced_since
+            .get_or_insert(self.load.now().saturating_sub(late))
     }
 
     fn lose_power_or_not(&mut self, share: f64) {
@@ -569,11 +434,12 @@ impl Scenario {
             && first.is_none_or(|it| it.is_empty())
     }
 
-    /// Of endings that nothing was looked at between, the first power loss is what counts.
+    /// Of endings that nothing was looked at between, the first power loss counts, or else the first kill.
     fn ended(&mut self, how: Ending) {
-        self.ending = match self.ending {
-            Some(Ending::PowerLost { at }) => Some(Ending::PowerLost { at }),
-            Some(Ending::Killed) | None => Some(how),
+        self.ending = match (self.ending, how) {
+            (Some(Ending::Killed { .. }), Ending::PowerLost { .. })
+            | (Some(Ending::Stopped) | None, _) => Some(how),
+            (first, _) => first,
         };
     }
 

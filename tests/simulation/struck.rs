@@ -10,6 +10,8 @@ use rand::rngs::StdRng;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {
     Append,
+    Journal,
+    CachingMark,
     SegmentRoll,
     SegmentSeal,
     SegmentIndexes,
@@ -34,7 +36,9 @@ pub enum Step {
 }
 
 /// The first one whose word is in the line is the step. `next-segment.tmp` stands before the segment whose name it gets.
-const WORDS: [(&str, Step); 27] = [
+const WORDS: [(&str, Step); 29] = [
+    ("journal", Step::Journal),
+    ("write.caching", Step::CachingMark),
     ("truncating", Step::Truncation),
     ("__metadata.new", Step::Formatting),
     ("next-segment", Step::SegmentRoll),
@@ -66,7 +70,8 @@ const WORDS: [(&str, Step); 27] = [
 
 /// A word of an operation that changes more than a log's end, for a kill in it.
 pub fn some_word(rng: &mut StdRng) -> &'static str {
-    const RARE: [&str; 10] = [
+    const RARE: [&str; 11] = [
+        ".ring",
         "truncating",
         ".swap",
         ".cleaned",

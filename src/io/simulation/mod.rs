@@ -54,5 +54,5 @@ pub use disk::PowerLoss;
 pub use faults::{DiskFaults, NetworkFaults};
 pub use node::NodeId;
 pub use onlooker::Files;
-pub(in crate::io) use world::truncation_interval;
 pub use world::{DiskCopy, Outcome, Running, World, tell};
+pub(in crate::io) use world::{count_reached, truncation_interval};

@@ -21,6 +21,16 @@ impl<'a> Files<'a> {
             .collect()
     }
 
+    /// `None` if there is no such file.
+    pub fn size_bytes(&self, path: &Path) -> Option<u64> {
+        Some(self.0.stat(self.0.find(path).ok()?).size_bytes)
+    }
+
+    /// `None` if there is no such file.
+    pub fn read_all(&self, path: &Path) -> Option<Vec<u8>> {
+        self.read(path, 0, self.size_bytes(path)? as usize)
+    }
+
     /// `None` unless the file has all of it.
     pub fn read(&self, path: &Path, position: u64, size_bytes: usize) -> Option<Vec<u8>> {
         let file = self
@@ -50,9 +60,14 @@ impl<'a> Files<'a> {
     /// For good. Panics unless the file has that byte.
     pub fn flip_bit(&mut self, path: &Path, position: u64) {
         let byte = self.read(path, position, 1).expect("it is there")[0] ^ 1;
-        let file = self.0.find(path).expect("it was read");
+        self.overwrite(path, position, &[byte]);
+    }
+
+    /// Writes and syncs `bytes`. Panics unless the file exists and the disk has room.
+    pub fn overwrite(&mut self, path: &Path, position: u64, bytes: &[u8]) {
+        let file = self.0.find(path).expect("the file exists");
         self.0
-            .write(file, position, &[byte], self.0.stat(file).modified_ms)
+            .write(file, position, bytes, self.0.stat(file).modified_ms)
             .expect("it has its space");
         self.0.sync_file(file, self.0.mark(file));
     }

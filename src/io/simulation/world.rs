@@ -25,6 +25,7 @@ use super::schedule::{Due, Ready, Schedule, Spawned, spawn_executor};
 use super::trace::Trace;
 use crate::io::clock::Clock;
 use crate::io::planted::Planted;
+use crate::io::reached::Reached;
 use crate::model::TimestampMs;
 
 /// 2026-01-01, when every world begins.
@@ -57,6 +58,7 @@ pub(super) struct State {
     /// More of them are a failure.
     turn_steps_limit: u64,
     truncation_interval: Option<Duration>,
+    reached_counts: [u64; Reached::ALL.len()],
     pub nodes: Vec<Node>,
     failure: Option<String>,
 }
@@ -126,6 +128,12 @@ pub fn tell(line: fmt::Arguments<'_>) {
     }
 }
 
+pub(in crate::io) fn count_reached(path: Reached) {
+    if context::here().is_some() {
+        context::world().state.borrow_mut().reached_counts[path as usize] += 1;
+    }
+}
+
 /// See [`World::set_truncation_interval`].
 pub(in crate::io) fn truncation_interval() -> Option<Duration> {
     context::here()?;
@@ -168,6 +176,7 @@ impl World {
             turn_steps_max: 0,
             turn_steps_limit: u64::MAX,
             truncation_interval: None,
+            reached_counts: Default::default(),
             nodes: Vec::new(),
             failure: None,
         };
@@ -434,6 +443,16 @@ impl World {
     /// The most calls of io that one turn of a task has made.
     pub fn turn_steps_max(&self) -> u64 {
         self.shared.state.borrow().turn_steps_max
+    }
+
+    /// In the order of [`Reached::ALL`].
+    pub fn reached_counts(&self) -> [u64; Reached::ALL.len()] {
+        self.shared.state.borrow().reached_counts
+    }
+
+    /// It changes with each power loss.
+    pub fn boot_count(&self, node: NodeId) -> u32 {
+        self.shared.state.borrow().node(node).boot_count
     }
 
     pub fn task_count(&self) -> usize {

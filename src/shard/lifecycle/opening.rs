@@ -10,6 +10,7 @@ use std::sync::Arc;
 use crate::config::{ConfigError, TopicConfig};
 use crate::io::file_error::FileError;
 use crate::io::planted::Planted;
+use crate::io::reached::Reached;
 use crate::io::{dir, fs};
 use crate::metadata::{Loss, Partition, Topic};
 use crate::model::limits::PAGE_BYTES;
@@ -188,6 +189,7 @@ impl PartitionToOpen {
             may_lack_synced: expected != Expected::Directory,
         };
         let replayed_bytes = log_dir.stored_journal().replay(*partition, &directory)?;
+        Reached::JournalReplayed.count_if(replayed_bytes > 0);
         let mut recovered = recover(&directory, *partition, &rules)?;
         recovered.is_unsynced |= replayed_bytes > 0;
         let missing_from = self.missing_from(&recovered);
@@ -204,7 +206,8 @@ impl PartitionToOpen {
         Ok(RecoveredPartition {
             partition: *partition,
             topic: topic.name.clone(),
-            had_cached_writes: caching_mark::take(&directory)?,
+            had_cached_writes: caching_mark::take(&directory)?
+                && !Planted::CachingMarkIgnored.is_here(),
             damaged_from: missing_from.or(recovered.damaged_from()),
             may_be_new: expected != Expected::Directory && recovered.log_end_offset == Offset::ZERO,
             config,

@@ -5,6 +5,7 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
+use crate::io::reached::Reached;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
 
@@ -51,7 +52,9 @@ impl WriteBack {
 
     /// Whether more bytes may be acknowledged before they are in their segments.
     pub fn has_memory(&self) -> bool {
-        self.held_bytes() < self.held_bytes_max
+        let has_memory = self.held_bytes() < self.held_bytes_max;
+        Reached::WriteBackMemoryFull.count_if(!has_memory);
+        has_memory
     }
 
     /// Counts the partition's memory after a change of its log.

@@ -18,6 +18,7 @@ use super::ring::{BlockSequence, RingId, RingProgress};
 use super::slots::JOURNAL_VERSION;
 use crate::io::checksum_frame::checksum;
 use crate::io::chunk::{Chunk, ChunkPool};
+use crate::io::reached::Reached;
 use crate::model::limits::PAGE_BYTES;
 use crate::model::{FilePosition, Offset, PartitionIndex, TopicId, TopicPartition};
 use crate::storage::reading::byte_run::ByteRun;
@@ -81,6 +82,7 @@ impl BlockBuilder {
     }
 
     pub fn revoke(&mut self, partition: TopicPartition) {
+        Reached::JournalRevoked.count();
         self.entry_bytes += REVOKE_BYTES;
         self.entries.push(Entry::Revoke(partition));
     }

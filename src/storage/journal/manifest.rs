@@ -59,10 +59,12 @@ impl Manifest {
 
     pub fn read(data: &Path) -> Result<Option<Result<Self, SlotsError>>, FileError> {
         let bytes = atomic_file::read(&Self::path(data), 2 * SLOT_BYTES as u64)?;
-        Ok(bytes.map(|bytes| {
-            let (generation, body) = slots::decode(&bytes, SLOT_BYTES)?;
-            Self::decode(generation, body).ok_or(SlotsError::Damaged)
-        }))
+        Ok(bytes.map(|bytes| Self::from_file(&bytes)))
+    }
+
+    pub fn from_file(bytes: &[u8]) -> Result<Self, SlotsError> {
+        let (generation, body) = slots::decode(bytes, SLOT_BYTES)?;
+        Self::decode(generation, body).ok_or(SlotsError::Damaged)
     }
 
     pub fn create(&self, data: &Path) -> Result<(), FileError> {

@@ -31,7 +31,7 @@
 //! | 16 | A newer format version | The broker does not start. |
 
 pub mod block;
-mod manifest;
+pub mod manifest;
 mod replay;
 pub mod ring;
 pub mod rings;
@@ -42,3 +42,4 @@ pub mod stored;
 mod tests;
 
 pub use scan::RingDamage;
+pub use slots::SlotsError;

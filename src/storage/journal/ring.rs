@@ -18,6 +18,7 @@ use bytes::{Buf, BufMut};
 
 use super::block::BlockHead;
 use super::slots::{self, SlotsError};
+use crate::io::reached::Reached;
 use crate::model::FilePosition;
 use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
@@ -87,7 +88,7 @@ impl RingHeader {
     }
 
     /// From the first `HEADER_BYTES` of a ring.
-    pub(super) fn decode(pages: &[u8]) -> Result<Self, SlotsError> {
+    pub fn decode(pages: &[u8]) -> Result<Self, SlotsError> {
         let (_, mut body) = slots::decode(pages, PAGE_BYTES)?;
         let mut take = || {
             Some(Self {
@@ -114,7 +115,7 @@ impl RingHeader {
         self.size_bytes - HEADER_BYTES
     }
 
-    pub(super) fn position_of(&self, place: RingPlace) -> FilePosition {
+    pub fn position_of(&self, place: RingPlace) -> FilePosition {
         FilePosition(HEADER_BYTES + place.passed_bytes % self.capacity_bytes())
     }
 }
@@ -144,7 +145,7 @@ impl Ring {
     }
 
     /// The two header pages of a new ring.
-    pub(super) fn first_header(&self) -> Vec<u8> {
+    pub fn first_header(&self) -> Vec<u8> {
         slots::encode_first(&self.header.body(), PAGE_BYTES)
     }
 
@@ -192,8 +193,10 @@ impl Ring {
             progress: self.header.progress,
         };
         let position = self.header.position_of(self.head);
+        Reached::RingWrapped.count_if(position.0 == HEADER_BYTES && head.sequence.0 > 0);
         self.head.sequence.0 += 1;
         self.head.passed_bytes += padded_bytes;
+        Reached::RingFull.count_if(!self.has_room());
         self.assert_order();
         (head, position)
     }

@@ -44,7 +44,7 @@ impl JournalInUse {
     }
 }
 
-pub(super) fn ring_path(data: &Path, shard: ShardId) -> PathBuf {
+pub fn ring_path(data: &Path, shard: ShardId) -> PathBuf {
     data.join(RINGS_DIRECTORY).join(format!("{shard}.ring"))
 }
 

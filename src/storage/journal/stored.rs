@@ -41,6 +41,7 @@ pub struct JournalLoss {
 #[derive(Debug, Default)]
 pub struct StoredJournal {
     data: PathBuf,
+    ring_count: u16,
     losses: Vec<JournalLoss>,
     /// The manifest's list at start.
     held_before: Option<BTreeSet<TopicPartition>>,
@@ -114,9 +115,15 @@ impl StoredJournal {
         }
         let shared = partitions.into_iter().map(|(id, it)| (id, Arc::new(it)));
         self.waiting = Mutex::new(shared.collect());
+        self.ring_count = manifest.ring_count;
         self.held_before.clone_from(&manifest.held);
         self.manifest = Mutex::new(Some(manifest));
         Ok(())
+    }
+
+    /// The number of shards that wrote the journal; 0 if it is empty.
+    pub fn ring_count(&self) -> u16 {
+        self.ring_count
     }
 
     pub fn losses(&self) -> &[JournalLoss] {

@@ -2,6 +2,7 @@
 
 use std::path::PathBuf;
 
+use crate::io::reached::Reached;
 use crate::model::{FilePosition, Offset};
 use crate::storage::appender::{TailWrite, Urgency, WriteId};
 use crate::storage::marks::{JournalRange, SyncPlan};
@@ -52,6 +53,7 @@ impl Log {
 
     /// Counts everything that was appended as durable, for `write.caching`.
     pub fn cache_writes(&mut self) {
+        Reached::WriteCached.count();
         self.appender.skip_journal();
         self.marks.on_durable_without_journal(self.appender.end());
     }

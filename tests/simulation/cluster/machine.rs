@@ -3,6 +3,7 @@
 use corelog::io::simulation::{DiskCopy, NodeId, PowerLoss, World};
 use corelog::metadata::Ending;
 use corelog::model::BrokerEpoch;
+use rand::rngs::StdRng;
 
 use crate::broker::{Broker, Setup, Started};
 
@@ -32,15 +33,11 @@ impl Machine {
         }
     }
 
-    pub fn begin(&mut self, world: &World, shard_count: usize) {
+    pub fn begin(&mut self, world: &World, rng: &mut StdRng) {
         self.to_tell = self.ending.take();
-        let started = self.broker.begin(
-            world,
-            &Setup {
-                settings: self.settings.clone(),
-                shard_count,
-            },
-        );
+        let started = self
+            .broker
+            .begin(world, &Setup::draw(&self.settings, 2, rng));
         self.judge(world, started);
     }
 

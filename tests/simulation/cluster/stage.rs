@@ -100,6 +100,7 @@ impl Stage {
             world.fail("the seed has ended early".to_owned());
         }
         counts.add(of_clients);
+        counts.reached = world.reached_counts();
         counts.elections += watcher.term_count();
         counts.truncations += machines
             .iter()
@@ -138,7 +139,7 @@ impl Stage {
         if !self.world.is_alive(self.machines[at].host) {
             self.counts.lives += 1;
             self.counts.truncations += self.machines[at].broker.truncation_count();
-            self.machines[at].begin(&self.world, self.rng.random_range(1..3));
+            self.machines[at].begin(&self.world, &mut self.rng);
         }
     }
 

@@ -88,6 +88,18 @@ pub async fn set_config(
     Some(load.any_broker().ask(1, &request).await?.responses[0].error_code)
 }
 
+/// The same, repeated until it succeeds.
+pub async fn insist_on_config(
+    load: &Load,
+    topic: Option<Topic>,
+    name: &'static str,
+    value: &'static str,
+) {
+    while set_config(load, topic, name, value).await != Some(0) {
+        think(200).await;
+    }
+}
+
 /// Its error code.
 async fn step(load: &Load) -> Option<i16> {
     if up_to(7) == 0 {

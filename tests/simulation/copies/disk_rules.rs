@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use corelog::io::simulation::NodeId as Host;
-use corelog::model::{NodeId, PartitionIndex, TopicId, TopicPartition};
+use corelog::model::{NodeId, TopicPartition};
 use corelog::storage::high_watermarks::{self, ENTRY_BYTES, HIGH_WATERMARKS_FILE};
 use rand::RngExt;
 
@@ -26,10 +26,7 @@ pub fn high_watermarks_are_stored(stage: &mut Stage, load: &Load) -> Option<()> 
     let what = "every replica stores its high watermark";
     stage.expect(what, STORED_WITHIN_MS, |stage| {
         Topic::ALL.into_iter().zip(ends).all(|(topic, end)| {
-            let id = TopicPartition {
-                topic: TopicId(load.id(topic)),
-                partition: PartitionIndex(0),
-            };
+            let id = load.partition(topic);
             let replicas = load.state(topic).replicas;
             replicas.iter().all(|node| stored(stage, *node, id) >= end)
         })

@@ -1,6 +1,7 @@
-//! What the segment files of the copies hold, read past their brokers. Every copy that may be elected has every batch that was confirmed
+//! What the segments and journals hold, read past their brokers. Every copy that may be elected has every batch that was confirmed
 //! or shown: so logs are equal below the high watermark, and nothing unconfirmed is shown; and there are `min.insync.replicas` such copies,
-//! or such as were until they lost power. A compacted log is left to its consumers.
+//! or such as were until they lost power. A compacted log is left to its consumers. With `write.caching`, a running broker has
+//! `flush.ms` to write a batch.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -9,9 +10,12 @@ use corelog::io::simulation::{Files, NodeId as Host, World};
 use corelog::model::NodeId;
 use corelog::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog::record::RecordBatchHeader;
+use corelog::storage::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint};
 
 use super::history::BatchId;
+use super::journal::Journaled;
 use super::load::{Load, Topic};
+use crate::committed::SYNCED_AFTER;
 
 pub const WHOLE_TOPICS: [Topic; 2] = [Topic::Kept, Topic::Deleting];
 
@@ -97,14 +101,19 @@ pub fn compare(
         .as_ref()
         .map_or(load.state(topic).log_start, |it| it.header.base_offset)
         .0;
-    let mut stored = world
-        .with_files(Host(node.0 as u16), |files| {
-            batches(&files, topic, start, from)
-        })
-        .into_iter();
+    let host = Host(node.0 as u16);
+    let boot = (host.0, world.boot_count(host));
+    let stored = world.with_files(host, |files| {
+        let mut journals = load.journals.borrow_mut();
+        let entries = journals.entries(&files, boot, load.partition(topic));
+        batches(&files, replayed(&files, topic, entries), topic, start, from)
+    });
+    let mut stored = stored.into_iter();
+    let is_caching = load.is_caching(topic).get() && world.is_alive(host);
     load.history(topic)
         .borrow()
         .from(start)
+        .take_while(|(_, known)| !is_caching || known.since + SYNCED_AFTER < load.now())
         .try_fold(None, |_, (offset, known)| {
             stored
                 .find(|it| it.header.base_offset.0 == offset)
@@ -114,15 +123,33 @@ pub fn compare(
         })
 }
 
+/// A start replays no entry below the recovery point.
+fn replayed<'a>(files: &Files<'_>, topic: Topic, entries: &'a [Journaled]) -> &'a [Journaled] {
+    let file = files.read_all(&segment_path(topic, 0).with_file_name(CHECKPOINT_FILE));
+    let checkpoint = file.and_then(|file| PartitionCheckpoint::decode(&file).ok());
+    let point = checkpoint.map(|checkpoint| checkpoint.recovery_point);
+    let from = point.map_or((0, 0), |point| (point.segment.0, point.position.0));
+    &entries[entries.partition_point(|entry| (entry.segment, entry.end()) <= from)..]
+}
+
 /// From the segment that holds `start`, or from a batch that was found before, for as long as whole batches follow each other.
-pub fn batches(files: &Files<'_>, topic: Topic, start: i64, from: Option<Stored>) -> Vec<Stored> {
+pub fn batches(
+    files: &Files<'_>,
+    journaled: &[Journaled],
+    topic: Topic,
+    start: i64,
+    from: Option<Stored>,
+) -> Vec<Stored> {
     let (mut segment, mut position) = from.map_or_else(
         || (segment_of(files, topic, start), 0),
         |it| (it.segment, it.position),
     );
     let (mut found, mut path) = (Vec::<Stored>::new(), segment_path(topic, segment));
     loop {
-        match (batch_at(files, &path, position), found.last()) {
+        match (
+            batch_at(files, journaled, (&path, segment), position),
+            found.last(),
+        ) {
             (Some(header), _) => {
                 found.push(Stored {
                     header,
@@ -152,10 +179,36 @@ fn segment_of(files: &Files<'_>, topic: Topic, offset: i64) -> i64 {
     bases.rfind(|it| *it <= offset).unwrap_or(0)
 }
 
-fn batch_at(files: &Files<'_>, path: &Path, position: u64) -> Option<RecordBatchHeader> {
-    let header =
-        RecordBatchHeader::parse(&files.read(path, position, RECORD_BATCH_HEADER_BYTES)?).ok()?;
+fn batch_at(
+    files: &Files<'_>,
+    journaled: &[Journaled],
+    (path, segment): (&Path, i64),
+    position: u64,
+) -> Option<RecordBatchHeader> {
+    let file_bytes = files.size_bytes(path).unwrap_or(0);
+    let first =
+        journaled.partition_point(|entry| (entry.segment, entry.end()) <= (segment, position));
+    let read = |size_bytes: usize| {
+        let end = position + size_bytes as u64;
+        let in_file_bytes = file_bytes.min(end).saturating_sub(position) as usize;
+        let mut bytes = files
+            .read(path, position, in_file_bytes)
+            .unwrap_or_default();
+        let entries = journaled[first..].iter();
+        for entry in entries.take_while(|entry| entry.segment == segment && entry.position < end) {
+            let (from, to) = (entry.position.max(position), entry.end().min(end));
+            let wanted = (from - position) as usize..(to - position) as usize;
+            if wanted.start > bytes.len() {
+                break;
+            }
+            bytes.resize(bytes.len().max(wanted.end), 0);
+            let part = &entry.bytes[(from - entry.position) as usize..][..wanted.len()];
+            bytes[wanted].copy_from_slice(part);
+        }
+        (bytes.len() == size_bytes).then_some(bytes)
+    };
+    let header = RecordBatchHeader::parse(&read(RECORD_BATCH_HEADER_BYTES)?).ok()?;
     header
-        .crc_fits(&files.read(path, position, header.size_bytes())?)
+        .crc_fits(&read(header.size_bytes())?)
         .then_some(header)
 }

@@ -13,11 +13,13 @@ use corelog::io::executor::sleep;
 use corelog::io::random::up_to;
 use corelog::io::simulation::NodeId;
 use corelog::metadata::{MetadataImage, Partition};
+use corelog::model::{PartitionIndex, TopicId, TopicPartition};
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::protocol::Request;
 use uuid::Uuid;
 
 use super::history::History;
+use super::journal::Journals;
 use crate::broker::PORT;
 use crate::counts::Counts;
 use crate::wire::{Client, Lost};
@@ -71,6 +73,9 @@ pub struct Load {
     pub deserted_at: RefCell<BTreeMap<i32, Duration>>,
     /// When each kind of work last succeeded, for each topic.
     done_at: [[Cell<Duration>; 4]; 3],
+    /// Whether running replicas of each topic may have their newest records only in memory.
+    is_caching: [Cell<bool>; 3],
+    pub journals: RefCell<Journals>,
     pub is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -96,6 +101,8 @@ impl Load {
             is_leaseless: Cell::new(false),
             deserted_at: RefCell::default(),
             done_at: Default::default(),
+            is_caching: Default::default(),
+            journals: RefCell::default(),
             is_over: Cell::new(false),
             counts: RefCell::default(),
         }
@@ -139,6 +146,17 @@ impl Load {
 
     pub fn id(&self, topic: Topic) -> Uuid {
         self.image().topic(topic.name()).expect("it was made").id.0
+    }
+
+    pub fn partition(&self, topic: Topic) -> TopicPartition {
+        TopicPartition {
+            topic: TopicId(self.id(topic)),
+            partition: PartitionIndex(0),
+        }
+    }
+
+    pub fn is_caching(&self, topic: Topic) -> &Cell<bool> {
+        &self.is_caching[topic as usize]
     }
 
     pub fn state(&self, topic: Topic) -> Partition {

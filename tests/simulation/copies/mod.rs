@@ -1,7 +1,8 @@
 //! Replicated partitions on three or five whole nodes, under load.
 //!
 //! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`), what they were told (`history`), and
-//! what the disks must hold by that (`disks`, `disk_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
+//! what the disks must hold by that (`disks`, `journal`,
+//! `disk_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
 //! thread for each seed. After a crash: the seed is all it takes.
 
 mod admin;
@@ -10,6 +11,7 @@ mod disk_rules;
 mod disks;
 mod group;
 mod history;
+mod journal;
 mod load;
 mod offsets;
 mod producer;

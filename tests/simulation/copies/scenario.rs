@@ -1,7 +1,7 @@
 //! One seed: a cluster under load, and what happens to it.
 //!
 //! Whatever takes records from a disk strikes only while another copy has them all; anything else at any time. The one exception is the
-//! power of all nodes, after which exactly that may be gone which no disk has kept.
+//! power of all nodes, or their kill with `write.caching`, after which exactly that may be gone which no disk has kept.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -13,9 +13,7 @@ use corelog::controller::ClusterView;
 use corelog::io::planted::Planted;
 use corelog::io::simulation::{DiskFaults, NetworkFaults, Running};
 use corelog::model::{NodeId, TimestampMs};
-use corelog::record::header::CRC_COVERS_FROM;
 use rand::RngExt;
-use rand::seq::IndexedRandom;
 
 use super::admin;
 use super::consumer::Consumer;
@@ -26,13 +24,15 @@ use super::load::{Load, Topic};
 use super::offsets;
 use super::producer::Producer;
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
-use crate::committed::SYNCED_AFTER;
 use crate::counts::Counts;
 use crate::ledger::Place;
 use crate::scenario::Report;
-use crate::{faults, struck};
+use crate::struck;
 
+mod caching;
 mod compaction;
+mod journal_faults;
+mod losses;
 mod majority_loss;
 
 /// Small ones, so that things happen.
@@ -132,6 +132,9 @@ impl Scenario {
             if self.stage.rng.random_bool(0.06) {
                 self.lose_cleaner_checkpoints()?;
             }
+            if self.stage.rng.random_bool(0.05) {
+                self.cache_writes()?;
+            }
             self.strike()?;
             self.stage.pause(2_500)?;
             for at in 0..self.stage.machines.len() {
@@ -205,7 +208,7 @@ impl Scenario {
         let at = aimed_at.map_or(stage.rng.random_range(0..stage.machines.len()), |it| {
             it.0 as usize
         });
-        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..33));
+        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..35));
         stage.world.tell(format_args!("strike {kind} at node {at}"));
         match kind {
             0..4 => stage.kill(at),
@@ -273,16 +276,14 @@ impl Scenario {
             26 => self.lose_all_power()?,
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
             28 => self.damage_all_but_one()?,
+            29 => self.damage_journals()?,
             _ => self.harm(at)?,
         }
         Some(())
     }
 
     fn check_disk_rules(&mut self) -> Option<()> {
-        self.settle()?;
-        let stalled = self.may_stall_until.saturating_sub(self.stage.world.now());
-        self.stage.run_for(stalled.as_millis() as u64)?;
-        self.heal()?;
+        self.settle_stalls()?;
         disk_rules::high_watermarks_are_stored(&mut self.stage, &self.load)?;
         for machine in &mut self.stage.machines {
             machine.excuses = DISK_ERRORS;
@@ -370,146 +371,12 @@ impl Scenario {
         self.stage.run_for(100)
     }
 
-    /// One disk loses something.
-    fn harm(&mut self, at: usize) -> Option<()> {
+    /// The same as `settle`, and no disk owes a stall any more.
+    fn settle_stalls(&mut self) -> Option<()> {
         self.settle()?;
-        self.harmed.borrow_mut().insert(at);
-        let stage = &mut self.stage;
-        let host = stage.machines[at].host;
-        match stage.rng.random_range(0..6) {
-            0 => {
-                stage.counts.swapped_disks += 1;
-                stage.machines[at].swap_disk(&stage.world, &stage.empty_disk);
-            }
-            1 => {
-                stage.counts.disk_faults += 1;
-                (self.broken, stage.machines[at].excuses) = (Some(at), DISK_ERRORS);
-                stage
-                    .world
-                    .set_disk_faults(host, faults::of_broken_disk(&mut stage.rng));
-            }
-            2 => self.flip_bit(at),
-            3 => self.remove_files(at),
-            _ => stage.lose_power(at),
-        }
-        if self.broken.is_none() && self.stage.rng.random_bool(0.3) {
-            // The start that would find the harm fails, or leaves the log for later.
-            self.use_up_descriptors(at);
-            self.stage.start(at);
-            self.stage.pause(2_000)?;
-        }
-        if self.load.may_have_lone_copy {
-            // The next strike could leave this disk with the only copy in sync.
-            self.stage.pause(2_500)?;
-            self.heal()?;
-        }
-        Some(())
-    }
-
-    /// Each in a place of its own, and any of them may be the first to come back.
-    fn damage_all_but_one(&mut self) -> Option<()> {
-        self.settle()?;
-        let replicas = self.load.state(Topic::Kept).replicas;
-        let spared = *replicas.choose(&mut self.stage.rng)?;
-        self.stage.kill(spared.0 as usize);
-        for at in replicas
-            .iter()
-            .filter(|it| **it != spared)
-            .map(|it| it.0 as usize)
-        {
-            self.harmed.borrow_mut().insert(at);
-            self.flip_bit(at);
-        }
+        let stalled = self.may_stall_until.saturating_sub(self.stage.world.now());
+        self.stage.run_for(stalled.as_millis() as u64)?;
         self.heal()
-    }
-
-    /// Kills the node, and damages a batch that was confirmed.
-    fn flip_bit(&mut self, at: usize) {
-        let (stage, end) = (
-            &mut self.stage,
-            self.load.history(Topic::Kept).borrow().end(),
-        );
-        stage.counts.disk_faults += 1;
-        stage.kill(at);
-        stage
-            .world
-            .with_files(stage.machines[at].host, |mut files| {
-                let mut batches = disks::batches(&files, Topic::Kept, 0, None);
-                batches.retain(|it| it.header.base_offset.0 < end);
-                if let Some(it) = batches.choose(&mut stage.rng) {
-                    let within = stage
-                        .rng
-                        .random_range(CRC_COVERS_FROM..it.header.size_bytes());
-                    files.flip_bit(
-                        &disks::segment_path(Topic::Kept, it.segment),
-                        it.position + within as u64,
-                    );
-                }
-            });
-    }
-
-    /// Kills the node, and removes the first of a log's segments or its whole directory.
-    fn remove_files(&mut self, at: usize) {
-        let stage = &mut self.stage;
-        stage.counts.disk_faults += 1;
-        stage.kill(at);
-        let first = disks::segment_path(Topic::Kept, 0);
-        let directory = first.parent().expect("a segment is in a directory");
-        stage
-            .world
-            .with_files(stage.machines[at].host, |mut files| {
-                let batches = disks::batches(&files, Topic::Kept, 0, None);
-                if batches.iter().any(|it| it.segment > 0) && stage.rng.random_bool(0.6) {
-                    files.remove(&first);
-                } else {
-                    files.remove(directory);
-                }
-            });
-    }
-
-    fn lose_all_power(&mut self) -> Option<()> {
-        if !self.is_synced {
-            self.settle()?;
-            self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
-            self.harmed
-                .borrow_mut()
-                .extend(0..self.stage.machines.len());
-        }
-        (0..self.stage.machines.len()).for_each(|it| self.stage.lose_power(it));
-        if self.is_synced {
-            return Some(());
-        }
-        let (load, world) = (&self.load, &self.stage.world);
-        load.era.update(|it| it + 1);
-        let is_synced = |since| since + SYNCED_AFTER < load.now();
-        load.commits
-            .borrow_mut()
-            .retain(|(_, since)| is_synced(*since));
-        for topic in Topic::ALL {
-            let synced_to = load
-                .history(topic)
-                .borrow()
-                .from(0)
-                .filter(|(_, it)| is_synced(it.since))
-                .last()
-                .map_or(0, |(_, it)| it.next);
-            let kept_by = |node: &NodeId| {
-                disks::compare(world, load, topic, *node, None)
-                    .err()
-                    .unwrap_or(i64::MAX)
-            };
-            let kept_to = load
-                .state(topic)
-                .isr
-                .iter()
-                .filter(|_| topic == Topic::Kept)
-                .map(kept_by)
-                .max();
-            load.history(topic)
-                .borrow_mut()
-                .forget_from(synced_to.max(kept_to.unwrap_or(0)));
-        }
-        Some(())
     }
 
     /// Heals, and lets pass what is still on its way: a change of an ISR, the end of a session, a stall.

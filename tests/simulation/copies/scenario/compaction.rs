@@ -10,9 +10,10 @@ use corelog::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 
 use super::Scenario;
 use crate::cluster::stage::RECOVERS_WITHIN_MS;
-use crate::copies::load::{Load, Topic, think};
+use crate::copies::admin::insist_on_config;
+use crate::copies::disks;
+use crate::copies::load::Topic;
 use crate::copies::producer::Producer;
-use crate::copies::{admin, disks};
 
 const TOPIC: Topic = Topic::Compacted;
 
@@ -27,7 +28,7 @@ impl Scenario {
     pub(super) fn lose_cleaner_checkpoints(&mut self) -> Option<()> {
         self.settle()?;
         let change = self.spawn(|load| async move {
-            set_config(&load, Some(TOPIC), "cleanup.policy", "delete").await;
+            insist_on_config(&load, Some(TOPIC), "cleanup.policy", "delete").await;
         });
         self.finish("the cleanup policy is changed", vec![change])?;
         let path = disks::segment_path(TOPIC, 0).with_file_name(CLEANER_CHECKPOINT_FILE);
@@ -53,9 +54,9 @@ impl Scenario {
             let two_days_ago = TimestampMs(Clock::system().now().0 - 2 * 86_400_000);
             producer.send(batch(0), KEPT_KEY, two_days_ago).await;
             producer.send(batch(1), REPLACED_KEY, two_days_ago).await;
-            set_config(&load, Some(TOPIC), "cleanup.policy", "compact").await;
-            set_config(&load, Some(TOPIC), "min.cleanable.dirty.ratio", "0").await;
-            set_config(&load, None, "producer.id.expiration.ms", "500").await;
+            insist_on_config(&load, Some(TOPIC), "cleanup.policy", "compact").await;
+            insist_on_config(&load, Some(TOPIC), "min.cleanable.dirty.ratio", "0").await;
+            insist_on_config(&load, None, "producer.id.expiration.ms", "500").await;
             for sequence in 0..7 {
                 // Idempotent, so that a retry is not duplicated.
                 let other = BatchBuilder::new().producer(
@@ -68,7 +69,7 @@ impl Scenario {
                     .await;
                 sleep(Duration::from_secs(1)).await;
             }
-            set_config(&load, None, "producer.id.expiration.ms", "86400000").await;
+            insist_on_config(&load, None, "producer.id.expiration.ms", "86400000").await;
         });
         self.finish("a producer expires", vec![expiry])?;
 
@@ -98,11 +99,5 @@ impl Scenario {
                 .await;
         });
         self.finish("an expired producer continues", vec![resumed])
-    }
-}
-
-async fn set_config(load: &Load, topic: Option<Topic>, name: &'static str, value: &'static str) {
-    while admin::set_config(load, topic, name, value).await != Some(0) {
-        think(200).await;
     }
 }

@@ -1,0 +1,48 @@
+//! Rare code paths that the simulation counts, to show that its runs reach them. Release builds count nothing.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reached {
+    /// A journal block was placed at the start of a ring that had been used up to its end.
+    RingWrapped,
+    /// A ring had no room for another block.
+    RingFull,
+    JournalBypassed,
+    /// Acks had to wait for write-back to free memory.
+    WriteBackMemoryFull,
+    JournalRevoked,
+    /// Journal entries were written into a partition's segments.
+    JournalReplayed,
+    /// A start found entries in the rings of another number of shards.
+    ReplayedWithOtherShardCount,
+    /// A start kept the entries of partitions that it could not open.
+    EntriesHeld,
+    /// Bytes counted as durable in memory.
+    WriteCached,
+}
+
+impl Reached {
+    pub const ALL: [Self; 9] = [
+        Self::RingWrapped,
+        Self::RingFull,
+        Self::JournalBypassed,
+        Self::WriteBackMemoryFull,
+        Self::JournalRevoked,
+        Self::JournalReplayed,
+        Self::ReplayedWithOtherShardCount,
+        Self::EntriesHeld,
+        Self::WriteCached,
+    ];
+
+    #[inline(always)]
+    pub fn count(self) {
+        #[cfg(feature = "simulation")]
+        super::simulation::count_reached(self);
+    }
+
+    #[inline(always)]
+    pub fn count_if(self, is_reached: bool) {
+        if is_reached {
+            self.count();
+        }
+    }
+}

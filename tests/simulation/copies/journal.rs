@@ -1,0 +1,170 @@
+//! Reads a node's journal past its broker, to see the bytes that a start would replay into the segments.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::path::{Path, PathBuf};
+
+use corelog::io::simulation::Files;
+use corelog::model::TopicPartition;
+use corelog::model::limits::PAGE_BYTES;
+use corelog::shard::placement;
+use corelog::storage::journal::block::{Block, Entry};
+use corelog::storage::journal::manifest::Manifest;
+use corelog::storage::journal::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId};
+use corelog::storage::journal::rings::ring_path;
+
+use crate::broker::DATA;
+
+/// Where a block stores its length, which excludes the CRC.
+const LENGTH_AT: u64 = 4;
+const CRC_BYTES: usize = 4;
+
+/// Bytes of a segment that are in a ring.
+pub struct Journaled {
+    block: BlockSequence,
+    pub segment: i64,
+    pub position: u64,
+    pub bytes: Vec<u8>,
+}
+
+impl Journaled {
+    pub fn end(&self) -> u64 {
+        self.position + self.bytes.len() as u64
+    }
+}
+
+/// The ring that holds a partition's entries.
+pub struct RingFile {
+    pub path: PathBuf,
+    pub header: RingHeader,
+}
+
+impl RingFile {
+    /// `None` if no valid ring may have entries of `partition`.
+    pub fn of(files: &Files<'_>, partition: TopicPartition) -> Option<Self> {
+        let manifest = Manifest::from_file(&files.read_all(&manifest_path())?).ok()?;
+        let held = manifest.held.as_ref();
+        if held.is_some_and(|held| !held.contains(&partition)) {
+            return None;
+        }
+        let shard = placement::owner_of(partition, manifest.ring_count);
+        let path = ring_path(Path::new(DATA), shard);
+        let header = RingHeader::decode(&files.read(&path, 0, HEADER_BYTES as usize)?).ok()?;
+        (header.id == manifest.ring_id(shard)).then_some(Self { path, header })
+    }
+
+    /// The sequence and the position of the oldest block.
+    pub fn tail(&self) -> (BlockSequence, u64) {
+        let tail = self.header.tail;
+        (tail.sequence, self.header.position_of(tail).0)
+    }
+
+    /// The consecutive blocks from a sequence and its position on, each with its position and its bytes.
+    pub fn blocks_from<'a>(
+        &'a self,
+        files: &'a Files<'_>,
+        (mut sequence, mut position): (BlockSequence, u64),
+    ) -> impl Iterator<Item = (u64, Block, Vec<u8>)> {
+        std::iter::from_fn(move || {
+            // A block that does not fit before the end of the file is at its start.
+            let found = self.block_at(files, position, sequence);
+            let (at, block, bytes) =
+                found.or_else(|| self.block_at(files, HEADER_BYTES, sequence))?;
+            (sequence.0, position) = (sequence.0 + 1, at + block.size_bytes as u64);
+            Some((at, block, bytes))
+        })
+    }
+
+    fn block_at(
+        &self,
+        files: &Files<'_>,
+        position: u64,
+        sequence: BlockSequence,
+    ) -> Option<(u64, Block, Vec<u8>)> {
+        let length = files.read(&self.path, position + LENGTH_AT, 4)?;
+        let length = u32::from_le_bytes(length.try_into().ok()?) as usize;
+        let size_bytes = (length + CRC_BYTES).next_multiple_of(PAGE_BYTES);
+        let bytes = files.read(&self.path, position, size_bytes)?;
+        let block = Block::decode(&bytes, |head| {
+            head.ring == self.header.id && head.sequence == sequence
+        })?;
+        Some((position, block, bytes))
+    }
+}
+
+pub fn manifest_path() -> PathBuf {
+    Manifest::path(Path::new(DATA))
+}
+
+/// What was read of each ring, so that a check reads only the new blocks.
+#[derive(Default)]
+pub struct Journals(BTreeMap<(u16, PathBuf), ReadRing>);
+
+struct ReadRing {
+    /// A power loss may take blocks that were read before it.
+    version: (RingId, u32),
+    next: (BlockSequence, u64),
+    entries: BTreeMap<TopicPartition, VecDeque<Journaled>>,
+}
+
+impl Journals {
+    /// The valid entries of `partition` on `node`, in log order.
+    pub fn entries(
+        &mut self,
+        files: &Files<'_>,
+        (node, boot_count): (u16, u32),
+        partition: TopicPartition,
+    ) -> &[Journaled] {
+        let Some(ring) = RingFile::of(files, partition) else {
+            return &[];
+        };
+        let (version, tail) = ((ring.header.id, boot_count), ring.tail());
+        let unread = || ReadRing {
+            version,
+            next: tail,
+            entries: BTreeMap::new(),
+        };
+        let read = self
+            .0
+            .entry((node, ring.path.clone()))
+            .or_insert_with(unread);
+        if read.version != version || read.next.0 < tail.0 {
+            *read = unread();
+        }
+        for (at, block, bytes) in ring.blocks_from(files, read.next) {
+            read.next = (
+                BlockSequence(block.head.sequence.0 + 1),
+                at + block.size_bytes as u64,
+            );
+            read.add(block, &bytes);
+        }
+        let entries = read.entries.entry(partition).or_default();
+        entries.drain(..entries.partition_point(|entry| entry.block < tail.0));
+        entries.make_contiguous()
+    }
+}
+
+impl ReadRing {
+    fn add(&mut self, block: Block, block_bytes: &[u8]) {
+        for entry in block.entries {
+            match entry {
+                Entry::Append {
+                    partition,
+                    segment,
+                    position,
+                    bytes,
+                } => {
+                    self.entries
+                        .entry(partition)
+                        .or_default()
+                        .push_back(Journaled {
+                            block: block.head.sequence,
+                            segment: segment.0,
+                            position: position.0,
+                            bytes: block_bytes[bytes.start_bytes..][..bytes.len_bytes].to_vec(),
+                        });
+                }
+                Entry::Revoke(partition) => drop(self.entries.remove(&partition)),
+            }
+        }
+    }
+}

@@ -1,0 +1,101 @@
+//! Damage to the journal of a killed broker. The broker must start, and must not be eligible for the records that the journal held.
+
+use corelog::io::simulation::Files;
+use corelog::storage::journal::ring::{HEADER_BYTES, Ring, RingId};
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+
+use super::Scenario;
+use crate::copies::journal::{RingFile, manifest_path};
+use crate::copies::load::Topic;
+
+/// Every block is at least this long.
+const BLOCK_BYTES_MIN: u64 = 64;
+
+#[derive(Clone, Copy, Debug)]
+enum Damage {
+    MissingRing,
+    MissingDirectory,
+    ForeignRing,
+    Header,
+    AcknowledgedBlock,
+    Manifest,
+}
+
+impl Scenario {
+    /// Kills all replicas of `Kept`, and damages as many of their journals as the cluster can bear. Those brokers return first.
+    pub(super) fn damage_journals(&mut self) -> Option<()> {
+        self.settle()?;
+        let (mut victims, spared) = self.choose_victims();
+        spared.iter().for_each(|at| self.stage.kill(*at));
+        self.harmed.borrow_mut().extend(&victims);
+        victims.retain(|at| self.damage_journal(*at));
+        self.expect_ineligible(&victims)
+    }
+
+    /// Kills the node, and damages the ring that holds `Kept`. False if the node had no journal.
+    pub(super) fn damage_journal(&mut self, at: usize) -> bool {
+        let (stage, partition) = (&mut self.stage, self.load.partition(Topic::Kept));
+        stage.kill(at);
+        let done = stage
+            .world
+            .with_files(stage.machines[at].host, |mut files| {
+                let ring = RingFile::of(&files, partition)?;
+                Some(damage(&mut files, &ring, &mut stage.rng))
+            });
+        stage
+            .world
+            .tell(format_args!("journal damage at node {at}: {done:?}"));
+        stage.counts.damaged_journals += u64::from(done.is_some());
+        done.is_some()
+    }
+}
+
+fn damage(files: &mut Files<'_>, ring: &RingFile, rng: &mut StdRng) -> Damage {
+    let blocks = acknowledged_blocks(files, ring);
+    let kind = match rng.random_range(0..8) {
+        0..3 if !blocks.is_empty() => Damage::AcknowledgedBlock,
+        3 => Damage::MissingDirectory,
+        4 => Damage::ForeignRing,
+        5 => Damage::Header,
+        6 => Damage::Manifest,
+        _ => Damage::MissingRing,
+    };
+    match kind {
+        Damage::MissingRing => files.remove(&ring.path),
+        Damage::MissingDirectory => {
+            files.remove(ring.path.parent().expect("a ring is in a directory"))
+        }
+        Damage::ForeignRing => {
+            let foreign = Ring::new(RingId(rng.random()), ring.header.size_bytes);
+            files.overwrite(&ring.path, 0, &foreign.first_header());
+        }
+        Damage::Header => files.overwrite(&ring.path, 0, &[0; HEADER_BYTES as usize]),
+        Damage::AcknowledgedBlock => {
+            let position = blocks.choose(rng).expect("there are blocks");
+            files.flip_bit(&ring.path, position + rng.random_range(0..BLOCK_BYTES_MIN));
+        }
+        Damage::Manifest => {
+            // The file has two slots, and either is enough.
+            let path = manifest_path();
+            let slot_bytes = files.size_bytes(&path).expect("a ring has a manifest") / 2;
+            for slot in 0..2 {
+                files.flip_bit(&path, slot * slot_bytes + rng.random_range(0..40));
+            }
+        }
+    }
+    kind
+}
+
+/// The positions of the blocks that the header or a later block reports as written. Damage to a newer block looks like a torn tail.
+fn acknowledged_blocks(files: &Files<'_>, ring: &RingFile) -> Vec<u64> {
+    let blocks = ring.blocks_from(files, ring.tail());
+    let heads: Vec<_> = blocks.map(|(at, block, _)| (at, block.head)).collect();
+    let reports = heads.iter().map(|(_, head)| head.progress.written_below);
+    let written_below = reports.fold(ring.header.progress.written_below, Ord::max);
+    let written = heads
+        .iter()
+        .filter(|(_, head)| head.sequence < written_below);
+    written.map(|(at, _)| *at).collect()
+}

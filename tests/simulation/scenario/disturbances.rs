@@ -1,0 +1,151 @@
+//! Faults that a running broker has to outlast.
+
+use std::time::Duration;
+
+use corelog::io::simulation::{DiskFaults, Outcome};
+use corelog::model::TimestampMs;
+use rand::RngExt;
+
+use super::{DISK_BYTES, Scenario};
+use crate::ledger::Place;
+use crate::{faults, probe};
+
+impl Scenario {
+    /// For a while nothing gets through, one way or both.
+    pub(super) fn cut_link(&mut self) {
+        self.counts.link_cuts += 1;
+        self.load.set_slow(true);
+        let ways = [(self.node, self.clients), (self.clients, self.node)];
+        let ways = [&ways[..1], &ways[1..], &ways[..]][self.rng.random_range(0..3)];
+        ways.iter()
+            .for_each(|&(from, to)| self.world.set_link(from, to, false));
+        let time = Duration::from_millis(self.rng.random_range(10..2_000));
+        self.run_for(time);
+        ways.iter()
+            .for_each(|&(from, to)| self.world.set_link(from, to, true));
+    }
+
+    /// Partitions get new leader epochs, those of the groups too.
+    pub(super) fn elect_leaders(&mut self) {
+        let mut places = self.load.places();
+        let offsets_topic = self.load.with(|it| it.offsets_topic);
+        for partition in 0..2 {
+            places.extend(offsets_topic.map(|topic| Place { topic, partition }));
+        }
+        for place in places {
+            if self.rng.random_bool(0.6) {
+                self.counts.elections += 1;
+                self.broker.elect_leader(place);
+                let pause = Duration::from_millis(self.rng.random_range(0..3) * 40);
+                self.run_for(pause);
+            }
+        }
+    }
+
+    /// For a while there is no space, or next to none. Afterwards all works again by itself.
+    pub(super) fn fill_disk(&mut self) {
+        self.counts.full_disks += 1;
+        let used = self.world.disk_used_bytes(self.node);
+        let left = match self.rng.random_bool(0.5) {
+            true => self.rng.random_range(0..300_000),
+            false => self.rng.random_range(0..3 << 20),
+        };
+        self.world
+            .set_disk_capacity_bytes(self.node, (used + left) & !4095);
+        let time = Duration::from_millis(self.rng.random_range(500..8_000));
+        self.run_for(time);
+        if self.rng.random_bool(0.3) {
+            // The next start finds it full, and must serve readers all the same.
+            self.is_disk_full = true;
+            return;
+        }
+        self.world.set_disk_capacity_bytes(self.node, DISK_BYTES);
+        self.expect_service("the disk had been full");
+    }
+
+    pub(super) fn use_up_descriptors(&mut self) {
+        let faults = DiskFaults {
+            no_descriptor: self.rng.random_range(0.0..0.5),
+            ..DiskFaults::default()
+        };
+        self.counts.used_up_descriptors += 1;
+        self.is_disk_slow = true;
+        self.world.set_disk_faults(self.node, faults);
+        let time = Duration::from_millis(self.rng.random_range(500..5_000));
+        self.run_for(time);
+        self.world.set_disk_faults(self.node, DiskFaults::default());
+        self.expect_service("descriptors had been used up");
+    }
+
+    /// Some operations fail from now on, to the end of this life.
+    pub(super) fn break_disk(&mut self) {
+        self.counts.disk_faults += 1;
+        self.is_disk_broken = true;
+        self.note_unsynced();
+        let faults = faults::of_broken_disk(&mut self.rng);
+        self.world.set_disk_faults(self.node, faults);
+        if faults.fails_in.is_some() {
+            // So that the metadata changes meanwhile.
+            self.elect_leaders();
+        }
+    }
+
+    pub(super) fn jump_clock(&mut self) {
+        self.counts.clock_jumps += 1;
+        let by_ms: i64 = self.rng.random_range(-1_500_000..1_500_000);
+        let drift_ppm = self.rng.random_range(-2_000..2_000);
+        let clock = self.world.clock(self.node);
+        clock.set_wall(TimestampMs(clock.now().0 + by_ms));
+        self.world.set_clock_drift(self.node, drift_ppm);
+        // The time of day changes for all of them, or for the broker alone.
+        let is_for_all = self.rng.random_bool(0.5);
+        if is_for_all {
+            let clients = self.world.clock(self.clients);
+            clients.set_wall(clock.now());
+        }
+        let is_for = if is_for_all { "all" } else { "the broker" };
+        self.world.tell(format_args!(
+            "the wall clock jumps by {by_ms} ms, for {is_for}"
+        ));
+        let until = match is_for_all {
+            true => self.load.now(),
+            false => Duration::MAX,
+        };
+        self.load.with(|it| it.note_clock_jump(until));
+    }
+
+    /// Where nothing is broken, everything works within half a minute.
+    fn expect_service(&mut self, after: &str) {
+        if self.is_disk_broken
+            || self.is_disk_full
+            || self.has_failed()
+            || !self.world.is_alive(self.node)
+        {
+            return;
+        }
+        self.end_stalls();
+        let load = self.load.clone();
+        let probe = self
+            .world
+            .spawn_on(self.clients, "probe", || probe::run(load));
+        let (world, node) = (&self.world, self.node);
+        let is_over = || probe.is_finished() || !world.is_alive(node);
+        let outcome = world.run_until(Duration::from_secs(120), is_over);
+        if outcome == Outcome::TimedOut {
+            world.fail(format!("a probe has not ended: {after}"));
+        } else if probe.is_finished()
+            && let Err(what) = probe.join()
+        {
+            world.fail(format!(
+                "{what} for 30 s although nothing is broken: {after}"
+            ));
+        }
+    }
+
+    /// Before the broker is held to a time.
+    pub(super) fn end_stalls(&self) {
+        if self.is_disk_slow {
+            self.world.set_disk_faults(self.node, DiskFaults::default());
+        }
+    }
+}

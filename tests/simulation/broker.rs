@@ -43,18 +43,18 @@ const MEMORY: MemoryShare = MemoryShare {
     cleaner_key_bytes: 1 << 20,
 };
 
-const TAIL_CACHE_BYTES: usize = 2 << 20;
-
 /// How a broker is set up, in one of its lives.
 #[derive(Clone, Debug)]
 pub struct Setup {
     settings: Vec<(String, String)>,
     shard_count: usize,
     write_back_bytes: usize,
+    /// With a small cache, reads combine bytes from the segment with bytes that are not written yet.
+    tail_cache_bytes: usize,
 }
 
 impl Setup {
-    /// Draws the number of shards and the journal's limits. Small rings wrap and fill; 0 bytes is a broker without a journal.
+    /// Draws the number of shards and the limits of the journal and the cache. Small rings wrap and fill; 0 bytes is a broker without a journal.
     pub fn draw(settings: &[(String, String)], shard_count_max: usize, rng: &mut StdRng) -> Self {
         let mut one_of = |values: &[usize]| values[rng.random_range(0..values.len())];
         let ring_bytes = one_of(&[
@@ -68,6 +68,7 @@ impl Setup {
         ]);
         let bypass_bytes = one_of(&[8 << 10, 8 << 10, 32 << 10, 1 << 20]);
         let write_back_bytes = one_of(&[64 << 10, 256 << 10, MEMORY.write_back_bytes]);
+        let tail_cache_bytes = one_of(&[32 << 10, 256 << 10, 2 << 20, 2 << 20]);
         let journal = [
             ("log.journal.bytes", ring_bytes),
             ("log.journal.bypass.bytes", bypass_bytes),
@@ -77,6 +78,7 @@ impl Setup {
             settings: [settings, &journal].concat(),
             shard_count: rng.random_range(1..=shard_count_max),
             write_back_bytes,
+            tail_cache_bytes,
         }
     }
 }
@@ -87,6 +89,7 @@ pub struct Broker {
     stage: Stage,
     metrics: MetricsRegistry,
     cluster: ClusterWatch,
+    tail_cache_bytes: usize,
 }
 
 enum Stage {
@@ -121,6 +124,7 @@ impl Broker {
             stage: Stage::Off,
             cluster: ClusterWatch::default(),
             metrics: MetricsRegistry::new(0),
+            tail_cache_bytes: 0,
         }
     }
 
@@ -130,7 +134,7 @@ impl Broker {
         let each = [
             (Gauge::RequestBytesInFlight, MEMORY.request_bytes),
             (Gauge::ReplyBytesInFlight, MEMORY.reply_bytes),
-            (Gauge::TailCacheBytes, TAIL_CACHE_BYTES),
+            (Gauge::TailCacheBytes, self.tail_cache_bytes),
             (Gauge::GroupBytes, MEMORY.group_bytes),
         ];
         for (gauge, budget_bytes) in each {
@@ -194,6 +198,7 @@ impl Broker {
         self.stage = Stage::Off;
         world.begin_life(self.node);
         world.tell(format_args!("{setup:?}"));
+        self.tail_cache_bytes = setup.tail_cache_bytes;
         let parts = parts(setup, self.address());
         (self.metrics, self.cluster) = (parts.metrics.clone(), parts.cluster.clone());
         self.enter(world, || {
@@ -303,7 +308,7 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
             write_back_bytes: setup.write_back_bytes,
             ..MEMORY
         },
-        tail_cache_bytes: TAIL_CACHE_BYTES,
+        tail_cache_bytes: setup.tail_cache_bytes,
         connections_max: 100,
         open_segments_per_shard: 24,
         metrics: MetricsRegistry::new(shard_count),

@@ -40,6 +40,14 @@ pub fn of_start(rng: &mut StdRng) -> DiskFaults {
     }
 }
 
+/// A start cannot open the first or the second partition of any topic, so the journal has to keep their entries.
+pub fn of_unopened_partitions(rng: &mut StdRng) -> DiskFaults {
+    DiskFaults {
+        no_descriptor_in: Some(["-0/0", "-1/0"][rng.random_range(0..2)]),
+        ..DiskFaults::default()
+    }
+}
+
 fn sometimes(rng: &mut StdRng, chance: f64, share: f64) -> f64 {
     if rng.random_bool(chance) { share } else { 0.0 }
 }

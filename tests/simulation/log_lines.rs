@@ -1,11 +1,21 @@
 //! The broker's log lines, in the trace of its world.
 
+use std::cell::RefCell;
 use std::fmt::{self, Write};
 
 use corelog::io::simulation::tell;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
+
+thread_local! {
+    static DAMAGED_READ: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// The first line since the last call in which a broker of this thread reports a damaged batch. Clients see only a retriable error.
+pub fn take_damaged_read() -> Option<String> {
+    DAMAGED_READ.take()
+}
 
 /// Everything down to debug.
 pub struct LogLines;
@@ -39,6 +49,9 @@ impl Subscriber for LogLines {
         let mut line = Line(String::new());
         event.record(&mut line);
         tell(format_args!("{} {}", event.metadata().level(), line.0));
+        if line.0.starts_with("read failed") && line.0.ends_with("is damaged") {
+            DAMAGED_READ.with_borrow_mut(|first| _ = first.get_or_insert(line.0));
+        }
     }
 
     fn enter(&self, _: &Id) {}

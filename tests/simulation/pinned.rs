@@ -123,6 +123,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::LeaderCheckSkipped
         | Planted::FollowerBeyondHighWatermark
         | Planted::TimedOutGroupWriteDropped
+        | Planted::DurableAcrossHole
+        | Planted::RevokeSkipped
         | Planted::MissingRingIgnored
         | Planted::CachingMarkIgnored
         | Planted::PowerLostStaysElectable => Kind::Copies,
@@ -173,10 +175,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FollowerBeyondHighWatermark => (10, LACK),
         Planted::TimedOutGroupWriteDropped => (0, &["a settled offset has changed"]),
         Planted::JournalFreedEarly => (0, LOSS),
-        Planted::DurableAcrossHole => (0, LOSS),
+        Planted::DurableAcrossHole => (0, LACK),
         Planted::StaleLapReplayed => (0, LOSS),
-        Planted::RevokeSkipped => (0, LOSS),
-        Planted::EvictedBeforeSegment => (0, LOSS),
+        Planted::RevokeSkipped => (0, &["valid journal entries overlap"]),
+        Planted::EvictedBeforeSegment => (0, &["a read finds damage"]),
         Planted::RecoveryPointByJournalSync => (0, LOSS),
         Planted::MissingRingIgnored => (0, ELIGIBLE_AFTER_LOSS),
         Planted::CachingMarkIgnored => (0, ELIGIBLE_AFTER_LOSS),

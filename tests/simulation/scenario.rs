@@ -13,7 +13,7 @@ use crate::counts::Counts;
 use crate::ledger::Ending;
 use crate::load::Load;
 use crate::struck::{self, Struck};
-use crate::{faults, inspection};
+use crate::{faults, inspection, log_lines};
 
 mod disturbances;
 
@@ -96,7 +96,14 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
         unsynced_since: None,
         present,
     };
+    // An earlier seed of another mode may have damaged files on purpose.
+    log_lines::take_damaged_read();
     scenario.play();
+    if let Some(line) = log_lines::take_damaged_read().filter(|_| !scenario.has_failed()) {
+        scenario.world.fail(format!(
+            "a read finds damage although no file was damaged: {line}"
+        ));
+    }
     let Scenario {
         world,
         load,
@@ -205,11 +212,30 @@ impl Scenario {
                 self.world
                     .set_disk_faults(self.node, faults::of_start(&mut self.rng));
             }
+            let skips_partitions =
+                !is_disturbed && self.ending.is_some() && self.rng.random_bool(0.12);
+            if skips_partitions {
+                let faults = faults::of_unopened_partitions(&mut self.rng);
+                self.world.set_disk_faults(self.node, faults);
+            }
             let started = self.broker.start(&self.world, &setup);
             self.world.set_disk_faults(self.node, DiskFaults::default());
             match started {
+                Started::Serves if skips_partitions && self.rng.random_bool(0.5) => {
+                    // The next start finds entries that were held, or partly released.
+                    self.world
+                        .run_for(Duration::from_millis(self.rng.random_range(0..3) * 600));
+                    if self.world.is_alive(self.node) {
+                        self.world.kill(self.node);
+                    }
+                    self.counts.kills_in_start += 1;
+                    self.lose_power_or_not(0.3);
+                    continue;
+                }
                 Started::Serves => {}
-                Started::Refused(why) if is_disturbed && why.contains('/') => {
+                Started::Refused(why)
+                    if (is_disturbed || skips_partitions) && why.contains('/') =>
+                {
                     // It names a file; the next start must find everything.
                     self.counts.refused_starts += 1;
                     self.lose_power_or_not(0.3);
@@ -301,6 +327,7 @@ impl Scenario {
             match self.rng.random_range(0..14) {
                 3 => self.cut_link(),
                 4..6 => self.elect_leaders(),
+                6 => self.stall_segment_writes(),
                 8 => self.fill_disk(),
                 9 => self.break_disk(),
                 10 => self.use_up_descriptors(),

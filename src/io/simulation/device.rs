@@ -186,7 +186,19 @@ impl DeviceFile {
             };
             let mut after_ns = state.rng.random_range(REQUEST_NS_MIN..longest_ns);
             let faults = state.node(self.here.node).faults;
-            if state.rng.random_bool(faults.stalls) {
+            let is_segment_write = matches!(request, Request::Write { .. })
+                && self
+                    .file
+                    .path()
+                    .extension()
+                    .is_some_and(|name| name == "log")
+                && !self.file.path().ends_with("metadata.log");
+            let share = if is_segment_write {
+                faults.stalls.max(faults.segment_write_stalls)
+            } else {
+                faults.stalls
+            };
+            if state.rng.random_bool(share) {
                 let most_ns = u64::try_from(faults.stall.as_nanos()).unwrap_or(u64::MAX / 4);
                 after_ns += state.rng.random_range(0..=most_ns);
             }

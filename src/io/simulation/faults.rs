@@ -18,8 +18,12 @@ pub struct DiskFaults {
     /// It answers after `stall` instead of at once.
     pub stalls: f64,
     pub stall: Duration,
+    /// The share of asynchronous writes to segment files that take up to `stall` longer, while the journal stays fast.
+    pub segment_write_stalls: f64,
     /// A file that is opened finds no descriptor (EMFILE).
     pub no_descriptor: f64,
+    /// The same, of every file whose path contains these words.
+    pub no_descriptor_in: Option<&'static str>,
 }
 
 /// Of the network between all nodes.

@@ -127,7 +127,10 @@ impl State {
         } else if operation.grows() && rng.random_bool(faults.no_space) {
             Fate::Fails(os_error(libc::ENOSPC))
         } else if matches!(operation, Operation::Open | Operation::Create)
-            && rng.random_bool(faults.no_descriptor)
+            && (rng.random_bool(faults.no_descriptor)
+                || faults
+                    .no_descriptor_in
+                    .is_some_and(|words| what.to_string().contains(words)))
         {
             Fate::Fails(os_error(libc::EMFILE))
         } else if matches!(operation, Operation::Read | Operation::Write)

@@ -72,7 +72,7 @@ impl Disks {
                 }
             }
         }
-        Ok(())
+        load.journals.borrow().check()
     }
 
     /// The next check reads all of every log.

@@ -97,7 +97,10 @@ pub fn manifest_path() -> PathBuf {
 
 /// What was read of each ring, so that a check reads only the new blocks.
 #[derive(Default)]
-pub struct Journals(BTreeMap<(u16, PathBuf), ReadRing>);
+pub struct Journals {
+    rings: BTreeMap<(u16, PathBuf), ReadRing>,
+    violation: Option<String>,
+}
 
 struct ReadRing {
     /// A power loss may take blocks that were read before it.
@@ -124,7 +127,7 @@ impl Journals {
             entries: BTreeMap::new(),
         };
         let read = self
-            .0
+            .rings
             .entry((node, ring.path.clone()))
             .or_insert_with(unread);
         if read.version != version || read.next.0 < tail.0 {
@@ -139,7 +142,21 @@ impl Journals {
         }
         let entries = read.entries.entry(partition).or_default();
         entries.drain(..entries.partition_point(|entry| entry.block < tail.0));
-        entries.make_contiguous()
+        let entries = entries.make_contiguous();
+        let follows = |one: &Journaled, next: &Journaled| {
+            (one.segment, one.end()) <= (next.segment, next.position)
+        };
+        if !entries.is_sorted_by(follows) {
+            self.violation = Some(format!(
+                "valid journal entries overlap: {partition} on node {node}"
+            ));
+        }
+        entries
+    }
+
+    /// Fails if entries that were read would overwrite each other, as they do after a truncation without a revoke entry.
+    pub fn check(&self) -> Result<(), String> {
+        self.violation.clone().map_or(Ok(()), Err)
     }
 }
 

@@ -132,7 +132,7 @@ impl Scenario {
             if self.stage.rng.random_bool(0.06) {
                 self.lose_cleaner_checkpoints()?;
             }
-            if self.stage.rng.random_bool(0.05) {
+            if self.stage.rng.random_bool(0.06) {
                 self.cache_writes()?;
             }
             self.strike()?;
@@ -208,7 +208,7 @@ impl Scenario {
         let at = aimed_at.map_or(stage.rng.random_range(0..stage.machines.len()), |it| {
             it.0 as usize
         });
-        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..35));
+        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..37));
         stage.world.tell(format_args!("strike {kind} at node {at}"));
         match kind {
             0..4 => stage.kill(at),
@@ -277,6 +277,8 @@ impl Scenario {
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
             28 => self.damage_all_but_one()?,
             29 => self.damage_journals()?,
+            30 => self.stall_segment_writes(at),
+            31 => self.restart_without_opening(at)?,
             _ => self.harm(at)?,
         }
         Some(())

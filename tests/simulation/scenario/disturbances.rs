@@ -77,6 +77,24 @@ impl Scenario {
         self.expect_service("descriptors had been used up");
     }
 
+    /// For a while segment writes are slow and the journal is not, so the ring fills and journal writes overtake segment writes.
+    pub(super) fn stall_segment_writes(&mut self) {
+        if self.is_disk_broken {
+            return;
+        }
+        self.load.set_slow(true);
+        self.is_disk_slow = true;
+        let faults = DiskFaults {
+            segment_write_stalls: self.rng.random_range(0.1..0.6),
+            stall: Duration::from_secs(3),
+            ..DiskFaults::default()
+        };
+        self.world.set_disk_faults(self.node, faults);
+        let time = Duration::from_millis(self.rng.random_range(1_000..5_000));
+        self.run_for(time);
+        self.world.set_disk_faults(self.node, DiskFaults::default());
+    }
+
     /// Some operations fail from now on, to the end of this life.
     pub(super) fn break_disk(&mut self) {
         self.counts.disk_faults += 1;

@@ -1,12 +1,14 @@
-//! Damage to the journal of a killed broker. The broker must start, and must not be eligible for the records that the journal held.
+//! Faults aimed at the journal. After damage to its journal a broker must start, and must not be eligible for the records that it held.
 
-use corelog::io::simulation::Files;
+use std::time::Duration;
+
+use corelog::io::simulation::{DiskFaults, Files};
 use corelog::storage::journal::ring::{HEADER_BYTES, Ring, RingId};
 use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use super::Scenario;
+use super::{DISK_ERRORS, Scenario};
 use crate::copies::journal::{RingFile, manifest_path};
 use crate::copies::load::Topic;
 
@@ -24,6 +26,38 @@ enum Damage {
 }
 
 impl Scenario {
+    /// Segment writes are slow and the journal is not, so the ring fills and journal writes overtake segment writes.
+    pub(super) fn stall_segment_writes(&mut self, at: usize) {
+        let stall = Duration::from_millis(self.stage.rng.random_range(100..2_000));
+        self.stall_max = self.stall_max.max(stall);
+        let faults = DiskFaults {
+            segment_write_stalls: 0.3,
+            stall,
+            ..DiskFaults::default()
+        };
+        self.stage
+            .world
+            .set_disk_faults(self.stage.machines[at].host, faults);
+    }
+
+    /// After a kill, the broker cannot open `Kept` until the faults end. Its journal has to keep the entries meanwhile.
+    pub(super) fn restart_without_opening(&mut self, at: usize) -> Option<()> {
+        if self.broken == Some(at) {
+            return Some(());
+        }
+        let stage = &mut self.stage;
+        stage.kill(at);
+        stage.counts.used_up_descriptors += 1;
+        stage.machines[at].excuses = DISK_ERRORS;
+        let faults = DiskFaults {
+            no_descriptor_in: Some("/kept-0/0"),
+            ..DiskFaults::default()
+        };
+        stage.world.set_disk_faults(stage.machines[at].host, faults);
+        stage.start(at);
+        stage.pause(2_000)
+    }
+
     /// Kills all replicas of `Kept`, and damages as many of their journals as the cluster can bear. Those brokers return first.
     pub(super) fn damage_journals(&mut self) -> Option<()> {
         self.settle()?;

@@ -3,6 +3,7 @@ use crate::metrics::Counter;
 use crate::model::Offset;
 use crate::model::limits::PAGE_BYTES;
 use crate::shard::command::PartitionError;
+use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::test_shard::TestShard;
 
 #[test]
@@ -54,5 +55,113 @@ fn a_write_outlasts_a_shortage_of_descriptors() {
         ));
         shard.disk.set_faults(DiskFaults::default());
         assert_eq!(waiting.await.unwrap(), Offset(1));
+    });
+}
+
+fn in_segment(partition: &HostedPartition) -> i64 {
+    let replica = partition.replica.borrow();
+    replica.log().marks().in_segment().offset.0
+}
+
+#[test]
+fn small_batches_of_many_partitions_share_one_write_and_survive_a_kill() {
+    TestShard::run(async |shard| {
+        let mut partitions = Vec::new();
+        for name in ["a", "b", "c"] {
+            let partition = shard.create(name, &[]).await;
+            shard.produce(&partition, 10).await.unwrap();
+            partitions.push(partition);
+        }
+        let before = shard.figures.counter(Counter::DiskWriteBytes);
+        let acks: Vec<_> = partitions.iter().map(|it| shard.produce(it, 10)).collect();
+        for ack in acks {
+            ack.await.unwrap();
+        }
+        let written_bytes = shard.figures.counter(Counter::DiskWriteBytes) - before;
+        assert_eq!(written_bytes, PAGE_BYTES as u64);
+        assert!(partitions.iter().all(|it| in_segment(it) == 0));
+        let shard = shard.restart_after_kill().await;
+        for partition in &partitions {
+            assert_eq!(shard.offsets(partition, 0).await.unwrap(), [0, 1]);
+        }
+    });
+}
+
+#[test]
+fn a_large_batch_is_written_once() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.produce(&partition, 600_000).await.unwrap();
+        let written_bytes = shard.figures.counter(Counter::DiskWriteBytes);
+        assert!((600_000..600_000 + 3 * PAGE_BYTES as u64).contains(&written_bytes));
+    });
+}
+
+#[test]
+fn a_batch_that_is_partly_evicted_and_partly_unwritten_is_read_whole() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.produce(&partition, 100_000).await.unwrap();
+        shard.produce(&partition, 100).await.unwrap();
+        partition.replica.borrow_mut().log_mut().drop_cache();
+        assert_eq!(in_segment(&partition), 0);
+        assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
+    });
+}
+
+#[test]
+fn the_ring_is_reused_for_many_laps_and_a_kill_loses_nothing() {
+    TestShard::run(async |shard| {
+        let (idle, busy) = (shard.create("a", &[]).await, shard.create("b", &[]).await);
+        shard.produce(&idle, 10).await.unwrap();
+        let count = 4 * TestShard::RING_BYTES as i64 / 20_000;
+        for _ in 0..count {
+            shard.produce(&busy, 20_000).await.unwrap();
+        }
+        assert!(shard.figures.counter(Counter::JournalWriteBytes) > 3 * TestShard::RING_BYTES);
+        shard.pass(5).await;
+        let shard = shard.restart_after_kill().await;
+        assert_eq!(shard.offsets(&idle, 0).await.unwrap(), [0]);
+        let all: Vec<_> = (0..count).collect();
+        assert_eq!(shard.offsets(&busy, 0).await.unwrap(), all);
+    });
+}
+
+#[test]
+fn write_caching_acknowledges_without_a_write_and_writes_within_flush_ms() {
+    TestShard::run(async |shard| {
+        let configs = [("write.caching", "true"), ("flush.ms", "5000")];
+        let partition = shard.create("t", &configs).await;
+        shard.produce(&partition, 10).await.unwrap();
+        shard.pass(3).await;
+        let before = shard.figures.counter(Counter::DiskWriteBytes);
+        shard.produce(&partition, 10).await.unwrap();
+        assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
+        assert_eq!(shard.figures.counter(Counter::DiskWriteBytes), before);
+        for (wait_s, expected) in [(3, 0), (1, 2)] {
+            shard.pass(wait_s).await;
+            shard.parts.caching.write_what_is_due();
+            shard.pass(1).await;
+            assert_eq!(in_segment(&partition), expected);
+        }
+    });
+}
+
+#[test]
+fn flush_messages_overrides_write_caching() {
+    TestShard::run(async |shard| {
+        for flush_messages in ["1", "2"] {
+            let configs = [
+                ("write.caching", "true"),
+                ("flush.messages", flush_messages),
+            ];
+            let partition = shard.create(flush_messages, &configs).await;
+            for _ in 0..4 {
+                shard.produce(&partition, 10).await.unwrap();
+                shard.pass(1).await;
+            }
+            let synced = partition.replica.borrow().log().marks().durable_synced();
+            assert_eq!(synced.offset, Offset(4));
+        }
     });
 }

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use crate::load::live::Failures;
 use crate::load::timeline::Second;
+use crate::output::plural::counted;
 
 /// So long without an ack that was due is an outage; less is latency.
 pub const OUTAGE_MIN_S: f64 = 1.0;
@@ -60,12 +61,12 @@ impl fmt::Display for Outage {
         }
         let mut before = ": ";
         for (counts, what) in [
-            (&self.failures.errors, "failed records"),
-            (&self.failures.resent, "retried records"),
-            (&self.failures.consumer_errors, "consumer errors"),
+            (&self.failures.errors, "failed record"),
+            (&self.failures.resent, "retried record"),
+            (&self.failures.consumer_errors, "consumer error"),
         ] {
             for (name, count) in counts {
-                write!(f, "{before}{count} {what} ({name})")?;
+                write!(f, "{before}{} ({name})", counted(count, what))?;
                 before = ", ";
             }
         }

@@ -44,8 +44,8 @@ impl Run<'_> {
     /// `ranges`: of each partition of each topic.
     fn read(&mut self, kind: ReadKind, ranges: &[Vec<(i64, i64)>]) -> ReadReport {
         let name = match kind {
-            ReadKind::Recent => "read newest",
-            ReadKind::Backlog | ReadKind::Replay => "read from start",
+            ReadKind::Recent => "reading the newest records",
+            ReadKind::Backlog | ReadKind::Replay => "reading from the log start",
         };
         self.progress
             .phase(name, Some(Extent::Time(self.arguments.read_duration)));

@@ -7,6 +7,7 @@ use super::broker_capacity::{BrokerCapacity, CPU_UNITS_PER_CORE};
 use super::demand::Demand;
 use super::notation;
 use crate::input::quantity::Percent;
+use crate::output::plural::counted;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
@@ -59,10 +60,7 @@ impl Resource {
                 notation::bytes_per_s(amount)
             }
             Self::DiskSpace | Self::Memory => notation::bytes(amount),
-            Self::Cpu => format!(
-                "{} cores",
-                notation::number(amount / CPU_UNITS_PER_CORE as f64)
-            ),
+            Self::Cpu => counted(notation::number(amount / CPU_UNITS_PER_CORE as f64), "core"),
             Self::Partitions | Self::Copies => notation::number(amount),
         }
     }

@@ -24,7 +24,7 @@ pub fn estimate(estimate: &Estimate) -> String {
             (capitalised(estimate.binding.name())) " is the limiting resource. The details below assume "
             (counted(&chosen, "broker")) ". Each input shows its source."
         }
-        h2 { "Brokers" }
+        h2 { "Brokers needed" }
         @for (what, brokers) in count_rows(estimate) { (row(&what, &count(brokers), "")) }
         (figure(demand.ingest_bytes_per_s.value, &estimate_curves(estimate)))
         (constraints(estimate))

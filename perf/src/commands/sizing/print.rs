@@ -257,7 +257,7 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
         ),
         (
             "if sized like a database",
-            format!("{}", counted(count(database.servers), "server")),
+            counted(count(database.servers), "server"),
             format!(
                 "{} replica writes/s / {} writes/s per server: {}",
                 number(database.writes_per_s),

@@ -77,7 +77,7 @@ impl Partitions<'_> {
             arguments,
             SETTLE,
         )?;
-        let name = format!("{}", counted(written.partitions, "idle partition"));
+        let name = counted(written.partitions, "idle partition");
         let idle = self.window(&name, arguments, self.flags.duration)?;
         let (stretch, _) = stretch::run(self.flags, written, self.interrupt)?;
         Ok((idle, stretch))

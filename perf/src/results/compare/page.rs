@@ -9,8 +9,7 @@ use crate::output::page;
 use crate::results::report::number;
 
 pub fn page(comparison: &Comparison) -> String {
-    let names: Vec<_> = comparison.sides.iter().map(|it| it.name.as_str()).collect();
-    page::page(&names.join(" and "), &section(comparison))
+    page::page("Comparison", &section(comparison))
 }
 
 /// What is compared, the table, the bars.

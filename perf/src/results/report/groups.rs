@@ -51,11 +51,16 @@ pub fn write_step(out: &mut String, step: &StepReport) -> std::fmt::Result {
     };
     writeln!(
         out,
-        "At {rate}: {}, {} with {} to {} partitions each; {}{}; {}{}.",
+        "At {rate}: {}, {} with {} each; {}{}; {}{}.",
         counted(groups.groups, "consumer group"),
         counted(groups.members, "member"),
-        groups.partitions_per_member_min,
-        groups.partitions_per_member_max,
+        match (
+            groups.partitions_per_member_min,
+            groups.partitions_per_member_max
+        ) {
+            (min, max) if min == max => counted(min, "partition"),
+            (min, max) => format!("{min} to {max} partitions"),
+        },
         counted(groups.rebalances, "rebalance"),
         with_p99("pause per member", &groups.rebalance_pause),
         counted(groups.commits, "commit"),

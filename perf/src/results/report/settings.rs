@@ -20,7 +20,7 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
     writeln!(
         out,
         "driver {driver}; payload {}; keys {}; warm-up {warmup_s} s, then {duration_s} s at each rate: {}",
-        load.payload,
+        payload(&load.payload),
         keys(load),
         load.producer_rates.join(", "),
     )?;
@@ -56,6 +56,19 @@ pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
         }
     }
     Ok(())
+}
+
+/// `compare` matches the stored description against older reports, so it is reworded only for display.
+fn payload(stored: &str) -> String {
+    let random = stored
+        .strip_suffix(" different")
+        .and_then(|rest| rest.split_once(" random, the rest zero, "));
+    match random {
+        Some((ratio, pool_size)) => {
+            format!("with random-bytes ratio {ratio} from a pool of {pool_size}")
+        }
+        None => stored.to_owned(),
+    }
 }
 
 fn list(settings: &BTreeMap<String, String>) -> String {

@@ -108,7 +108,7 @@ pub fn lines(
             kept / days,
             "bytes",
         )
-        .remark("the result with a retention of one day"),
+        .remark("the result if only one day is counted"),
         Line::new(
             "disk writes",
             format!("{} x {COPIES} replicas", bytes_per_s(ingest as f64)),

@@ -44,7 +44,7 @@ pub use recovery::{Progress, RecoverAllError};
 
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    #[error("the data directory: cannot {} '{}': {}", .0.operation, .0.path.display(), .0.source)]
+    #[error("data directory: cannot {} '{}': {}", .0.operation, .0.path.display(), .0.source)]
     DataDirectory(#[from] FileError),
     #[error(transparent)]
     Lock(#[from] DirLockError),
@@ -63,14 +63,15 @@ pub enum StartError {
     #[error(transparent)]
     ConnectionLimits(#[from] UnresolvedOverride),
     #[error(
-        "process.roles has no controller, but this node is a voter: remove it first (corelog cluster voter remove)"
+        "process.roles does not include controller, but this node is a voter: remove it from the \
+         voters first (corelog cluster voter remove)"
     )]
     StillVoter,
     #[error(transparent)]
     Executor(#[from] ExecutorError),
     #[error(transparent)]
     Admin(#[from] AdminError),
-    #[error("cores={0}: this process may not use that core")]
+    #[error("cores={0}: this process is not allowed to use that core")]
     NoSuchCore(usize),
     #[error(transparent)]
     Descriptors(#[from] TooFewDescriptors),
@@ -209,7 +210,7 @@ impl Broker {
         let running = self
             .running
             .lock()
-            .expect("no holder of the lock panics")
+            .expect("no thread panics while holding the lock")
             .take();
         let Some(Running { admin, lock, ended }) = running else {
             return Ok(());
@@ -224,7 +225,7 @@ impl Broker {
 
 #[derive(Debug, thiserror::Error)]
 pub enum StopError {
-    #[error("not everything is on disk; the next start recovers: {0}")]
+    #[error("the shutdown could not flush everything; the next start will run recovery: {0}")]
     Unwritten(String),
     #[error(transparent)]
     Controller(ControllerError),

@@ -281,7 +281,7 @@ fn kafkas_own_server_properties_start_a_broker() {
     let told = text(&stopped.stderr);
     let warned: Vec<&str> = told
         .lines()
-        .filter(|line| line.contains("make no difference here"))
+        .filter(|line| line.contains("have no effect in Corelog"))
         .collect();
     assert_eq!(warned.len(), 1, "{told}");
     assert!(warned[0].contains("num.network.threads"), "{}", warned[0]);

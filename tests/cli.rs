@@ -100,9 +100,9 @@ fn everything_wrong_in_a_file_is_told_in_one_go() {
     assert_eq!(refused.status.code(), Some(2));
     let told = stderr(&refused);
     for part in [
-        "2 settings are wrong",
+        "2 configs are invalid",
         "line 1: num.partitions=x",
-        "line 3: unknown setting",
+        "line 3: unknown config",
     ] {
         assert!(told.contains(part), "{part}: {told}");
     }
@@ -196,7 +196,7 @@ fn a_peer_that_speaks_another_protocol_is_no_broker() {
     let refused = corelog(&["topic", "list", "--bootstrap", &address]);
     assert_eq!(refused.status.code(), Some(1));
     assert!(
-        stderr(&refused).contains("not a Kafka response"),
+        stderr(&refused).contains("invalid Kafka response"),
         "{}",
         stderr(&refused)
     );

@@ -1,4 +1,7 @@
-//! What the documents say can be followed: their links lead somewhere, and the reports they link to stay small.
+//! Checks the documentation: links resolve, stored reports stay small, and the generated references are current.
+
+#[path = "documents/references.rs"]
+mod references;
 
 use std::fs;
 use std::path::{Path, PathBuf};

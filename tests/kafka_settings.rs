@@ -114,13 +114,13 @@ fn no_setting_of_apache_kafka_is_unknown() {
         let given = Loaded::from_command_line(None, &[format!("{name}=x")], None);
         if let Err(error) = given {
             let told = error.to_string();
-            assert!(!told.contains("unknown setting"), "{told}");
+            assert!(!told.contains("unknown config"), "{told}");
             assert!(told.starts_with(&format!("{name}=x: ")), "{told}");
         }
     }
     let unknown = Loaded::from_command_line(None, &["num.network.thread=x".to_owned()], None);
     assert!(
-        unknown.unwrap_err().to_string().contains("unknown setting"),
+        unknown.unwrap_err().to_string().contains("unknown config"),
         "the oracle tells known names from unknown ones"
     );
 }

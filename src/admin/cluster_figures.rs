@@ -19,22 +19,22 @@ type OfNode = fn(&ClusterView, &Member) -> Option<u64>;
 const OF_CLUSTER: &[Figure<OfCluster>] = &[
     (
         "corelog_controller_id",
-        "The node that this one hears as the controller; -1 if none",
+        "Id of the active controller as seen by this node, or -1 if there is none",
         |it| it.leader.map_or(-1, |node| node.0).into(),
     ),
     (
         "corelog_controller_term",
-        "Raft's term at this node",
+        "Current Raft term on this node",
         |it| it.term as f64,
     ),
     (
         "corelog_image_version",
-        "The last entry of the metadata log that this node has applied",
+        "Index of the last metadata log entry that this node has applied",
         |it| it.image.version().0 as f64,
     ),
     (
         "corelog_image_age_seconds",
-        "How long ago this node's image was known to be the controller's",
+        "Time since this node's metadata was last known to be current",
         |it| it.image_age.as_secs_f64(),
     ),
     (
@@ -55,12 +55,12 @@ const OF_CLUSTER: &[Figure<OfCluster>] = &[
     ),
     (
         "corelog_offline_partitions",
-        "Partitions of the whole cluster that nobody leads",
+        "Partitions in the whole cluster that have no leader",
         |it| it.image.leaderless_count() as f64,
     ),
     (
         "corelog_heartbeat_gap_max_seconds",
-        "The longest that this voter has waited between two heartbeats of a broker",
+        "Longest gap that this voter has seen between two heartbeats of a broker",
         |it| it.heartbeat_gap_max.as_secs_f64(),
     ),
 ];
@@ -71,7 +71,7 @@ const OF_NODES: &[Figure<OfNode>] = &[
     }),
     (
         "corelog_node_image_version",
-        "The last entry that the controller knows the node to have",
+        "Index of the last metadata log entry that the controller knows the node has",
         |view, it| Some(view.progress(it.node)?.matched),
     ),
     (
@@ -91,7 +91,7 @@ pub(super) struct ClusterFigures(pub ClusterWatch);
 
 impl Collector for ClusterFigures {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        let help = "Connections, frames and messages that the peer listener has refused";
+        let help = "Connections, frames and messages refused by the peer listener";
         let mut family =
             encoder.encode_descriptor("corelog_peer_refusals", help, None, MetricType::Counter)?;
         for (reason, count) in self.0.refusals().by_reason() {

@@ -73,7 +73,7 @@ impl Figures {
         let build = [("version", env!("CARGO_PKG_VERSION"))];
         let info = encoder.encode_descriptor(
             "corelog_build_info",
-            "Which build this is",
+            "Always 1; the label has the Corelog version",
             None,
             MetricType::Gauge,
         )?;
@@ -96,7 +96,7 @@ impl Figures {
         };
         gauge(
             "process_resident_memory_bytes",
-            "Memory that is resident",
+            "Resident memory",
             process.resident_memory_bytes as f64,
         )?;
         gauge(
@@ -106,12 +106,12 @@ impl Figures {
         )?;
         gauge(
             "process_max_fds",
-            "How many file descriptors may be open",
+            "Maximum number of open file descriptors",
             process.max_fds as f64,
         )?;
         gauge(
             "process_start_time_seconds",
-            "When the process started, since 1970",
+            "Start time of the process, in seconds since 1970",
             started,
         )
     }
@@ -120,12 +120,12 @@ impl Figures {
         let budgets = [
             (
                 "corelog_descriptor_budget",
-                "File descriptors that each part of the broker may have, as divided at the start",
+                "File descriptors assigned to each part of the broker at start",
                 self.metrics.descriptor_budget(),
             ),
             (
                 "corelog_memory_budget_bytes",
-                "Memory that each part of the broker may take, as divided at the start",
+                "Memory assigned to each part of the broker at start",
                 self.metrics.memory_budget(),
             ),
         ];
@@ -152,33 +152,35 @@ impl Figures {
         };
         gauge(
             "corelog_log_directory_used_ratio",
-            "Share of the log directory's file system that is in use, by whomever",
+            "Used fraction of the log directory's file system, including other programs' files",
             space.used_ratio(),
         )?;
         gauge(
             "corelog_log_directory_used_bytes",
-            "Bytes of the log directory's file system that are in use, by whomever",
+            "Used bytes of the log directory's file system, including other programs' files",
             space.used_bytes as f64,
         )?;
         gauge(
             "corelog_log_directory_free_bytes",
-            "Bytes of the log directory's file system that are free",
+            "Free bytes of the log directory's file system",
             space.free_bytes as f64,
         )?;
         gauge(
             "corelog_disk_guard_level",
-            "0: everything is appended; 1: produce is refused, since the file system is used up to log.dirs.high.watermark; 2: the \
-             broker's own topics are refused too, from log.dirs.reserve.watermark on",
+            "0: all writes are accepted; 1: produce requests are rejected, because disk usage has \
+             reached log.dirs.high.watermark; 2: writes to internal topics are also rejected, \
+             because it has reached log.dirs.reserve.watermark",
             space.guard_level as f64,
         )?;
         gauge(
             "corelog_log_growth_bytes_per_second",
-            "Bytes appended less bytes deleted a second, over the last 5 minutes",
+            "Bytes appended minus bytes deleted per second, over the last 5 minutes",
             growth,
         )?;
         gauge(
             "corelog_seconds_until_full",
-            "Seconds until produce is refused for want of space, at the growth of the last 5 minutes; +Inf where nothing grows",
+            "Seconds until the disk guard rejects produce requests, at the growth rate of the \
+             last 5 minutes; +Inf if the logs are not growing",
             space.seconds_until_full(growth),
         )
     }
@@ -261,7 +263,7 @@ impl Figures {
             ),
             (
                 "corelog_response_bytes",
-                "Bytes of replies sent",
+                "Bytes of responses sent",
                 ApiFigures::bytes_out,
             ),
         ];
@@ -272,7 +274,7 @@ impl Figures {
             }
         }
 
-        let help = "Error codes in replies, each place where one stands counted";
+        let help = "Error codes in produce, fetch, offset and group responses, counting every occurrence";
         let mut family =
             encoder.encode_descriptor("corelog_request_errors", help, None, MetricType::Counter)?;
         for (shard, key, api) in self.apis() {
@@ -292,7 +294,7 @@ impl Figures {
             .iter()
             .map(|stage| format!("{}: {}", stage.name(), lower_first(stage.help())))
             .collect();
-        let help = format!("Time of requests by stage. {}", stages.join(". "));
+        let help = format!("Request duration by stage. {}", stages.join(". "));
         let name = "corelog_request_duration_seconds";
         let mut family = encoder.encode_descriptor(name, &help, None, MetricType::Histogram)?;
         for (shard, key, api) in self.apis() {

@@ -28,7 +28,7 @@ impl fmt::Display for Phase {
             } => {
                 write!(
                     f,
-                    "recovering: {partitions_done} of {partitions_all} partitions"
+                    "recovering: {partitions_done}/{partitions_all} partitions"
                 )
             }
             Self::Joining => f.write_str("joining the cluster"),

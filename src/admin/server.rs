@@ -30,7 +30,7 @@ use crate::metrics::{Gauge, MetricsRegistry};
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
-    #[error("admin.listener={listener}: cannot listen there: {source}")]
+    #[error("admin.listener={listener}: cannot listen on this address: {source}")]
     Listen {
         listener: HostPort,
         source: io::Error,
@@ -147,7 +147,7 @@ impl Drop for AdminServer {
         if let Some(thread) = self.thread.take()
             && thread.join().is_err()
         {
-            tracing::error!("the admin thread had panicked");
+            tracing::error!("the admin thread panicked");
         }
     }
 }
@@ -210,7 +210,7 @@ async fn metrics(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
         ),
         // The encoder is strict about names and label sets; a mistake there must be seen, not served in halves.
         Err(error) => {
-            let message = format!("the metrics could not be encoded: {error}\n");
+            let message = format!("cannot encode the metrics: {error}\n");
             (
                 StatusCode::INTERNAL_SERVER_ERROR,
                 [(header::CONTENT_TYPE, "text/plain")],

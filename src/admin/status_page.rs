@@ -101,7 +101,7 @@ fn write_page(
     let shards_with_direct_io = all(Gauge::DirectIo);
     let direct_io = match metrics.shards().len() as u64 {
         shards if shards == shards_with_direct_io => "on".to_owned(),
-        shards => format!("on {shards_with_direct_io} of {shards} shards"),
+        shards => format!("on {shards_with_direct_io}/{shards} shards"),
     };
     let space = metrics.directory().space();
     page.push_str("<dl>\n");
@@ -111,7 +111,7 @@ fn write_page(
         ("connections", all(Gauge::Connections).to_string()),
         ("partitions", all(Gauge::Partitions).to_string()),
         (
-            "without a leader, in the cluster",
+            "offline partitions in the cluster",
             cluster
                 .map_or(0, |it| it.image.leaderless_count())
                 .to_string(),
@@ -135,8 +135,8 @@ fn write_page(
         (
             "follower lag",
             format!(
-                "{} offsets, {} ms",
-                most(Gauge::FollowerLagOffsetsMax),
+                "{}, {} ms",
+                crate::model::counted(most(Gauge::FollowerLagOffsetsMax), "offset"),
                 most(Gauge::FollowerLagMsMax)
             ),
         ),
@@ -148,7 +148,7 @@ fn write_page(
         ("group members", all(Gauge::GroupMembers).to_string()),
         ("on disk", bytes(all(Gauge::DiskBytes) as f64)),
         ("disk used", format!("{:.1} %", space.used_ratio() * 100.0)),
-        ("full at this rate", time_left(space, rates.growth)),
+        ("time until full", time_left(space, rates.growth)),
         ("tail cache", bytes(all(Gauge::TailCacheBytes) as f64)),
         ("O_DIRECT", direct_io),
         (
@@ -181,7 +181,7 @@ fn write_cluster(page: &mut String, view: &ClusterView) -> std::fmt::Result {
         "peer",
         "broker",
         "epoch",
-        "ended before",
+        "last shutdown",
         "rack",
         "shards",
     ];
@@ -243,7 +243,7 @@ fn write_apis(page: &mut String, metrics: &MetricsRegistry) -> std::fmt::Result 
     let columns = [
         "API", "requests", "in", "out", "errors", "p50", "p99", "p99.9", "max",
     ];
-    table(page, "Requests since the start", &columns, |page| {
+    table(page, "Requests since start", &columns, |page| {
         let mut keys: Vec<i16> = metrics
             .shards()
             .iter()
@@ -386,7 +386,7 @@ fn latency(ns: u64) -> String {
 /// When produce is refused for want of space, if everything goes on as in the last minutes.
 fn time_left(space: DirectorySpace, growth: f64) -> String {
     match space.seconds_until_full(growth) {
-        _ if space.guard_level > 0 => "produce is refused".to_owned(),
+        _ if space.guard_level > 0 => "rejecting produce requests".to_owned(),
         seconds if seconds.is_finite() => {
             format!("in {}", duration(Duration::from_secs_f64(seconds.min(1e9))))
         }
@@ -464,7 +464,7 @@ mod tests {
             guard_level: 1,
             ..DirectorySpace::default()
         };
-        assert_eq!(time_left(space, 1.0), "produce is refused");
+        assert_eq!(time_left(space, 1.0), "rejecting produce requests");
         assert_eq!(time_left(DirectorySpace::default(), 0.0), "never");
     }
 

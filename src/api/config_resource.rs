@@ -10,9 +10,9 @@ pub const GROUP: i8 = 32;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigResourceError {
-    #[error("this broker has no settings of resource type {0}")]
+    #[error("configs of resource type {0} are not supported")]
     Type(i8),
-    #[error("{0:?} is no broker id")]
+    #[error("{0:?} is not a broker id")]
     BrokerId(String),
 }
 

@@ -75,7 +75,8 @@ fn layout(topic: &CreatableTopic) -> Result<NewTopicLayout, &'static str> {
     }
     if topic.num_partitions != LEFT_OUT || i32::from(topic.replication_factor) != LEFT_OUT {
         return Err(
-            "beside a replica assignment the number of partitions and the replication factor must both be -1",
+            "with a replica assignment, the number of partitions and the replication factor must \
+             both be -1",
         );
     }
     let assigned = topic.assignments.iter().map(|assignment| {

@@ -72,9 +72,9 @@ pub async fn handle(
 fn selector(asked: &DeleteTopicState) -> Result<TopicSelector, &'static str> {
     let id = TopicId(asked.topic_id);
     match &asked.name {
-        Some(_) if id != TopicId::ZERO => Err("a topic is named both by its name and by an id"),
+        Some(_) if id != TopicId::ZERO => Err("specify a topic by name or by id, not both"),
         Some(name) => Ok(TopicSelector::Name(name.to_string())),
-        None if id == TopicId::ZERO => Err("a topic is named neither by its name nor by its id"),
+        None if id == TopicId::ZERO => Err("specify a topic name or a topic id"),
         None => Ok(TopicSelector::Id(id)),
     }
 }

@@ -40,13 +40,13 @@ pub async fn handle(
         CONTROLLERS => {
             return refused(
                 ResponseError::MismatchedEndpointType,
-                "this listener is not a controller's",
+                "this listener is not a controller listener",
             );
         }
         _ => {
             return refused(
                 ResponseError::UnsupportedEndpointType,
-                "there is no such endpoint type",
+                "unknown endpoint type",
             );
         }
     }

@@ -81,7 +81,7 @@ fn describe(
             Ok(config.describe_broker(image.nodes().brokers().count()))
         }
         ConfigResource::Broker(node) => Err(invalid(format!(
-            "this is broker {}; broker {node} was asked for",
+            "this is broker {}, but the request is for broker {node}",
             config.node_id
         ))),
         ConfigResource::AllBrokers => Ok(config.describe_all_brokers()),

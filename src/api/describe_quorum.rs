@@ -39,7 +39,7 @@ pub async fn handle(
     let view = context
         .cluster
         .view()
-        .expect("a broker that serves has joined");
+        .expect("a serving broker has joined the cluster");
     let log = describe(&view, context.shard.clock().now(), version);
     let nodes = view
         .image
@@ -108,6 +108,8 @@ fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData
         Some(_) => log.with_error_message(None),
         None => log
             .with_error_code(ResponseError::NotLeaderOrFollower.code())
-            .with_error_message(message("this broker hears no controller")),
+            .with_error_message(message(
+                "this broker has no connection to an active controller",
+            )),
     }
 }

@@ -131,7 +131,7 @@ pub fn dispatch(
         ApiKey::AddRaftVoter => body.answer(context, member_changes::add_voter),
         ApiKey::RemoveRaftVoter => body.answer(context, member_changes::remove_voter),
         ApiKey::UnregisterBroker => body.answer(context, member_changes::unregister),
-        key => unreachable!("{key:?} is in the table of served APIs but has no handler"),
+        key => unreachable!("{key:?} is in the table of supported APIs but has no handler"),
     }
 }
 

@@ -230,7 +230,7 @@ impl Fetch {
         by_owner.ask(|owner, items| {
             let request = ReadRequest {
                 items,
-                bounds: bounds(owners.next().expect("it has no end")),
+                bounds: bounds(owners.next().expect("the iterator is infinite")),
                 min_bytes,
                 max_pieces,
                 sent_at,
@@ -375,7 +375,7 @@ impl Fetch {
                         answers
                             .next()
                             .flatten()
-                            .expect("every asked partition was answered"),
+                            .expect("every requested partition has a result"),
                         id.version,
                     ),
                 };

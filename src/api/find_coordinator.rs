@@ -86,19 +86,19 @@ async fn find(context: &impl AdminContext, key_type: i8) -> Result<Arc<Topic>, R
     match key_type {
         GROUP => match offsets_topic::ensure(context).await {
             Ok(topic) => Ok(topic),
-            Err(error) => Err((error, "the topic of committed offsets could not be created")),
+            Err(error) => Err((error, "cannot create the __consumer_offsets topic")),
         },
         TRANSACTION => Err((
             ResponseError::TransactionalIdAuthorizationFailed,
-            "this broker has no transactions",
+            "transactions are not supported",
         )),
         SHARE => Err((
             ResponseError::CoordinatorNotAvailable,
-            "this broker coordinates consumer groups only",
+            "only consumer group coordinators are supported",
         )),
         _ => Err((
             ResponseError::InvalidRequest,
-            "there is no such type of key",
+            "unknown coordinator key type",
         )),
     }
 }
@@ -117,7 +117,7 @@ fn coordinator_of(
     let found = leader.and_then(|it| Some((it, brokers.address_of(it)?)));
     let (node, address) = found.ok_or((
         ResponseError::CoordinatorNotAvailable,
-        "the group's partition has no leader",
+        "the group's __consumer_offsets partition has no leader",
     ))?;
     Ok((BrokerId(node.0), text(&address.host), address.port.into()))
 }

@@ -100,7 +100,7 @@ pub fn partition_of(offsets_topic: &Topic, group: &str) -> TopicPartition {
 
 /// The answer to a request of another kind than was asked.
 pub fn wrong_answer(answer: &GroupAnswer) -> ! {
-    unreachable!("a coordinator answers what it was asked, not {answer:?}")
+    unreachable!("the coordinator's answer does not match the request: {answer:?}")
 }
 
 pub fn instance(id: Option<&StrBytes>) -> Option<InstanceId> {

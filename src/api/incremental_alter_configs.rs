@@ -53,7 +53,7 @@ pub async fn handle(
 fn alterations(resource: &AlterConfigsResource) -> Result<SettingsChange, String> {
     let alterations = resource.configs.iter().map(|config| {
         let operation = AlterOperation::from_wire_code(config.config_operation)
-            .ok_or_else(|| format!("{} is no operation on a setting", config.config_operation))?;
+            .ok_or_else(|| format!("{} is not a config operation", config.config_operation))?;
         let value = config.value.as_ref().map(|value| value.to_string());
         Ok(Alteration {
             name: config.name.to_string(),

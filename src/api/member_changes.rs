@@ -79,7 +79,9 @@ async fn ask(
     if cluster.is_some_and(|it| it.as_str() != own) {
         return (
             ResponseError::InconsistentClusterId.code(),
-            message(format!("this is cluster {own}")),
+            message(format!(
+                "the cluster id does not match: this is cluster {own}"
+            )),
         );
     }
     match context

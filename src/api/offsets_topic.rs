@@ -57,7 +57,7 @@ pub async fn ensure(context: &impl AdminContext) -> Result<Arc<Topic>, ResponseE
                 .ok_or(ResponseError::CoordinatorNotAvailable),
             Err(error) => {
                 let code = error_code::of_create_topic(&error);
-                tracing::error!(topic = OFFSETS_TOPIC, %error, ?code, "the topic of committed offsets could not be created");
+                tracing::error!(topic = OFFSETS_TOPIC, %error, ?code, "cannot create the __consumer_offsets topic");
                 Err(ResponseError::CoordinatorNotAvailable)
             }
         },

@@ -148,7 +148,7 @@ impl<R> Answers<R> {
                 let answer = answers
                     .next()
                     .flatten()
-                    .expect("every asked partition was answered");
+                    .expect("every requested partition has a result");
                 answer.map_err(|error| error_code::of_partition(&error))
             }
         })

@@ -172,7 +172,7 @@ fn fill(topics: &mut [TopicSlots], answers: Vec<Option<AppendReply>>, version: i
             let answer = answers
                 .next()
                 .flatten()
-                .expect("every asked partition was answered");
+                .expect("every requested partition has a result");
             slot.answer = Some(answer.map_err(|error| Refusal {
                 error: error_code::of_append(&error, version),
                 record_indexes: error_code::record_indexes(&error).to_vec(),

@@ -9,8 +9,9 @@ use crate::io::net;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "controller.quorum.bootstrap.servers={server}: the name stands for this node ({own}) and for another one ({other}), so each could \
-     form a cluster alone; list every controller by its own name, or set controller.quorum.voters"
+    "controller.quorum.bootstrap.servers={server}: the name resolves to this node ({own}) and to \
+     another node ({other}), so each could form its own cluster; list every controller by its own \
+     name, or set controller.quorum.voters"
 )]
 pub struct SharedBootstrapName {
     server: HostPort,

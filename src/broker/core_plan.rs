@@ -4,6 +4,7 @@ use super::StartError;
 use crate::config::{BrokerConfig, Cores};
 use crate::io::cpu_quota::CpuQuota;
 use crate::io::executor::{self, Core};
+use crate::model::counted;
 
 /// From this many cores up the controller has one to itself.
 const CORES_FOR_OWN_CONTROLLER: usize = 4;
@@ -54,8 +55,7 @@ impl CorePlan {
 
     /// For the log and for preflight.
     pub fn describe(&self) -> String {
-        let count = self.shards.len();
-        let plural = if count == 1 { "" } else { "s" };
+        let shards = counted(self.shards.len(), "shard");
         let pinning = match self.shards[0] {
             Core::Pinned(_) => "pinned",
             Core::Unpinned => "not pinned",
@@ -64,7 +64,7 @@ impl CorePlan {
             format!(", under a quota of {cpus:.2} CPUs ({})", source.display())
         });
         let quota = quota.unwrap_or_default();
-        format!("{count} shard{plural}, {pinning}{quota}")
+        format!("{shards}, {pinning}{quota}")
     }
 }
 

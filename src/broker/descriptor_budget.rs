@@ -57,8 +57,9 @@ pub struct DescriptorBudget {
 /// The limit leaves too few for a broker.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the limit of open files is {limit}; with {shard_count} shards at least {needed} are needed: raise it (ulimit -n; for a systemd service: \
-     LimitNOFILE) or use fewer cores (cores)"
+    "the open file limit is {limit}, but at least {needed} are needed for {}: raise the limit \
+     (ulimit -n, or LimitNOFILE for a systemd service) or lower the cores config",
+    crate::model::counted(shard_count, "shard")
 )]
 pub struct TooFewDescriptors {
     pub limit: u64,

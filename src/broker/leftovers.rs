@@ -27,7 +27,7 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
     let entries = match fs::read_dir(log_dir) {
         Ok(entries) => entries,
         Err(error) => {
-            tracing::warn!(path = %log_dir.display(), %error, "what is left of deleted topics stays");
+            tracing::warn!(path = %log_dir.display(), %error, "cannot remove the remains of deleted topics");
             return strays;
         }
     };
@@ -45,7 +45,7 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
         {
             match rename_if_stray(&path, &name, image, node) {
                 Ok(renamed) => strays.found.extend(renamed),
-                Err(error) => tracing::warn!(%error, "a directory of no topic's partition stays"),
+                Err(error) => tracing::warn!(%error, "cannot rename a stray partition directory"),
             }
         }
     }
@@ -58,12 +58,12 @@ fn remove_all(log_dir: &Path, deleted: &[PathBuf]) {
     if !deleted.is_empty()
         && let Err(error) = dir::sync_dir(log_dir)
     {
-        tracing::warn!(%error, "what is left of deleted topics stays");
+        tracing::warn!(%error, "cannot remove the remains of deleted topics");
         return;
     }
     for path in deleted {
         if let Err(error) = fs::remove_dir_all(path) {
-            tracing::warn!(path = %path.display(), %error, "a deleted partition's files stay");
+            tracing::warn!(path = %path.display(), %error, "cannot remove a deleted partition's files");
         }
     }
 }
@@ -96,7 +96,7 @@ fn rename_if_stray(
         Identity::Absent | Identity::Empty | Identity::Foreign => return Ok(None),
     };
     if !is_stray {
-        tracing::warn!(path = %path.display(), "a directory's files are of a partition of another name: it is left alone");
+        tracing::warn!(path = %path.display(), "a directory holds the files of a different partition; leaving it unchanged");
         return Ok(None);
     }
     let to = RemovedDirName::stray(&name.topic, name.partition).to_string();

@@ -93,9 +93,11 @@ pub struct MemoryBudget {
 /// The limit leaves too little for a broker.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{} MiB of memory{} are too little; with {shard_count} shards at least {} MiB are needed: raise the limit or use fewer cores (cores)",
+    "{} MiB of memory{} is too little; a broker with {} needs at least {} MiB: raise the limit or \
+     lower the cores config",
     limit.bytes / MIB,
     told_source(limit),
+    crate::model::counted(shard_count, "shard"),
     needed_bytes.div_ceil(MIB)
 )]
 pub struct TooLittleMemory {
@@ -241,7 +243,8 @@ impl MemoryBudget {
         let got_bytes = self.tail_cache_bytes as u64;
         (asked_bytes > got_bytes).then(|| {
             format!(
-                "log.tail.cache.bytes={asked_bytes} does not fit into {} MiB of memory{}: {got_bytes} are used",
+                "log.tail.cache.bytes={asked_bytes} does not fit into {} MiB of memory{}: using \
+                 {got_bytes} instead",
                 self.limit.bytes / MIB,
                 told_source(&self.limit)
             )
@@ -338,7 +341,7 @@ impl Elastic {
         }
         let own_above = u128::from(self.wanted_bytes - self.least_bytes);
         let given_above = own_above * u128::from(above_least) / u128::from(wanted_above);
-        self.least_bytes + u64::try_from(given_above).expect("it is a part of what is there")
+        self.least_bytes + u64::try_from(given_above).expect("a share is no larger than the total")
     }
 }
 
@@ -422,7 +425,7 @@ mod tests {
         let refused = MemoryBudget::divide(limit(100 * MIB), demand(2)).unwrap_err();
         let told = refused.to_string();
         assert!(
-            told.starts_with("100 MiB of memory are too little"),
+            told.starts_with("100 MiB of memory is too little"),
             "{told}"
         );
         let needed = refused.needed_bytes.div_ceil(MIB);

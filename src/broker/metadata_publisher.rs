@@ -72,7 +72,7 @@ impl MetadataPublisher {
                 reply,
             )));
             let is_full = matches!(sent, Err(ForeignSendError::Full(_)));
-            assert!(!is_full, "a lane has room for all updates in flight");
+            assert!(!is_full, "the queue has room for all updates in flight");
             reports.push(report);
         }
         for (shard, report) in (0..).map(ShardId).zip(reports) {
@@ -90,7 +90,7 @@ impl MetadataPublisher {
             let command = Command::PreviewMetadata(image.clone(), reply);
             let sent = lane.try_send(Message::Command(command));
             let is_full = matches!(sent, Err(ForeignSendError::Full(_)));
-            assert!(!is_full, "a lane has room for one preview");
+            assert!(!is_full, "the queue has room for one preview");
             acks.push(ack);
         }
         let this = self.clone();
@@ -126,7 +126,8 @@ impl MetadataPublisher {
                 figures.set_metadata_lag_ms(lag_ms);
                 let is_slow = lag_ms >= SLOW_SHARD_MS;
                 if is_slow && !*was_slow {
-                    tracing::warn!(%shard, lag_ms, "a shard is slow to follow the metadata: replies to admin requests wait for it");
+                    tracing::warn!(%shard, lag_ms, "a shard is slow to apply metadata updates; admin responses are waiting \
+                         for it");
                 } else if *was_slow && !is_slow {
                     tracing::info!(%shard, "a shard has caught up with the metadata");
                 }

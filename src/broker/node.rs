@@ -212,7 +212,8 @@ impl JoiningNode {
         }
         if !roles.is_broker() && nodes.broker(config.node_id).is_some() {
             tracing::warn!(
-                "this node was a broker, and process.roles has none now: its partitions have no leader"
+                "this node was a broker, but process.roles no longer includes broker: its \
+                 partitions have no leader"
             );
         }
         let (asks_to_stop, stop) = foreign_lane(1);
@@ -429,7 +430,8 @@ fn bind_peer_listener(
         && cluster.is_peer_port_derived
     {
         tracing::warn!(
-            "the peer listener uses any free port; set peer.listener for a fixed one: {error}"
+            "the peer listener is using a free port; set peer.listener to choose a fixed one: \
+             {error}"
         );
         cluster.advertised_peer_listener.port = 0;
         bound = net::bind(SocketAddr::new(parts.peer_listener.ip(), 0), 1);

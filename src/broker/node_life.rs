@@ -325,7 +325,7 @@ async fn stop_shards(shards: ShardLanes, ended: Vec<Answer<()>>) -> Result<(), S
     for answer in stopped {
         match answer.await {
             Ok(stopped) => failures.extend(stopped.err()),
-            Err(_) => failures.push("a shard ended without an answer".to_owned()),
+            Err(_) => failures.push("a shard exited without a result".to_owned()),
         }
     }
     for shard in shards.iter() {

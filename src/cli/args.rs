@@ -14,14 +14,14 @@ use super::topic::TopicCommand;
 const DATA_DEFAULT: &str = "./corelog-data";
 
 const EXIT_CODES: &str = "Exit codes:
-  0    done; a broker that was asked to stop has flushed everything and stopped cleanly
-  1    could not start, or stopped because of an error; the cluster refused, or cannot be reached
-  2    wrong arguments, or a setting that is unknown or illegal
-  3    what was checked has a fault: preflight says FAIL, or log verify found damage
-  128+N  a second signal N ended the process at once (SIGINT: 130, SIGTERM: 143)
-  134  a panic ended the process (SIGABRT): a bug; what was confirmed is on disk
+  0    success; for a broker, a clean shutdown with everything flushed
+  1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
+  2    invalid arguments, or an unknown or invalid config
+  3    a check failed: preflight reported FAIL, or log verify found damage
+  128+N  a second signal N ended the process immediately (SIGINT: 130, SIGTERM: 143)
+  134  the process panicked (SIGABRT); this is a bug, but acknowledged records are on disk
 
-Logs go to stderr; RUST_LOG chooses what is logged (such as RUST_LOG=debug or RUST_LOG=corelog::storage=debug,info).";
+Logs go to stderr. RUST_LOG sets the level, for example RUST_LOG=debug or RUST_LOG=corelog::storage=debug,info.";
 
 /// Corelog, a message broker that speaks the Kafka protocol.
 #[derive(Debug, Parser)]
@@ -33,44 +33,44 @@ pub(super) struct Arguments {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Run a broker until SIGTERM or SIGINT; a second signal ends it at once.
+    /// Run a broker until SIGTERM or SIGINT; a second signal exits immediately.
     Broker(BrokerArguments),
-    /// Check whether a broker can run on this machine, and how to change what is in its way.
+    /// Check whether a broker can run on this machine, and suggest fixes.
     Preflight {
-        /// The directory that is meant for the data; it need not exist yet.
+        /// The data directory to check; it need not exist yet.
         #[arg(long, value_name = "DIR", default_value = DATA_DEFAULT)]
         data: PathBuf,
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Look into the log of a broker that does not run.
+    /// Dump or verify the log files of a stopped broker.
     Log {
         #[command(subcommand)]
         command: LogCommand,
     },
-    /// The nodes of a cluster: describe them, add or remove a voter.
+    /// Describe the cluster, elect partition leaders, and add or remove voters.
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
     },
-    /// Topics of a cluster that speaks Kafka's protocol: create, list, describe, alter, delete.
+    /// Create, list, describe, alter and delete topics.
     Topic {
         #[command(subcommand)]
         command: TopicCommand,
     },
-    /// Consumer groups of a cluster: list, describe with lag, delete, reset or delete offsets.
+    /// List, describe and delete consumer groups, and reset or delete their offsets.
     Group {
         #[command(subcommand)]
         command: GroupCommand,
     },
-    /// Settings: list all that there are, or show and change those of a topic or broker.
+    /// List all configs, or show and change the configs of a topic or broker.
     Config(ConfigArguments),
-    /// Send lines as records, from stdin or a file.
+    /// Produce one record per line of stdin or a file.
     Produce(ProduceArguments),
-    /// Print records, from wherever in a topic, alone or as a member of a group.
+    /// Consume and print records, alone or as a member of a consumer group.
     Consume(ConsumeArguments),
-    /// Print the completions of a shell, such as: source <(corelog completions bash)
+    /// Print a shell completion script, for example: source <(corelog completions bash)
     Completions {
         #[arg(value_enum)]
         shell: Shell,
@@ -79,29 +79,29 @@ pub(super) enum Command {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum LogCommand {
-    /// Show every batch of a segment, of a partition, or of all partitions; or the entries of an index.
+    /// Print the batches of a segment, a partition or all partitions, or the entries of an index.
     Dump {
         /// A .log, .index or .timeindex file, a partition's directory, or a broker's data directory.
         #[arg(value_name = "DIR|FILE")]
         path: PathBuf,
-        /// Print JSON, one document a line.
+        /// Print JSON, one document per line.
         #[arg(long)]
         json: bool,
-        /// Show each record too: key, value, headers.
+        /// Also print each record's key, value and headers.
         #[arg(long)]
         records: bool,
     },
     /// Check every CRC, the order of offsets and leader epochs, both indexes and the state files.
     ///
-    /// After a crash it may find at the end of a log what the broker's next start cuts off.
+    /// After a crash, this may report an incomplete batch at the end of a log. The broker truncates it at its next start.
     Verify {
-        /// A file of a segment, a partition's directory, or a broker's data directory.
+        /// A segment file, a partition's directory, or a broker's data directory.
         #[arg(value_name = "DIR|FILE")]
         path: PathBuf,
         /// Print JSON.
         #[arg(long)]
         json: bool,
-        /// Read each record too, inflating what is compressed.
+        /// Also check each record, decompressing batches as needed.
         #[arg(long)]
         records: bool,
     },
@@ -109,20 +109,20 @@ pub(super) enum LogCommand {
 
 #[derive(Args, Debug)]
 pub(super) struct BrokerArguments {
-    /// A file of settings, one name=value a line.
+    /// A properties file with broker configs, such as Kafka's server.properties.
     #[arg(long, value_name = "FILE.properties")]
     pub(super) config: Option<PathBuf>,
     /// Read KAFKA_* environment variables as configs, as Kafka's container images do: KAFKA_NUM_PARTITIONS or
-    /// KAFKA_CFG_NUM_PARTITIONS is num.partitions. They override the file, and --set overrides them.
+    /// KAFKA_CFG_NUM_PARTITIONS sets num.partitions. They override the file, and --set overrides them.
     #[arg(long)]
     pub(super) config_from_env: bool,
-    /// One setting, over the file's; may be repeated.
+    /// Set one config, overriding the file; may be repeated.
     #[arg(long, value_name = "NAME=VALUE")]
     pub(super) set: Vec<String>,
-    /// Where the data is kept: the setting log.dirs [default: ./corelog-data]
+    /// The data directory; sets log.dirs [default: ./corelog-data]
     #[arg(long, value_name = "DIR")]
     pub(super) data: Option<PathBuf>,
-    /// How logs are written: the setting log.format.
+    /// Format of the broker's log output; sets log.format.
     #[arg(long, value_enum)]
     pub(super) log_format: Option<LogFormatArgument>,
 }
@@ -159,6 +159,15 @@ mod tests {
     #[test]
     fn preflight_looks_where_a_broker_would_put_its_data() {
         assert_eq!(Path::new(DATA_DEFAULT), BrokerConfig::default().log_dir);
+    }
+
+    #[test]
+    fn the_replication_factor_flag_has_aliases() {
+        for flag in ["--replication-factor", "--replication", "--copies", "-r"] {
+            let parsed = Arguments::parse_from(["corelog", "topic", "create", "t", flag, "3"]);
+            let parsed = format!("{parsed:?}");
+            assert!(parsed.contains("replication_factor: Some(3)"), "{parsed}");
+        }
     }
 
     #[test]

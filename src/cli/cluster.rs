@@ -12,7 +12,7 @@ use crate::model::NodeId;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
-    /// The controller, its term, and every node with how far it has followed the metadata.
+    /// Show the active controller, its term, and each node with its position in the metadata log.
     Describe {
         #[command(flatten)]
         cluster: ClusterArguments,
@@ -20,20 +20,20 @@ pub(super) enum ClusterCommand {
         #[arg(long)]
         json: bool,
     },
-    /// Hand partitions back to their preferred leaders, or give one that has no leader any replica.
+    /// Run a preferred leader election, or an unclean election for a partition without a leader.
     Elect {
-        /// Only one partition of this topic.
+        /// Elect a leader for only one partition of this topic [default: all partitions of all topics]
         #[arg(requires = "partition")]
         topic: Option<String>,
-        /// Its number.
+        /// The partition number.
         partition: Option<i32>,
-        /// Let a replica lead that is not in sync: what it lacks is lost for good.
+        /// Allow an out-of-sync replica to become leader. Records that it lacks are lost permanently.
         #[arg(long, requires = "topic")]
         unclean: bool,
         #[command(flatten)]
         cluster: ClusterArguments,
     },
-    /// Change who elects the controller, one node at a time.
+    /// Change the voters of the controller quorum, one node at a time.
     Voter {
         #[command(subcommand)]
         command: VoterCommand,
@@ -42,15 +42,15 @@ pub(super) enum ClusterCommand {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum VoterCommand {
-    /// Make a voter of a node that runs and has joined the cluster.
+    /// Add a voter. The node must be running and must have joined the cluster.
     Add(VoterArguments),
-    /// Make an observer of a voter; it may be down, and it may be the controller.
+    /// Turn a voter into an observer. The node may be down, and it may be the active controller.
     Remove(VoterArguments),
 }
 
 #[derive(Args, Debug)]
 pub(super) struct VoterArguments {
-    /// Its node.id.
+    /// The node.id of the node.
     id: i32,
     #[command(flatten)]
     cluster: ClusterArguments,
@@ -92,13 +92,13 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
             command: VoterCommand::Add(VoterArguments { id, cluster }),
         } => {
             cluster.connect()?.add_voter(NodeId(id))?;
-            format!("node {id} is a voter")
+            format!("node {id} is now a voter")
         }
         ClusterCommand::Voter {
             command: VoterCommand::Remove(VoterArguments { id, cluster }),
         } => {
             cluster.connect()?.remove_voter(NodeId(id))?;
-            format!("node {id} is no voter any more")
+            format!("node {id} is no longer a voter")
         }
     })?;
     Ok(Outcome::Done)

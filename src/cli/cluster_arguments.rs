@@ -19,7 +19,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Which cluster, and how long to wait for it.
 #[derive(Args, Clone, Debug)]
 pub(super) struct ClusterArguments {
-    /// Brokers to begin with, HOST or HOST:PORT each (port 9092 if it is not said); the first that answers tells where the others are.
+    /// Bootstrap servers, comma-separated. The default port is 9092.
     #[arg(
         long,
         short,
@@ -29,8 +29,8 @@ pub(super) struct ClusterArguments {
         default_value = "127.0.0.1:9092"
     )]
     pub(super) bootstrap: Vec<String>,
-    /// How long to wait for the cluster without progress, retries included, such as 500ms or 1m [default: 10s; once they run, produce
-    /// and consume wait out a broker restart: 2m and 45s]
+    /// How long to wait for the cluster without progress, retries included, such as 500ms or 1m [default: 10s; after they have started,
+    /// produce waits 2m and consume 45s, to outlast a broker restart]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     timeout: Option<Duration>,
 }

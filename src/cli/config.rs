@@ -25,26 +25,26 @@ pub(super) struct ConfigArguments {
 
 #[derive(Debug, Subcommand)]
 enum ConfigCommand {
-    /// List all settings there are: name, default, unit, and what each does. Needs no broker.
+    /// List all configs with their defaults, units and descriptions. Needs no broker.
     List {
         /// Print JSON.
         #[arg(long)]
         json: bool,
     },
-    /// Show the settings of a topic or of a broker that runs.
+    /// Show the configs of a topic or a running broker.
     Describe(DescribeArguments),
-    /// Change settings of a topic or of a broker that runs.
+    /// Change configs of a topic or a running broker.
     Alter(AlterArguments),
 }
 
-/// Whose settings.
+/// The topic or broker whose configs are meant.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("resource").required(true)))]
 struct ResourceArguments {
-    /// Those of this topic.
+    /// The configs of this topic.
     #[arg(long, group = "resource")]
     topic: Option<String>,
-    /// Those of the broker with this id (node.id).
+    /// The configs of the broker with this node.id.
     #[arg(long, group = "resource", value_name = "ID")]
     broker: Option<i32>,
 }
@@ -53,7 +53,7 @@ struct ResourceArguments {
 struct DescribeArguments {
     #[command(flatten)]
     resource: ResourceArguments,
-    /// Show those too that have the default of the software.
+    /// Also show configs that have their built-in default.
     #[arg(long)]
     all: bool,
     /// Print JSON.
@@ -68,10 +68,10 @@ struct DescribeArguments {
 struct AlterArguments {
     #[command(flatten)]
     resource: ResourceArguments,
-    /// A setting that gets a value; may be repeated.
+    /// Set a config; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, String)>,
-    /// A setting that gets its default back; may be repeated.
+    /// Reset a config to its default; may be repeated.
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
     /// Print JSON.
@@ -86,7 +86,7 @@ impl ResourceArguments {
         match (&self.topic, self.broker) {
             (Some(topic), _) => Resource::Topic(topic.clone()),
             (None, Some(node)) => Resource::Broker(NodeId(node)),
-            (None, None) => unreachable!("the group of both is required"),
+            (None, None) => unreachable!("clap requires --topic or --broker"),
         }
     }
 }
@@ -178,7 +178,7 @@ fn describe(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
 
 fn table(described: &[Described]) -> Table {
     let mut table = Table::new(&[
-        ("SETTING", Align::Left),
+        ("CONFIG", Align::Left),
         ("VALUE", Align::Left),
         ("SOURCE", Align::Left),
     ]);
@@ -207,7 +207,7 @@ mod tests {
             sensitive,
         };
         let expected = "\
-SETTING       VALUE     SOURCE
+CONFIG        VALUE     SOURCE
 password      (secret)  DYNAMIC_TOPIC_CONFIG
 retention.ms  1000      DYNAMIC_TOPIC_CONFIG";
         let table = table(&[

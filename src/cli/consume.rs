@@ -14,7 +14,7 @@ use crate::client::cluster::Cluster;
 use crate::client::membership::{Membership, REBALANCE_TIMEOUT};
 use crate::client::metadata::TopicPartition;
 use crate::client::wait::Wait;
-use crate::model::TimestampMs;
+use crate::model::{TimestampMs, counted};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
@@ -39,11 +39,12 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(4);
 pub(super) struct ConsumeArguments {
     #[arg(value_name = "TOPIC", required = true)]
     topics: Vec<String>,
-    /// These partitions only.
+    /// Read only these partitions (comma-separated).
     #[arg(long, short, value_delimiter = ',', conflicts_with = "group",
         value_parser = clap::value_parser!(i32).range(0..))]
     partition: Vec<i32>,
-    /// Where to begin: earliest, latest, an offset, or -N for the last N of each partition. In a group: where nothing is committed.
+    /// Where to start: earliest, latest, an offset, or -N for the last N records of each partition. With --group, this applies only to
+    /// partitions without a committed offset.
     #[arg(
         long,
         short = 'o',
@@ -52,22 +53,22 @@ pub(super) struct ConsumeArguments {
         allow_hyphen_values = true
     )]
     from: Start,
-    /// Begin with the first record that is not older: 2026-11-30T08:00:00Z, milliseconds since 1970, or how long ago, as 2h.
+    /// Start at the first record at or after this time: 2026-11-30T08:00:00Z, milliseconds since 1970, or an age such as 2h.
     #[arg(long, value_name = "TIME", value_parser = parse_time, conflicts_with = "from")]
     from_time: Option<TimestampMs>,
-    /// Be a member of this group: share the partitions with its other members, begin where it has committed, and commit.
+    /// Join this consumer group: share the partitions with its other members, start at its committed offsets, and commit.
     #[arg(long, short)]
     group: Option<String>,
-    /// End after so many records.
+    /// Exit after this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
-    /// End when nothing has come for so long, such as 5s. While no broker answers it does not count.
+    /// Exit when no record has arrived for this long, such as 5s. Time during which no broker is reachable does not count.
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     idle_timeout: Option<Duration>,
-    /// End behind the records that are there now.
+    /// Exit after the last record that exists when the command starts.
     #[arg(long, short = 'e')]
     until_end: bool,
-    /// What to print of each record: %t topic, %p partition, %o offset, %T timestamp in ms, %k key, %v value, %h headers; \t, \n.
+    /// Output format of each record: %t topic, %p partition, %o offset, %T timestamp in ms, %k key, %v value, %h headers; \t, \n.
     #[arg(
         long,
         short,
@@ -76,7 +77,7 @@ pub(super) struct ConsumeArguments {
         conflicts_with = "json"
     )]
     format: RecordFormat,
-    /// What is printed for a key, value or header that is null.
+    /// Text to print for a null key, value or header.
     #[arg(
         long,
         value_name = "TEXT",
@@ -84,7 +85,7 @@ pub(super) struct ConsumeArguments {
         conflicts_with = "json"
     )]
     null_marker: String,
-    /// Print JSON, one document a line.
+    /// Print JSON, one document per line.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -149,8 +150,8 @@ fn partitions(
         };
         if let Some(missing) = wanted.iter().find(|at| !there.contains(at)) {
             return Err(CliError::Input(format!(
-                "{name} has {} partitions, so there is no partition {}",
-                there.len(),
+                "{name} has {}, so there is no partition {}",
+                counted(there.len(), "partition"),
                 missing.partition
             )));
         }
@@ -166,7 +167,7 @@ fn stop_on_signal(wait: Wait) -> Result<(), CliError> {
         wait.interrupt();
         thread::sleep(STOP_TIMEOUT);
         // stderr may be the same full pipe.
-        thread::spawn(|| tell("stopped while waiting for the reader of stdout"));
+        thread::spawn(|| tell("stopped while blocked on writing to stdout"));
         thread::sleep(Duration::from_millis(100));
         signal_hook::low_level::exit(128 + signal);
     })

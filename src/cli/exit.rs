@@ -34,7 +34,7 @@ pub(super) enum CliError {
     Preflight(String, String),
     #[error("cannot start logging: {0}")]
     Logging(#[source] io::Error),
-    #[error("signals cannot be received: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(#[source] io::Error),
     #[error(transparent)]
     Start(#[from] StartError),
@@ -52,7 +52,7 @@ pub(super) enum CliError {
     Usage(String),
     #[error("{0}")]
     Input(String),
-    #[error("the result cannot be written to stdout: {0}")]
+    #[error("cannot write to stdout: {0}")]
     Output(#[source] io::Error),
 }
 

@@ -62,7 +62,7 @@ pub(super) fn text() -> String {
     for listed in all() {
         if listed.scope != scope {
             scope = listed.scope;
-            writeln!(text, "# {scope} settings\n").expect("writing to a String does not fail");
+            writeln!(text, "# {scope} configs\n").expect("writing to a String does not fail");
         }
         write_setting(&mut text, &listed).expect("writing to a String does not fail");
     }
@@ -80,8 +80,12 @@ fn write_setting(text: &mut String, listed: &Listed) -> std::fmt::Result {
     if let Some(unit) = listed.unit {
         write!(text, " {unit}")?;
     }
-    let change = if listed.online { "online" } else { "at start" };
-    write!(text, "\n    {}; set {change}", listed.value_type)?;
+    let change = if listed.online {
+        "dynamic"
+    } else {
+        "needs a restart"
+    };
+    write!(text, "\n    {}; {change}", listed.value_type)?;
     if !listed.synonyms.is_empty() {
         write!(text, "; if unset: {}", listed.synonyms.join(", "))?;
     }

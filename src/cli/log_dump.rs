@@ -34,7 +34,7 @@ pub(super) enum DumpError {
     Files(#[from] LogFilesError),
     #[error("{}: {damage}", path.display())]
     Index { path: PathBuf, damage: IndexDamage },
-    #[error("the result cannot be written: {0}")]
+    #[error("cannot write the output: {0}")]
     Output(#[source] io::Error),
 }
 
@@ -355,11 +355,7 @@ impl<'a> BatchLine<'a> {
         text += &format!(
             " crc {:08x} {}",
             self.crc,
-            if self.crc_fits {
-                "fits"
-            } else {
-                "DOES NOT FIT"
-            }
+            if self.crc_fits { "valid" } else { "MISMATCH" }
         );
         for record in self.records.iter().flatten() {
             text += &record.text();
@@ -447,9 +443,9 @@ impl NoBatchLine<'_> {
             ..
         } = self;
         match (problem, reserved_bytes) {
-            (Some(problem), _) => format!("position {position} PROBLEM no batch: {problem}"),
+            (Some(problem), _) => format!("position {position} PROBLEM invalid batch: {problem}"),
             (None, reserved) => format!(
-                "position {position} reserved bytes {}",
+                "position {position} preallocated bytes {}",
                 reserved.unwrap_or(0)
             ),
         }

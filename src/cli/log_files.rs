@@ -21,7 +21,7 @@ pub(super) enum LogFilesError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error(
-        "{} is no .log, .index or .timeindex file of a segment, and no directory of a partition or of a broker's data",
+        "{} is not a .log, .index or .timeindex file, a partition directory or a data directory",
         .0.display()
     )]
     Unknown(PathBuf),

@@ -3,6 +3,7 @@ use std::path::Path;
 
 use serde::Serialize;
 
+use crate::model::counted;
 use crate::storage::verify::{Problem, Verification, verify_partition, verify_segment};
 
 use super::log_files::{LogFiles, LogFilesError};
@@ -61,7 +62,7 @@ impl VerifyReport {
         {
             let offset = offset.map_or(String::new(), |offset| format!(", offset {offset}"));
             writeln!(text, "{path}: position {position}{offset}: {problem}")
-                .expect("a String takes every write");
+                .expect("writing to a String cannot fail");
         }
         let Self {
             partitions,
@@ -71,12 +72,17 @@ impl VerifyReport {
             bytes,
             problems,
         } = self;
-        let found = problems.len();
         write!(
             text,
-            "{found} problems in {partitions} partitions, {segments} segments, {batches} batches, {records} records, {bytes} bytes"
+            "{} in {}, {}, {}, {}, {}",
+            counted(problems.len(), "problem"),
+            counted(partitions, "partition"),
+            counted(segments, "segment"),
+            counted(batches, "batch"),
+            counted(records, "record"),
+            counted(bytes, "byte")
         )
-        .expect("a String takes every write");
+        .expect("writing to a String cannot fail");
         text
     }
 

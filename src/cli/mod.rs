@@ -145,5 +145,5 @@ fn print_described<T: serde::Serialize + std::fmt::Display>(
 
 fn to_json(value: &impl serde::Serialize) -> String {
     serde_json::to_string_pretty(value)
-        .expect("what commands print has string keys and no failing parts")
+        .expect("command output has string keys and always serializes")
 }

@@ -17,6 +17,7 @@ use crate::client::error::ErrorCode;
 use crate::client::metadata::TopicMetadata;
 use crate::client::produce::{Acks, Delivery};
 use crate::client::topics::NewTopic;
+use crate::model::counted;
 use crate::record::Codec;
 
 use super::assignment::parse_assignment;
@@ -36,35 +37,35 @@ const DELIVERY_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 pub(super) struct ProduceArguments {
     #[arg(value_name = "TOPIC")]
     topic: String,
-    /// Create the topic if it is not there, with the broker's defaults.
+    /// Create the topic with the broker's defaults if it does not exist.
     #[arg(long)]
     create: bool,
-    /// Read this file in place of stdin.
+    /// Read this file instead of stdin.
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// Keep every byte but the line feeds. Without it, the CR of CRLF, a byte order mark and blank lines at the end are dropped, and
-    /// UTF-16 becomes UTF-8.
+    /// Keep every byte except the line feeds. By default, the CR of CRLF, a byte order mark and trailing blank lines are removed, and
+    /// UTF-16 is converted to UTF-8.
     #[arg(long)]
     raw: bool,
-    /// What stands in each line between key and value, such as ':'; without it lines are values.
+    /// Separator between the key and the value in each line, such as ':'. By default, records have no key.
     #[arg(long, short, value_name = "TEXT", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     key_separator: Option<String>,
-    /// A value that says this makes a record without a value: a tombstone, where the topic is compacted.
+    /// Send a null value for a value that equals this text. In a compacted topic, that record is a tombstone.
     #[arg(long, value_name = "TEXT")]
     null_marker: Option<String>,
-    /// A header of every record; may be repeated.
+    /// Add a header to every record; may be repeated.
     #[arg(long, short = 'H', value_name = "NAME=VALUE", value_parser = parse_assignment)]
     header: Vec<(String, String)>,
-    /// The partition [default: by the key as Kafka's clients do, else batch by batch in turn]
+    /// Send to this partition [default: by key hash as in Kafka's clients; without a key, round-robin per batch]
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(0..))]
     partition: Option<i32>,
-    /// Who confirms each record: nobody, its leader, or all replicas in sync.
+    /// Acknowledgements to wait for: none (0), the leader's (1), or those of all in-sync replicas (all).
     #[arg(long, short, value_enum, default_value_t = AcksArgument::All)]
     acks: AcksArgument,
+    /// Compression codec of the batches.
     #[arg(long, short = 'z', value_enum, default_value_t = CodecArgument::None)]
     compression: CodecArgument,
-    /// For how long records are sent again while brokers do not answer or take them, as when one is restarted [default: --timeout if
-    /// it is given, else 2m]
+    /// How long to retry records that fail, for example during a broker restart [default: --timeout if given, otherwise 2m]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delivery_timeout: Option<Duration>,
     /// Print JSON.
@@ -131,8 +132,9 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         && partition as usize >= partitions
     {
         return Err(CliError::Input(format!(
-            "{} has {partitions} partitions, so there is no partition {partition}",
-            arguments.topic
+            "{} has {}, so there is no partition {partition}",
+            arguments.topic,
+            counted(partitions, "partition")
         )));
     }
     let format = LineFormat {
@@ -147,13 +149,13 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
     let lines = match &arguments.file {
         Some(path) => {
             let file = std::fs::File::open(path).map_err(|error| {
-                CliError::Input(format!("{} cannot be read: {error}", path.display()))
+                CliError::Input(format!("cannot read {}: {error}", path.display()))
             })?;
             Lines::read(io::BufReader::new(file), framing)
         }
         None => {
             if io::stdin().is_terminal() {
-                tell("waiting for lines on the terminal; Ctrl-D ends the input");
+                tell("reading lines from the terminal; press Ctrl-D to finish");
             }
             Lines::read(io::BufReader::new(io::stdin()), framing)
         }
@@ -214,7 +216,7 @@ fn topic(cluster: &mut Cluster, arguments: &ProduceArguments) -> Result<TopicMet
         .is_err_and(|error| error.code() == Some(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));
     match found {
         Err(error) if is_missing && !arguments.create => Err(CliError::Input(format!(
-            "{error}; --create makes the topic"
+            "{error}; add --create to create the topic"
         ))),
         Err(_) if is_missing => {
             let topic = NewTopic {
@@ -271,11 +273,11 @@ fn send_all(
                 |error| {
                     is_told = true;
                     let limit_s = delivery.timeout.as_secs_f64();
-                    tell(&format!("{error}; trying again for up to {limit_s} s"));
+                    tell(&format!("{error}; retrying for up to {limit_s} s"));
                 },
             )?;
             if is_told {
-                tell("the cluster answers again");
+                tell("the cluster is reachable again");
             }
         }
         match failed {
@@ -288,12 +290,12 @@ fn send_all(
 
 impl std::fmt::Display for Produced {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let noun = if self.records == 1 {
-            "record"
+        let records = counted(self.records, "record");
+        let state = if self.confirmed {
+            "acknowledged"
         } else {
-            "records"
+            "sent"
         };
-        let state = if self.confirmed { "confirmed" } else { "sent" };
-        write!(f, "{}: {} {noun} {state}", self.topic, self.records)
+        write!(f, "{}: {records} {state}", self.topic)
     }
 }

@@ -56,7 +56,7 @@ impl Found {
             let mut shown = self
                 .cuts_shown
                 .lock()
-                .expect("no holder of the lock panics");
+                .expect("no thread panics while holding the lock");
             if shown.len() < CUTS_SHOWN_MAX {
                 shown.push(format!("{} at {}", cut.path.display(), cut.position));
             }
@@ -75,13 +75,13 @@ impl Found {
                 partitions = partition_count,
                 scanned_bytes,
                 elapsed_ms,
-                "partitions are open"
+                "opened partitions"
             );
         } else {
             let cuts = self
                 .cuts_shown
                 .lock()
-                .expect("no holder of the lock panics");
+                .expect("no thread panics while holding the lock");
             tracing::warn!(
                 partitions = partition_count,
                 scanned_bytes,
@@ -91,7 +91,8 @@ impl Found {
                 cuts = %cuts.join(", "),
                 rebuilt_indexes = of(&self.rebuilt_indexes),
                 logs_read_whole = of(&self.whole_logs),
-                "partitions are open; the broker had not stopped cleanly (RUST_LOG=corelog::storage=debug names each)"
+                "opened partitions after an unclean shutdown (RUST_LOG=corelog::storage=debug \
+                 lists each one)"
             );
         }
     }
@@ -106,7 +107,10 @@ impl Progress for RecoveryBar {
         if started.elapsed() < SHOWN_AFTER {
             return;
         }
-        let mut drawn_at = self.drawn_at.lock().expect("no holder of the lock panics");
+        let mut drawn_at = self
+            .drawn_at
+            .lock()
+            .expect("no thread panics while holding the lock");
         if drawn_at.is_some_and(|at| at.elapsed() < REDRAW_INTERVAL) || !io::stderr().is_terminal()
         {
             return;
@@ -119,7 +123,10 @@ impl Progress for RecoveryBar {
     }
 
     fn all_done(&self, open_count: usize) {
-        let drawn_at = *self.drawn_at.lock().expect("no holder of the lock panics");
+        let drawn_at = *self
+            .drawn_at
+            .lock()
+            .expect("no thread panics while holding the lock");
         if drawn_at.is_some() {
             logging::print(ERASE_LINE.as_bytes());
         }

@@ -20,7 +20,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     logging::start(config.log_format);
     if !without_effect.is_empty() {
         tracing::warn!(
-            "settings of Apache Kafka that make no difference here: {}",
+            "these Kafka configs have no effect in Corelog: {}",
             without_effect.join(", ")
         );
     }
@@ -45,7 +45,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
     broker.show_ready();
     let clients: Vec<String> = broker.addresses().iter().map(ToString::to_string).collect();
     let serves = match clients.is_empty() {
-        true => "a controller only".to_owned(),
+        true => "controller only".to_owned(),
         false => format!("Kafka clients on {}", clients.join(", ")),
     };
     tracing::info!(

@@ -18,7 +18,7 @@ pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result
         } else {
             "SIGINT"
         };
-        tracing::info!("{name}: stopping; a second signal ends the process at once");
+        tracing::info!("{name}: shutting down; a second signal exits immediately");
         stop();
     })
 }

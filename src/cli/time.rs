@@ -12,18 +12,18 @@ use crate::model::TimestampMs;
 pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
     let span: jiff::Span = text
         .parse()
-        .map_err(|_| "not a duration, as 500ms, 10s, 1m30s, 2h or 7d".to_owned())?;
+        .map_err(|_| "expected a duration, such as 500ms, 10s, 1m30s, 2h or 7d".to_owned())?;
     span.to_duration(SpanRelativeTo::days_are_24_hours())
         .ok()
         .and_then(|duration| Duration::try_from(duration).ok())
-        .ok_or_else(|| "a duration has days and smaller units, and is not negative".to_owned())
+        .ok_or_else(|| "a duration must not be negative or use units larger than days".to_owned())
 }
 
 /// A duration that is not zero.
 pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text)?;
     match timeout.is_zero() {
-        true => Err("0 would be over at once".to_owned()),
+        true => Err("the timeout must be greater than 0".to_owned()),
         false => Ok(timeout),
     }
 }
@@ -38,7 +38,7 @@ fn parse_time_at(text: &str, now: Timestamp) -> Result<TimestampMs, String> {
         return text
             .parse()
             .map(TimestampMs)
-            .map_err(|_| "more milliseconds than there can be".to_owned());
+            .map_err(|_| "the number of milliseconds is too large".to_owned());
     }
     if let Ok(moment) = text.parse::<Timestamp>() {
         return Ok(TimestampMs(moment.as_millisecond()));
@@ -52,7 +52,8 @@ fn parse_time_at(text: &str, now: Timestamp) -> Result<TimestampMs, String> {
     match parse_duration(text) {
         Ok(ago) => Ok(TimestampMs(now.as_millisecond() - ago.as_millis() as i64)),
         Err(_) => Err(
-            "not a time: 2026-11-30T08:00:00Z, milliseconds since 1970, or how long ago, as 2h"
+            "expected a time such as 2026-11-30T08:00:00Z, milliseconds since 1970, or an age \
+             such as 2h"
                 .to_owned(),
         ),
     }

@@ -104,7 +104,7 @@ impl Cluster {
         Ok(self
             .connections
             .get_mut(address)
-            .expect("it was found or made above"))
+            .expect("the connection was found or opened above"))
     }
 
     /// Asks the broker at `address`. A connection that broke is closed, so that the next question opens another.
@@ -117,7 +117,10 @@ impl Cluster {
             if cluster.wait.is_over() {
                 return Err(ClientError::Connect {
                     address: address.to_owned(),
-                    source: io::Error::new(io::ErrorKind::TimedOut, "no time was left to ask"),
+                    source: io::Error::new(
+                        io::ErrorKind::TimedOut,
+                        "the timeout expired before the request was sent",
+                    ),
                 });
             }
             question(cluster.at(address)?)
@@ -222,7 +225,7 @@ impl Cluster {
         let Some(topic) = metadata.topics.pop() else {
             return Err(ClientError::Protocol {
                 address: contact,
-                reason: format!("Metadata without the topic '{name}' that it was asked for"),
+                reason: format!("a Metadata response without the requested topic '{name}'"),
             });
         };
         let about = format!("topic '{name}'");
@@ -231,7 +234,7 @@ impl Cluster {
         if topic.partitions.is_empty() {
             return Err(ClientError::Protocol {
                 address: contact,
-                reason: format!("Metadata of a topic '{name}' without partitions"),
+                reason: format!("a Metadata response in which topic '{name}' has no partitions"),
             });
         }
         for partition in &topic.partitions {

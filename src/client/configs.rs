@@ -133,7 +133,7 @@ impl Cluster {
             .with_resource_name(text(&resource.name()))
             .with_configuration_keys(None);
         let request = DescribeConfigsRequest::default().with_resources(vec![wanted]);
-        let about = format!("settings of {resource}");
+        let about = format!("configs of {resource}");
         let address = self.broker_for(resource)?;
         self.ask(&address, |broker| {
             let response = broker.call(&request)?;
@@ -159,7 +159,7 @@ impl Cluster {
             .with_resource_name(text(&resource.name()))
             .with_configs(changes.iter().map(ConfigChange::to_wire).collect());
         let request = IncrementalAlterConfigsRequest::default().with_resources(vec![wanted]);
-        let about = format!("settings of {resource}");
+        let about = format!("configs of {resource}");
         self.until_ready(|cluster| {
             let address = cluster.broker_for(resource)?;
             cluster.ask(&address, |broker| {

@@ -241,9 +241,9 @@ impl Connection {
             .map(|bytes| i32::from_be_bytes(bytes.try_into().expect("a slice of four bytes")));
         if correlation_id != Some(sent.correlation_id) {
             return Err(self.protocol(format!(
-                "the answer to request {} is numbered {}",
+                "the response to request {} has correlation id {}",
                 sent.correlation_id,
-                correlation_id.map_or("not at all".to_owned(), |id| id.to_string())
+                correlation_id.map_or("(none)".to_owned(), |id| id.to_string())
             )));
         }
         let misshapen = |source| ClientError::Shape {

@@ -14,7 +14,7 @@ use super::metadata::TopicPartition;
 pub const PROTOCOL_TYPE: &str = "consumer";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("it ends where more was declared")]
+#[error("the data is truncated")]
 pub struct CutShort;
 
 pub fn encode_subscription(topics: &[String]) -> Vec<u8> {

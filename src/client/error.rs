@@ -11,13 +11,13 @@ use crate::protocol::shape::ShapeError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    #[error("no broker answers at {address}: {source}")]
+    #[error("cannot reach a broker at {address}: {source}")]
     Connect { address: String, source: io::Error },
-    #[error("'{address}' is not a host and port, as 127.0.0.1:9092")]
+    #[error("'{address}' is not a host and port, such as 127.0.0.1:9092")]
     Address { address: String },
-    #[error("none of the brokers answers: {}", reasons.join("; "))]
+    #[error("cannot reach any broker: {}", reasons.join("; "))]
     NoBroker { reasons: Vec<String> },
-    #[error("the connection to {address} broke during {during}: {source}")]
+    #[error("the connection to {address} failed during {during}: {source}")]
     Io {
         address: String,
         during: &'static str,
@@ -31,29 +31,31 @@ pub enum ClientError {
         api: ApiKey,
         waited: Duration,
     },
-    #[error("{address} sent what is not a Kafka response: {reason}")]
+    #[error("{address} sent an invalid Kafka response: {reason}")]
     Protocol { address: String, reason: String },
-    #[error("{address} sent a {api:?} response that cannot be read: {source}")]
+    #[error("{address} sent a {api:?} response that cannot be decoded: {source}")]
     Shape {
         address: String,
         api: ApiKey,
         source: ShapeError,
     },
-    #[error("{address} serves {api:?} in no version that is spoken here ({min} to {max})")]
+    #[error("{address} supports none of this client's versions of {api:?} ({min} to {max})")]
     Version {
         address: String,
         api: ApiKey,
         min: i16,
         max: i16,
     },
-    #[error("{api:?} {version}, which {address} serves, cannot say this: {reason}")]
+    #[error(
+        "{address} supports {api:?} version {version}, which cannot express this request: {reason}"
+    )]
     Inexpressible {
         address: String,
         api: ApiKey,
         version: i16,
         reason: String,
     },
-    #[error("{address} refused {api:?} of {about}: {code}: {}", message.as_deref().or(code.explanation()).unwrap_or("no reason given"))]
+    #[error("{address} rejected {api:?} for {about}: {code}: {}", message.as_deref().or(code.explanation()).unwrap_or("no reason given"))]
     Refused {
         address: String,
         api: ApiKey,
@@ -61,7 +63,7 @@ pub enum ClientError {
         code: ErrorCode,
         message: Option<String>,
     },
-    #[error("the broker's records of {partition} cannot be read: {reason}")]
+    #[error("cannot decode the records of {partition}: {reason}")]
     Records { partition: String, reason: String },
     #[error("the cluster has no broker {node}; it has {}", known.iter().map(|node| node.to_string()).collect::<Vec<_>>().join(", "))]
     UnknownNode { node: NodeId, known: Vec<NodeId> },
@@ -183,50 +185,55 @@ impl ErrorCode {
     /// What the code means, for where the broker gave no message of its own.
     pub fn explanation(self) -> Option<&'static str> {
         Some(match self.0 {
-            -1 => "the broker met an error that it did not expect; its log says more",
-            1 => "the offset is outside what the partition holds",
-            2 => "the record batch failed its checksum or its format is broken",
-            3 => "there is no such topic or partition",
-            5 => "the partition has no leader at the moment",
-            6 => "the broker does not lead the partition",
-            7 => "the broker could not do it in time",
+            -1 => "the broker had an unexpected error; see its log",
+            1 => "the offset is outside the partition's range",
+            2 => "the record batch failed its checksum or is malformed",
+            3 => "the topic or partition does not exist",
+            5 => "the partition currently has no leader",
+            6 => "the broker is not the leader of the partition",
+            7 => "the request timed out on the broker",
             8 => "the broker is not available",
-            10 => "a record batch is larger than max.message.bytes of the topic",
+            10 => "a record batch is larger than the topic's max.message.bytes",
             12 => "the metadata of a committed offset is too large",
-            14 => "the coordinator of the group is still loading it",
+            14 => "the coordinator is still loading the group",
             15 => {
                 "the group has no coordinator, or its partition of __consumer_offsets has fewer in-sync replicas than min.insync.replicas"
             }
-            16 => "the broker does not coordinate the group",
-            17 => "the topic's name is not legal, or the topic is internal",
-            18 => "the record batch is larger than a segment of the topic",
-            19 => "fewer replicas are in sync than min.insync.replicas",
-            20 => "it was written, but to fewer replicas than min.insync.replicas",
-            22 => "the group has rebalanced since",
+            16 => "the broker is not the group's coordinator",
+            17 => "the topic name is invalid, or the topic is internal",
+            18 => "the record batch is larger than the topic's segment size",
+            19 => "fewer replicas are in sync than min.insync.replicas requires",
+            20 => {
+                "the records were written, but to fewer replicas than min.insync.replicas requires"
+            }
+            22 => "the group has rebalanced since this generation",
             23 => "the members of the group have no assignor in common",
-            24 => "the group's name is not legal",
-            25 => "the group has no such member, or has members and is not to be changed by others",
-            26 => "the session timeout is outside what the broker allows",
+            24 => "the group id is invalid",
+            25 => {
+                "the group has no such member, or it has members and accepts changes only from \
+                 them"
+            }
+            26 => "the session timeout is outside the range that the broker allows",
             27 => "the group is rebalancing",
-            29 => "not allowed for this topic",
-            30 => "not allowed for this group",
-            31 => "not allowed for this cluster",
-            32 => "a timestamp is outside what the topic allows",
-            35 => "the broker does not serve this version",
-            36 => "the topic exists already",
-            37 => "the number of partitions is not possible",
-            38 => "there are fewer brokers than replicas asked for",
-            40 => "the setting does not exist, or the value is not legal",
+            29 => "not authorized for this topic",
+            30 => "not authorized for this group",
+            31 => "not authorized for this cluster",
+            32 => "a timestamp is outside the range that the topic allows",
+            35 => "the broker does not support this API version",
+            36 => "the topic already exists",
+            37 => "the number of partitions is invalid",
+            38 => "the replication factor is larger than the number of brokers",
+            40 => "the config does not exist, or its value is invalid",
             41 => "the broker is not the controller",
-            42 => "the broker finds the request wrong; its log may say more",
-            44 => "a policy of the cluster forbids it",
+            42 => "the broker rejected the request as invalid; see its log",
+            44 => "the request violates a cluster policy",
             56 => "the broker's disk failed or is full",
             68 => "the group still has members",
-            69 => "there is no such group",
-            73 => "the cluster does not delete topics (delete.topic.enable)",
-            81 => "the group has as many members as it may have",
+            69 => "the group does not exist",
+            73 => "topic deletion is disabled (delete.topic.enable)",
+            81 => "the group has reached its maximum size",
             86 => "a member of the group is subscribed to the topic",
-            87 => "a record is not one that the topic takes",
+            87 => "the topic rejected a record as invalid",
             _ => return None,
         })
     }
@@ -280,10 +287,10 @@ mod tests {
             }
             .to_string()
         };
-        let start = "a:1 refused DeleteTopics of topic 'x': UNKNOWN_TOPIC_OR_PARTITION: ";
+        let start = "a:1 rejected DeleteTopics for topic 'x': UNKNOWN_TOPIC_OR_PARTITION: ";
         assert_eq!(
             refused(None),
-            format!("{start}there is no such topic or partition")
+            format!("{start}the topic or partition does not exist")
         );
         assert_eq!(refused(Some("gone")), format!("{start}gone"));
     }

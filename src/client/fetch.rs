@@ -301,7 +301,7 @@ mod tests {
         *bytes.last_mut().unwrap() ^= 1;
         let (_, next) = values(&fetched(7, bytes));
         let expected =
-            "the broker's records of t-0 cannot be read: the batch at offset 7 fails its checksum";
+            "cannot decode the records of t-0: the batch at offset 7 fails its checksum";
         assert_eq!(next.unwrap_err(), expected);
     }
 

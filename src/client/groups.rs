@@ -221,7 +221,7 @@ impl Cluster {
             for topic in &response.topics {
                 for part in &topic.partitions {
                     let at = TopicPartition::new(&topic.name, part.partition_index);
-                    let about = format!("what group '{group}' has committed for {at}");
+                    let about = format!("the committed offset of group '{group}' for {at}");
                     broker.refuse_error(ApiKey::OffsetFetch, &about, part.error_code, None)?;
                     if part.committed_offset >= 0 {
                         offsets.insert(at, Offset(part.committed_offset));
@@ -304,7 +304,7 @@ impl Cluster {
             for topic in &response.topics {
                 for part in &topic.partitions {
                     let at = TopicPartition::new(&topic.name, part.partition_index);
-                    let about = format!("what group '{group}' has committed for {at}");
+                    let about = format!("the committed offset of group '{group}' for {at}");
                     let code = part.error_code;
                     let result = broker.refuse_error(ApiKey::OffsetDelete, &about, code, None);
                     results.push((at, result));
@@ -324,7 +324,7 @@ fn the_one<'a, T>(
     match elements {
         [element] => Ok(element),
         _ => Err(broker.protocol(format!(
-            "{api:?} with {} groups where one was asked for",
+            "a {api:?} response with {} groups instead of one",
             elements.len()
         ))),
     }

@@ -53,7 +53,9 @@ impl Cluster {
                 None => Ok(offsets),
                 Some(missing) => Err(ClientError::Protocol {
                     address: cluster.leader(missing)?,
-                    reason: format!("ListOffsets without {missing}, which it was asked for"),
+                    reason: format!(
+                        "a ListOffsets response without the requested partition {missing}"
+                    ),
                 }),
             }
         })

@@ -230,7 +230,9 @@ fn send(
     }
     let is_missing = |at: &&&TopicPartition| answers.iter().all(|(answered, _)| answered != **at);
     match partitions.iter().find(is_missing) {
-        Some(missing) => Err(broker.protocol(format!("Produce without {missing}, which was sent"))),
+        Some(missing) => Err(broker.protocol(format!(
+            "a Produce response without the partition {missing}"
+        ))),
         None => Ok(answers),
     }
 }

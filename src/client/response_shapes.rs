@@ -593,5 +593,5 @@ pub fn spoken(key: ApiKey) -> &'static SpokenApi {
     SPOKEN
         .iter()
         .find(|api| api.key == key)
-        .unwrap_or_else(|| panic!("the client sends {key:?} and has no row for it"))
+        .unwrap_or_else(|| panic!("the client sends {key:?} but has no response shape for it"))
 }

@@ -236,7 +236,7 @@ impl BrokerConfig {
 impl Default for BrokerConfig {
     /// A broker where nothing is set.
     fn default() -> Self {
-        Self::from_file_settings(Overrides::default()).expect("the defaults are legal")
+        Self::from_file_settings(Overrides::default()).expect("the defaults are valid")
     }
 }
 
@@ -314,7 +314,7 @@ struct Values<'a> {
 impl Values<'_> {
     fn text(&self, name: &str) -> Option<String> {
         let setting =
-            broker_setting(name).expect("BROKER_SETTINGS has the settings that BrokerConfig reads");
+            broker_setting(name).expect("BROKER_SETTINGS has every config that BrokerConfig reads");
         self.layers
             .effective(setting)
             .map(|value| value.trim().to_owned())
@@ -452,7 +452,7 @@ mod tests {
         );
         assert_eq!(
             error("num.partition", "1"),
-            "unknown setting \"num.partition\"; did you mean num.partitions?"
+            "unknown config \"num.partition\"; did you mean num.partitions?"
         );
         assert!(error("default.replication.factor", "0").contains("default.replication.factor"));
     }

@@ -14,252 +14,278 @@ use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 pub const BROKER_SETTINGS: &[Setting] = &[
     Setting::string("admin.listener", "127.0.0.1:9644")
         .check(Check::Form(listener::check_host_port))
-        .doc("Where metrics and health are served over HTTP. If it is not set and another process has this port, any free port is used. Kafka has no such setting."),
+        .doc("HTTP address for metrics, health checks and the status page. If the config is unset \
+             and the default port is in use, the broker picks a free port. Kafka has no such \
+             config."),
     Setting::list("advertised.listeners", "")
         .unset()
         .high()
         .check(Check::Form(listener::check_listeners))
-        .doc("What clients are told to connect to, as listeners is written. An empty host is the host name of this machine. Unset: what listeners says."),
+        .doc("Addresses that clients are told to connect to, in the format of listeners. An empty \
+             host means this machine's host name. If unset, listeners is used."),
     Setting::string("advertised.peer.listener", "")
         .unset()
         .check(Check::Form(listener::check_host_port))
-        .doc("What other nodes are told to connect to. Unset: what peer.listener says; for a controller listener, this node's entry in \
-              controller.quorum.voters or else in advertised.listeners. Kafka has no such setting."),
+        .doc("Address that other nodes are told to connect to. If unset, peer.listener is used; \
+             for a controller listener, this node's entry in controller.quorum.voters, or else in \
+             advertised.listeners. Kafka has no such config."),
     Setting::boolean("auto.create.topics.enable", "true")
         .high()
-        .doc("Whether asking for the metadata of an unknown topic creates it."),
+        .doc("Whether a Metadata request for an unknown topic creates the topic."),
     Setting::boolean("auto.leader.rebalance.enable", "true")
         .online()
-        .doc("Whether a leader hands a partition back to its first replica, where that is in sync."),
-    Setting::string("broker.rack", "").unset().doc("The rack, or zone, of this broker."),
+        .doc("Whether leadership returns automatically to the preferred leader when that replica \
+             is in sync."),
+    Setting::string("broker.rack", "").unset().doc("The rack or zone of this broker."),
     Setting::int("broker.session.timeout.ms", "1900")
         .at_least(750)
         .ms()
-        .doc("How long a broker may be silent before the controller fences it. Kafka's default is 9000."),
+        .doc("Time without a heartbeat after which the controller fences a broker. Kafka's default \
+             is 9000."),
     Setting::int("compression.gzip.level", "-1")
         .check(GZIP_LEVELS)
         .online()
-        .doc("The default of the topics' compression.gzip.level."),
+        .doc("Default for the topic config compression.gzip.level."),
     Setting::int("compression.lz4.level", "9")
         .check(LZ4_LEVELS)
         .online()
-        .doc("The default of the topics' compression.lz4.level."),
+        .doc("Default for the topic config compression.lz4.level."),
     Setting::string("compression.type", "producer")
         .high()
         .check(COMPRESSION_TYPES)
         .online()
-        .doc("The default of the topics' compression.type."),
+        .doc("Default for the topic config compression.type."),
     Setting::int("compression.zstd.level", "3")
         .check(ZSTD_LEVELS)
         .online()
-        .doc("The default of the topics' compression.zstd.level."),
+        .doc("Default for the topic config compression.zstd.level."),
     Setting::long("connections.max.idle.ms", "600000")
         .check(Check::Form(check_idle_time))
         .ms()
-        .doc("How long a connection may be silent before it is closed; -1 is no limit."),
+        .doc("Idle time after which the broker closes a connection. -1 means no limit."),
     Setting::list("controller.listener.names", "")
         .high()
-        .doc("The listeners that are not for clients. The first one in listeners is the peer listener unless peer.listener is set."),
+        .doc("Names of the listeners that are not for clients. Unless peer.listener is set, the \
+             first of them in listeners is the peer listener."),
     Setting::list("controller.quorum.bootstrap.servers", "").high().check(Check::Form(|raw| parse_bootstrap_servers(raw).map(drop))).doc(
-        "The peer listeners, as host:port, through which this node finds its cluster. Empty controllers that name each other form a \
-         cluster when all of them run, and are its voters. Not used if controller.quorum.voters names several nodes.",
+        "Peer listeners (host:port) through which this node finds its cluster. New controllers \
+         that list each other form a cluster once all of them are running, and become its voters. \
+         Ignored if controller.quorum.voters lists several nodes.",
     ),
     Setting::int("controller.quorum.election.timeout.ms", "500")
         .at_least(200)
         .ms()
-        .doc("A voter that has not heard from the controller for one to two times this long calls an election. Kafka's default is 1000."),
+        .doc("A voter starts an election when it has not heard from the active controller for one \
+             to two times this long. Kafka's default is 1000."),
     Setting::list("controller.quorum.voters", "").high().check(Check::Form(|raw| parse_voters(raw).map(drop))).doc(
-        "The nodes that form the cluster and through which others find it, as ID@host:port of their peer listeners, separated by \
-         commas. Empty: see controller.quorum.bootstrap.servers; without either, this node alone.",
+        "The voters that form the cluster and through which other nodes find it, as a \
+         comma-separated list of ID@host:port of their peer listeners. If empty, \
+         controller.quorum.bootstrap.servers is used. If both are empty, this node is the only \
+         voter.",
     ),
     Setting::string("corelog.record.validation", "full")
         .check(Check::OneOf(&["full", "header"]))
         .online()
-        .doc("The default of the topics' corelog.record.validation. Kafka has no such setting."),
+        .doc("Default for the topic config corelog.record.validation. Kafka has no such config."),
     Setting::string("cores", "auto").check(Check::Form(cores::check_cores)).doc(
-        "The cores that run shards: auto is every core that the process may use, less one for the controller from 4 cores up; or \
-         a list such as 0-3,6. Under a lower CPU quota (cgroup), auto counts the quota rounded up as the cores and pins nothing. \
-         Kafka has no such setting.",
+        "The cores that run shards: auto, or a list such as 0-3,6. With auto, the broker uses \
+         every core available to the process, but reserves one for the controller if there are 4 \
+         or more. Under a lower cgroup CPU quota, auto uses the quota, rounded up, as the core \
+         count and pins no thread. Kafka has no such config.",
     ),
     Setting::boolean("cores.pinned", "true")
-        .doc("Whether each shard's thread is bound to its core. Off where brokers share a machine. It has no effect when cores=auto follows a CPU quota. Kafka has no such setting."),
+        .doc("Whether each shard's thread is pinned to its core. Set it to false when several \
+             brokers share a machine. It has no effect when cores=auto follows a CPU quota. Kafka \
+             has no such config."),
     Setting::int("default.replication.factor", "")
         .unset()
         .check(Check::Between(1, MEMBERS_MAX as i64))
-        .doc("How many replicas a partition has where its topic does not say. Unset: 3, or all brokers where there are fewer. Kafka's default is 1."),
-    Setting::boolean("delete.topic.enable", "true").high().doc("Whether topics may be deleted by clients."),
+        .doc("Replication factor of topics that are created without one. If unset, it is 3, or the \
+             number of brokers if that is lower. Kafka's default is 1."),
+    Setting::boolean("delete.topic.enable", "true").high().doc("Whether clients may delete topics."),
     Setting::int("fetch.max.bytes", "57671680")
         .at_least(1024)
         .bytes()
-        .doc("The most bytes that one fetch response holds, save that the first batch is sent whole."),
+        .doc("Maximum size of a fetch response. The first batch is always returned whole, even if \
+             it is larger."),
     Setting::list("group.coordinator.rebalance.protocols", "classic")
-        .fixed("the classic protocol is the one that is served")
-        .doc("The protocols by which consumers may form groups. Kafka's default also has consumer and streams."),
+        .fixed("Corelog implements only the classic group protocol")
+        .doc("The enabled consumer group protocols. Kafka's default also includes consumer and \
+             streams."),
     Setting::int("group.initial.rebalance.delay.ms", "3000")
         .at_least(0)
         .ms()
         .online()
-        .doc("How long the first rebalance of an empty group waits for more members to come."),
+        .doc("Time that the first rebalance of an empty group waits for more members to join."),
     Setting::int("group.max.session.timeout.ms", "1800000")
         .at_least(1)
         .ms()
         .online()
-        .doc("The longest session time-out that a member may ask for."),
+        .doc("Maximum session timeout that a group member may request."),
     Setting::int("group.max.size", "2147483647")
         .at_least(1)
         .online()
-        .doc("The most members that one group may have."),
+        .doc("Maximum number of members in a group."),
     Setting::int("group.min.session.timeout.ms", "6000")
         .at_least(1)
         .ms()
         .online()
-        .doc("The shortest session time-out that a member may ask for."),
+        .doc("Minimum session timeout that a group member may request."),
     Setting::string("inter.broker.listener.name", "").unset().doc(
-        "On a broker without a controller listener, the listener on whose host the peer listener is opened. Replication always \
-         uses the peer listener. Unset: the listener named PLAINTEXT, or else the first one.",
+        "On a broker without a controller listener, the peer listener binds to the host of this \
+         listener. Replication always uses the peer listener. If unset, the listener named \
+         PLAINTEXT is used, or else the first listener.",
     ),
     Setting::long("leader.imbalance.check.interval.seconds", "300")
         .at_least(1)
         .online()
-        .doc("How often a broker looks for partitions that auto.leader.rebalance.enable hands back."),
+        .doc("Interval between checks for partitions to return to their preferred leader. See \
+             auto.leader.rebalance.enable."),
     Setting::string("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         .check(Check::Form(listener::check_protocol_map))
-        .doc("The protocol of each listener name, as NAME:PLAINTEXT; it is needed where listeners has names other than PLAINTEXT."),
+        .doc("Security protocol of each listener name, as NAME:PLAINTEXT. Required if listeners \
+             has names other than PLAINTEXT."),
     Setting::list("listeners", "PLAINTEXT://127.0.0.1:9092").high().check(Check::Form(listener::check_listeners)).doc(
-        "Where clients are served, as PLAINTEXT://host:port; several are separated by commas. Kafka's default is every interface; \
-         here it is loopback.",
+        "Client listeners, as a comma-separated list of PLAINTEXT://host:port. The default is \
+         loopback; Kafka's default is all interfaces.",
     ),
     Setting::long("log.cleaner.backoff.ms", "15000")
         .at_least(1)
         .ms()
         .online()
-        .doc("How often the broker looks for logs to compact when it has found none."),
+        .doc("Time that the cleaner waits after it has found no log to compact."),
     Setting::long("log.cleaner.dedupe.buffer.size", "134217728")
         .at_least(1024 * 1024)
         .bytes()
         .online()
         .doc(
-            "The memory, over all shards, for the keys of the logs that are being compacted, 24 bytes for each. A log with more keys is \
-             compacted in several passes.",
+            "Memory for the keys of logs that are being compacted, in total over all shards. Each \
+             key takes 24 bytes. A log with more keys than fit is compacted in several passes.",
         ),
     Setting::long("log.cleaner.delete.retention.ms", "86400000")
         .at_least(0)
         .ms()
         .online()
-        .doc("The default of the topics' delete.retention.ms."),
+        .doc("Default for the topic config delete.retention.ms."),
     Setting::double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308")
         .check(Check::Form(check_rate))
         .online()
-        .doc("The most that compaction reads and writes in a second, over all shards."),
+        .doc("Maximum bytes per second that compaction reads and writes, in total over all shards."),
     Setting::long("log.cleaner.max.compaction.lag.ms", "9223372036854775807")
         .at_least(1)
         .ms()
         .online()
-        .doc("The default of the topics' max.compaction.lag.ms."),
+        .doc("Default for the topic config max.compaction.lag.ms."),
     Setting::double("log.cleaner.min.cleanable.ratio", "0.5")
         .check(Check::RatioUpTo1)
         .online()
-        .doc("The default of the topics' min.cleanable.dirty.ratio."),
+        .doc("Default for the topic config min.cleanable.dirty.ratio."),
     Setting::long("log.cleaner.min.compaction.lag.ms", "0")
         .at_least(0)
         .ms()
         .online()
-        .doc("The default of the topics' min.compaction.lag.ms."),
+        .doc("Default for the topic config min.compaction.lag.ms."),
     Setting::list("log.cleanup.policy", "delete")
         .check(Check::ElementsOf(&["compact", "delete"]))
         .online()
-        .doc("The default of the topics' cleanup.policy."),
+        .doc("Default for the topic config cleanup.policy."),
     Setting::list("log.dir", "./corelog-data")
         .high()
         .check(Check::Form(check_directory))
-        .doc("The directory of all data. Kafka's default is /tmp/kafka-logs."),
+        .doc("The data directory. Kafka's default is /tmp/kafka-logs."),
     Setting::list("log.dirs", "")
         .unset()
         .high()
         .check(Check::Form(check_directory))
         .synonyms(&[Synonym::of("log.dir")])
-        .doc("The same as log.dir, and before it. One directory is served, not a list."),
+        .doc("The data directory; overrides log.dir. Only one directory is supported."),
     Setting::double("log.dirs.high.watermark", "0.95").check(Check::RatioUpTo1).online().doc(
-        "The used share of the log directory's file system from which produce is refused with KAFKA_STORAGE_ERROR, before the disk is full. \
-         Taken again 1 % of the file system below it. Kafka has no such setting.",
+        "Disk usage, from 0 to 1, at which the broker rejects produce requests with \
+         KAFKA_STORAGE_ERROR. The broker accepts them again when usage is one percentage point \
+         lower. Kafka has no such config.",
     ),
     Setting::double("log.dirs.reserve.watermark", "0.99").check(Check::RatioUpTo1).online().doc(
-        "The used share from which the broker's own topics, such as committed offsets, are refused too; at the least \
-         log.dirs.high.watermark. Kafka has no such setting.",
+        "Disk usage at which the broker also rejects writes to internal topics, such as offset \
+         commits. A value below log.dirs.high.watermark is raised to it. Kafka has no such config.",
     ),
     Setting::long("log.flush.interval.messages", "9223372036854775807")
         .high()
         .at_least(1)
         .online()
-        .doc("The default of the topics' flush.messages."),
+        .doc("Default for the topic config flush.messages."),
     Setting::long("log.flush.interval.ms", "1000").high().at_least(0).ms().online().doc(
-        "The default of the topics' flush.ms. Kafka's default is never; here no page cache stands behind an acknowledged write, \
-         so that a power cut loses at most this.",
+        "Default for the topic config flush.ms. It limits how much acknowledged data a replica \
+         can lose in a power failure. Kafka's default is never.",
     ),
     Setting::int("log.flush.offset.checkpoint.interval.ms", "60000")
         .at_least(0)
         .ms()
-        .doc("How often a partition that is appended to stores its recovery point: a start after a crash reads what came after it. A shard stores them earlier when they leave more than 2 GiB to read."),
+        .doc("Interval at which an active partition checkpoints its recovery point. After a crash, \
+             recovery scans the log from that point. A shard checkpoints earlier if recovery \
+             would have to scan more than 2 GiB."),
     Setting::string("log.format", "human")
         .check(Check::OneOf(&["human", "json"]))
-        .doc("How the broker's own log lines are written. Kafka has no such setting."),
+        .doc("Format of the broker's own log output: human or json. Kafka has no such config."),
     Setting::int("log.index.interval.bytes", "4096")
         .at_least(0)
         .bytes()
         .online()
-        .doc("The default of the topics' index.interval.bytes."),
+        .doc("Default for the topic config index.interval.bytes."),
     Setting::int("log.index.size.max.bytes", "10485760")
         .at_least(4)
         .bytes()
         .online()
-        .doc("The default of the topics' segment.index.bytes."),
+        .doc("Default for the topic config segment.index.bytes."),
     Setting::long("log.message.timestamp.after.max.ms", "3600000")
         .at_least(0)
         .ms()
         .online()
-        .doc("The default of the topics' message.timestamp.after.max.ms."),
+        .doc("Default for the topic config message.timestamp.after.max.ms."),
     Setting::long("log.message.timestamp.before.max.ms", "9223372036854775807")
         .at_least(0)
         .ms()
         .online()
-        .doc("The default of the topics' message.timestamp.before.max.ms."),
+        .doc("Default for the topic config message.timestamp.before.max.ms."),
     Setting::string("log.message.timestamp.type", "CreateTime")
         .check(Check::OneOf(&["CreateTime", "LogAppendTime"]))
         .online()
-        .doc("The default of the topics' message.timestamp.type."),
+        .doc("Default for the topic config message.timestamp.type."),
     Setting::boolean("log.preallocate", "false")
-        .fixed("the space ahead of the write position is always prepared in steps, in the background")
+        .fixed("Corelog always preallocates space in steps, in the background")
         .online()
-        .doc("The default of the topics' preallocate."),
+        .doc("Default for the topic config preallocate."),
     Setting::long("log.retention.bytes", "-1")
         .high()
         .at_least(-1)
         .bytes()
         .online()
-        .doc("The default of the topics' retention.bytes."),
+        .doc("Default for the topic config retention.bytes."),
     Setting::long("log.retention.check.interval.ms", "300000")
         .at_least(1)
         .ms()
-        .doc("How often the broker looks for segments to delete; every 5 s at the least while the disk guard refuses produce."),
+        .doc("Interval between retention checks. While the disk guard rejects produce requests, \
+             the check runs at least every 5 s."),
     Setting::long("log.retention.clock.jump.hold.ms", "86400000")
         .at_least(0)
         .ms()
         .online()
         .doc(
-            "How long a wall clock that has jumped ahead is not believed: until then what it has jumped makes neither records nor committed \
-             offsets older. Kafka has no such setting.",
+            "Time for which a forward jump of the wall clock is ignored when records and \
+             committed offsets expire. Kafka has no such config.",
         ),
     Setting::int("log.retention.hours", "168")
         .high()
         .at_least(-1)
         .unit(Unit::Hours)
-        .doc("The default of log.retention.minutes, in hours."),
+        .doc("Retention time in hours. Used if log.retention.ms and log.retention.minutes are \
+             unset."),
     Setting::int("log.retention.minutes", "")
         .unset()
         .high()
         .at_least(-1)
         .unit(Unit::Minutes)
-        .doc("The default of log.retention.ms, in minutes. Unset: log.retention.hours."),
+        .doc("Retention time in minutes. Used if log.retention.ms is unset. If this config is also \
+             unset, log.retention.hours is used."),
     Setting::long("log.retention.ms", "")
         .unset()
         .high()
@@ -267,23 +293,24 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .synonyms(&[Synonym::in_minutes("log.retention.minutes"), Synonym::in_hours("log.retention.hours")])
-        .doc("The default of the topics' retention.ms. Unset: log.retention.minutes."),
+        .doc("Default for the topic config retention.ms. If unset, log.retention.minutes is used."),
     Setting::int("log.roll.hours", "168")
         .high()
         .at_least(1)
         .unit(Unit::Hours)
-        .doc("The default of log.roll.ms, in hours."),
+        .doc("Segment roll time in hours. Used if log.roll.ms is unset."),
     Setting::int("log.roll.jitter.hours", "0")
         .at_least(0)
         .unit(Unit::Hours)
-        .doc("The default of log.roll.jitter.ms, in hours."),
+        .doc("Segment roll jitter in hours. Used if log.roll.jitter.ms is unset."),
     Setting::long("log.roll.jitter.ms", "")
         .unset()
         .at_least(0)
         .ms()
         .online()
         .synonyms(&[Synonym::in_hours("log.roll.jitter.hours")])
-        .doc("The default of the topics' segment.jitter.ms. Unset: log.roll.jitter.hours."),
+        .doc("Default for the topic config segment.jitter.ms. If unset, log.roll.jitter.hours is \
+             used."),
     Setting::long("log.roll.ms", "")
         .unset()
         .high()
@@ -291,137 +318,155 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .synonyms(&[Synonym::in_hours("log.roll.hours")])
-        .doc("The default of the topics' segment.ms. Unset: log.roll.hours."),
+        .doc("Default for the topic config segment.ms. If unset, log.roll.hours is used."),
     Setting::int("log.segment.bytes", "1073741824")
         .high()
         .at_least(1024 * 1024)
         .bytes()
         .online()
-        .doc("The default of the topics' segment.bytes."),
+        .doc("Default for the topic config segment.bytes."),
     Setting::long("log.segment.delete.delay.ms", "60000")
         .at_least(0)
         .ms()
         .online()
-        .doc("The default of the topics' file.delete.delay.ms."),
+        .doc("Default for the topic config file.delete.delay.ms."),
     Setting::long("log.tail.cache.bytes", "").unset().at_least(16 * 1024 * 1024).bytes().doc(
-        "The memory, over all shards, that holds the newest bytes of the logs for readers. Unset: a sixteenth of the memory \
-         that the process may use, by the machine or its control group; where that is little, less. Kafka has no such setting: it leaves this to the page cache.",
+        "Size of the tail cache, which holds the newest bytes of the logs for consumers and \
+         followers, in total over all shards. If unset, it is 1/16 of the machine's or cgroup's \
+         memory limit, or less if memory is scarce. Kafka has no such config, because it uses the \
+         page cache.",
     ),
     Setting::int("max.connections", "10000")
         .at_least(1)
         .online()
-        .doc("How many client connections may be open; a further one is closed at once. Kafka's default is 2147483647."),
+        .doc("Maximum number of client connections. Further connections are closed immediately. \
+             Kafka's default is 2147483647."),
     Setting::int("max.connections.per.ip", "2147483647")
         .at_least(0)
         .online()
-        .doc("How many client connections one IP address may have open; a further one is closed at once. 0 admits only the overrides."),
+        .doc("Maximum number of client connections from one IP address. Further connections are \
+             closed immediately. With 0, only the hosts in max.connections.per.ip.overrides can \
+             connect."),
     Setting::string("max.connections.per.ip.overrides", "")
         .check(Check::Form(|raw| parse_overrides(raw).map(drop)))
-        .doc("Hosts with a limit of their own, as host:count separated by commas. Host names are resolved at start."),
+        .doc("Per-host overrides of max.connections.per.ip, as a comma-separated list of \
+             host:count. Host names are resolved at start."),
     Setting::int("max.decompressed.message.bytes", "67108864")
         .bytes()
         .fixed(INFLATION_BOUND)
         .online()
-        .doc("The default of the topics' max.decompressed.message.bytes."),
+        .doc("Default for the topic config max.decompressed.message.bytes."),
     Setting::int("max.request.partition.size.limit", "2000")
         .at_least(1)
-        .doc("How many partitions one DescribeTopicPartitions response holds."),
+        .doc("Maximum number of partitions in a DescribeTopicPartitions response."),
     Setting::int("message.max.bytes", "1048588")
         .high()
         .at_least(0)
         .bytes()
         .online()
-        .doc("The default of the topics' max.message.bytes."),
+        .doc("Default for the topic config max.message.bytes."),
     Setting::long("metadata.log.max.record.bytes.between.snapshots", "20971520")
         .high()
         .at_least(1)
         .bytes()
-        .doc("How far the metadata log grows before a snapshot replaces it."),
+        .doc("Size to which the metadata log grows before a snapshot replaces it."),
     Setting::int("min.insync.replicas", "")
         .unset()
         .high()
         .at_least(1)
         .online()
-        .doc("The default of the topics' min.insync.replicas."),
-    Setting::int("node.id", "1").high().at_least(0).doc("This broker's number in its cluster. Kafka has no default."),
+        .doc("Default for the topic config min.insync.replicas."),
+    Setting::int("node.id", "1").high().at_least(0).doc("The id of this node in its cluster. Kafka has no default."),
     Setting::int("num.partitions", "1")
         .check(Check::Between(1, PARTITIONS_PER_TOPIC_MAX as i64))
-        .doc("How many partitions a topic has where its creation does not say."),
+        .doc("Number of partitions of topics that are created without a partition count."),
     Setting::int("offset.metadata.max.bytes", "4096")
         .high()
         .at_least(0)
         .bytes()
         .online()
-        .doc("The longest text that a client may keep beside a committed offset."),
+        .doc("Maximum size of the metadata that a client may store with a committed offset."),
     Setting::long("offsets.retention.check.interval.ms", "600000")
         .high()
         .at_least(1)
         .ms()
         .online()
-        .doc("How often the broker looks for committed offsets to forget."),
+        .doc("Interval between checks for expired committed offsets."),
     Setting::int("offsets.retention.minutes", "10080")
         .high()
         .at_least(1)
         .unit(Unit::Minutes)
         .online()
-        .doc("How long committed offsets are kept after their group became empty, or without a group after the commit."),
+        .doc("Time for which committed offsets are kept after their group becomes empty. For a \
+             consumer that commits without joining a group, the time counts from the commit."),
     Setting::int("offsets.topic.num.partitions", "50")
         .high()
         .check(Check::Between(1, PARTITIONS_PER_TOPIC_MAX as i64))
-        .doc("How many partitions the topic of committed offsets is created with. It keeps them, since groups find their partition by this number."),
+        .doc("Number of partitions with which __consumer_offsets is created. It cannot change \
+             later, because it determines each group's partition."),
     Setting::int("offsets.topic.replication.factor", "")
         .unset()
         .high()
         .check(Check::Between(1, MEMBERS_MAX as i64))
-        .doc("How many replicas the topic of committed offsets has at the least. Unset: it gets more as brokers register, up to 3. Kafka's default is 3."),
+        .doc("Minimum replication factor of __consumer_offsets. If unset, the replication factor \
+             grows to 3 as brokers register. Kafka's default is 3."),
     Setting::int("offsets.topic.segment.bytes", "104857600")
         .high()
         .at_least(1024 * 1024)
         .bytes()
-        .doc("The segment.bytes that the topic of committed offsets is created with."),
+        .doc("The segment.bytes with which __consumer_offsets is created."),
     Setting::string("peer.listener", "127.0.0.1:9093")
         .high()
         .check(Check::Form(listener::check_host_port))
-        .doc("Where the other nodes of the cluster are served; never open it to clients. If it is not set, the controller listener is \
-              used; a broker-only node with controller.listener.names uses the port of its inter-broker listener plus 1111. Kafka has no such setting."),
+        .doc("Address on which this node listens for other nodes. Never expose it to clients. If \
+             unset, the controller listener is used; a broker-only node with \
+             controller.listener.names uses the port of its inter-broker listener plus 1111. \
+             Kafka has no such config."),
     Setting::list("process.roles", "broker,controller")
         .high()
         .check(Check::Form(|raw| ProcessRoles::parse(raw).map(drop)))
-        .doc("A broker hosts partitions and serves clients; a controller may be a voter. Kafka has no default."),
+        .doc("The roles of this node: broker, controller or both. A broker hosts partitions and \
+             serves clients. A controller can be a voter. Kafka has no default."),
     Setting::int("producer.id.expiration.ms", "86400000")
         .low()
         .at_least(1)
         .ms()
         .online()
-        .doc("How long a partition remembers an idempotent producer, counted from the timestamp of its last batch."),
+        .doc("Time for which a partition remembers an idempotent producer, counted from the \
+             timestamp of the producer's last batch."),
     Setting::long("replica.high.watermark.checkpoint.interval.ms", "5000")
         .high()
         .at_least(0)
         .ms()
-        .doc("The time within which a broker stores the high watermarks of its replicated partitions, all in one file."),
+        .doc("Maximum time until a broker stores the high watermarks of its replicated partitions \
+             on disk."),
     Setting::long("replica.lag.time.max.ms", "30000")
         .high()
         .at_least(1000)
         .ms()
         .online()
-        .doc("A follower that has not caught up with its leader for this long leaves the in-sync replicas."),
+        .doc("A follower that has not caught up with its leader for this long is removed from the \
+             ISR."),
     Setting::long("replica.scrub.bytes.per.second", "16777216")
         .at_least(0)
         .bytes()
-        .doc("How fast a broker reads the replicated logs that it found at its start, once, to find damage; 0: not at all. Kafka has no such setting."),
+        .doc("Speed at which a broker scans its replicated logs for damage, once after each start. \
+             0 disables the scan. Kafka has no such config."),
     Setting::int("socket.request.max.bytes", "104857600")
         .high()
         .at_least(1)
         .bytes()
-        .doc("The largest request; the connection of a larger one is closed before its body is read."),
+        .doc("Maximum size of a request. The broker closes the connection of a larger request \
+             without reading its body."),
     Setting::int("socket.request.timeout.ms", "60000")
         .at_least(1)
         .ms()
-        .doc("How long the bytes of one request may take to arrive, from the first to the last. Kafka has no such setting."),
+        .doc("Maximum time between the first and the last byte of a request. Kafka has no such \
+             config."),
     Setting::boolean("unclean.leader.election.enable", "false")
         .high()
         .online()
-        .doc("The default of the topics' unclean.leader.election.enable."),
+        .doc("Default for the topic config unclean.leader.election.enable."),
 ];
 
 pub fn broker_setting(name: &str) -> Option<&'static Setting> {
@@ -445,8 +490,8 @@ fn check_idle_time(raw: &str) -> Result<(), String> {
 
 fn check_directory(raw: &str) -> Result<(), String> {
     match raw {
-        "" => Err("may not be empty".into()),
-        _ if raw.contains(',') => Err("one directory is served, not a list".into()),
+        "" => Err("must not be empty".into()),
+        _ if raw.contains(',') => Err("only one directory is supported".into()),
         _ => Ok(()),
     }
 }

@@ -103,7 +103,7 @@ fn check_text(check: &Check, raw: &str) -> Result<(), String> {
         }
         Check::ElementsOf(allowed) => check_elements(allowed, raw),
         Check::Only { value, reason } if raw != *value => {
-            Err(format!("only {value:?} is served: {reason}"))
+            Err(format!("only {value:?} is supported: {reason}"))
         }
         Check::Form(form) => form(raw),
         _ => Ok(()),
@@ -117,7 +117,7 @@ fn check_elements(allowed: &[&str], raw: &str) -> Result<(), String> {
             return Err(format!("{element:?} is not one of {}", allowed.join(", ")));
         }
         if elements[..position].contains(element) {
-            return Err(format!("{element:?} stands twice"));
+            return Err(format!("{element:?} appears twice"));
         }
     }
     Ok(())
@@ -167,7 +167,7 @@ mod tests {
         };
         assert_eq!(
             why(ValueType::String, &only, "zstd"),
-            "only \"producer\" is served: why"
+            "only \"producer\" is supported: why"
         );
     }
 

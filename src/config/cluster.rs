@@ -76,7 +76,11 @@ impl ClusterConfig {
         };
         let refused = |reason| Err(ConfigError::invalid(name, &advertised.to_string(), reason));
         if advertised.is_wildcard() {
-            return refused("is every interface: say in advertised.peer.listener what other nodes can connect to".into());
+            return refused(
+                "is a wildcard address: set advertised.peer.listener to an address that other \
+                 nodes can connect to"
+                    .into(),
+            );
         }
         let voters = self.voters.iter().filter(|(id, _)| **id != node);
         let elsewhere = voters
@@ -96,8 +100,8 @@ impl ClusterConfig {
         }
         let has_quorum = !self.voters.is_empty() || !self.bootstrap_servers.is_empty();
         if !self.roles.may_vote() && (!has_quorum || self.voters.contains_key(&node)) {
-            let reason = "a node that is no controller needs controller.quorum.voters or controller.quorum.bootstrap.servers, \
-                and is none of them";
+            let reason = "a node without the controller role needs controller.quorum.voters or \
+                 controller.quorum.bootstrap.servers, and must not be listed in them";
             return Err(ConfigError::invalid(
                 "process.roles",
                 "broker",
@@ -132,7 +136,9 @@ pub(super) fn parse_bootstrap_servers(raw: &str) -> Result<Vec<HostPort>, String
 fn parse_controller_address(raw: &str) -> Result<HostPort, String> {
     let address = HostPort::parse(raw.split_once("://").map_or(raw, |(_, rest)| rest))?;
     if address.port == 0 {
-        return Err(format!("nobody can connect to {address}"));
+        return Err(format!(
+            "{address} is not an address that other nodes can connect to"
+        ));
     }
     Ok(if address.is_wildcard() {
         address.on_host("localhost")
@@ -152,7 +158,7 @@ pub(super) fn parse_voters(raw: &str) -> Result<BTreeMap<NodeId, HostPort>, Stri
         if voters.values().any(|it| *it == address) || voters.insert(NodeId(id), address).is_some()
         {
             return Err(format!(
-                "{element:?} has the id or the address of another voter"
+                "{element:?} has the same id or address as another voter"
             ));
         }
     }
@@ -170,8 +176,8 @@ mod tests {
     fn settings_that_make_no_cluster_are_refused_by_name() {
         let voters = "controller.quorum.voters";
         for (setting, told) in [
-            ((voters, "1@a:1,1@b:1"), "of another voter"),
-            ((voters, "1@a:1,2@a:1"), "of another voter"),
+            ((voters, "1@a:1,1@b:1"), "as another voter"),
+            ((voters, "1@a:1,2@a:1"), "as another voter"),
             ((voters, "a:1"), "is not ID@host:port"),
             (
                 (voters, "1@a:9093,2@b:9093"),

@@ -22,7 +22,7 @@ pub(super) fn check_some_client_is_admitted(
     overrides: &[(String, u32)],
 ) -> Result<(), ConfigError> {
     if per_ip_max == 0 && overrides.is_empty() {
-        let reason = "no client could connect: 0 needs max.connections.per.ip.overrides";
+        let reason = "no client could connect: 0 requires max.connections.per.ip.overrides";
         return Err(ConfigError::invalid(
             "max.connections.per.ip",
             "0",

@@ -25,7 +25,7 @@ impl Cores {
                 None => (parse_core(element)?, parse_core(element)?),
             };
             if first > last {
-                return Err(format!("{element:?} runs backwards"));
+                return Err(format!("{element:?} is a descending range"));
             }
             cores.extend(first..=last);
         }
@@ -47,7 +47,7 @@ fn parse_core(raw: &str) -> Result<usize, String> {
     match raw.trim().parse() {
         Ok(core) if core < CORES_MAX => Ok(core),
         _ => Err(format!(
-            "{raw:?} is no core number from 0 to {}",
+            "{raw:?} is not a core number from 0 to {}",
             CORES_MAX - 1
         )),
     }

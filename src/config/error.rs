@@ -3,7 +3,7 @@ use super::suggestion::nearest;
 /// What is wrong with a setting. Each names the setting and the reason, as the user reads it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
-    #[error("unknown setting {name:?}{hint}")]
+    #[error("unknown config {name:?}{hint}")]
     Unknown { name: String, hint: String },
     #[error("{name}={value}: {reason}")]
     Invalid {
@@ -11,13 +11,15 @@ pub enum ConfigError {
         value: String,
         reason: String,
     },
-    #[error("{0} can be set only in the properties file or by --set, at start")]
+    #[error(
+        "{0} cannot be changed at run time; set it in the properties file or with --set, and restart"
+    )]
     ReadOnly(String),
-    #[error("{0} is no list: it can be set or deleted, not appended to or subtracted from")]
+    #[error("{0} is not a list, so it does not support append or subtract")]
     NotAList(String),
     #[error("{0} has no value")]
     NoValue(String),
-    #[error("{0} stands twice in one request")]
+    #[error("{0} appears twice in the request")]
     Twice(String),
     #[error("{0}")]
     Syntax(String),

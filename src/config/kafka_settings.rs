@@ -24,7 +24,7 @@ const NO_CLASSES: &str = "Java classes cannot be loaded";
 /// Names separated by white space. A name that ends in a dot is a prefix: the names below it are not Kafka's to define.
 const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (
-        Only(&[], "ACLs are not supported: every client may do everything"),
+        Only(&[], "ACLs are not supported: every client has full access"),
         "authorizer.class.name super.users",
     ),
     (
@@ -49,23 +49,25 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "kafka.csv.metrics.reporter.enabled",
     ),
     (Only(&[], "consumers always fetch from the leader"), "replica.selector.class"),
-    (Only(&[], "values are used as they are written, not read from a provider"), "config.providers"),
+    (Only(&[], "config providers are not supported; values are used literally"), "config.providers"),
     (Only(&[], "a log directory cannot be cordoned"), "cordoned.log.dirs"),
     (
-        Only(&[], "there is no ZooKeeper: remove it, and set controller.quorum.voters for a cluster of several nodes"),
+        Only(&[], "ZooKeeper is not supported: remove this config, and set controller.quorum.voters for \
+             a cluster of several nodes"),
         "zookeeper.connect",
     ),
-    (Only(&["false"], "there is no ZooKeeper"), "zookeeper.metadata.migration.enable"),
+    (Only(&["false"], "ZooKeeper is not supported"), "zookeeper.metadata.migration.enable"),
     (Only(&["true"], "topics with cleanup.policy=compact are always compacted"), "log.cleaner.enable"),
-    (Only(&["true"], "a broker that stops always transfers its leaderships first"), "controlled.shutdown.enable"),
-    (Only(&["false"], "there is no remote storage"), "remote.log.storage.system.enable"),
+    (Only(&["true"], "a broker always transfers its leaderships before it shuts down"), "controlled.shutdown.enable"),
+    (Only(&["false"], "remote storage is not supported"), "remote.log.storage.system.enable"),
     (Only(&["false"], "share groups are not supported"), "errors.deadletterqueue.auto.create.topics.enable group.share.enable"),
     (Only(&["false"], "transactions are not supported"), "transaction.two.phase.commit.enable"),
     (
-        Only(&[INT_MAX], "connections are limited by number only: see max.connections and max.connections.per.ip"),
+        Only(&[INT_MAX], "only the number of connections can be limited: see max.connections and \
+             max.connections.per.ip"),
         "max.connection.creation.rate",
     ),
-    (Only(&["-1"], "the memory for requests follows from the memory limit of the process"), "queued.max.request.bytes"),
+    (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
     (
         Only(&[LONG_MAX], "quotas and replication throttles are not supported"),
         "follower.replication.throttled.rate leader.replication.throttled.rate quota.consumer.default quota.producer.default",

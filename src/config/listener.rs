@@ -24,16 +24,20 @@ impl HostPort {
         let host = match host.strip_prefix('[') {
             Some(rest) => rest
                 .strip_suffix(']')
-                .ok_or_else(|| format!("{raw:?} lacks a ]"))?,
+                .ok_or_else(|| format!("{raw:?} has no closing ]"))?,
             None if host.contains(':') => {
-                return Err(format!("{raw:?}: an IPv6 address stands in [ ]"));
+                return Err(format!(
+                    "{raw:?}: an IPv6 address must be in square brackets"
+                ));
             }
             None => host,
         };
         if host.contains(|c: char| c.is_whitespace() || c == '/') {
-            return Err(format!("{host:?} is no host"));
+            return Err(format!("{host:?} is not a valid host"));
         }
-        let port = port.parse().map_err(|_| format!("{port:?} is no port"))?;
+        let port = port
+            .parse()
+            .map_err(|_| format!("{port:?} is not a valid port"))?;
         Ok(Self {
             host: host.into(),
             port,
@@ -158,8 +162,9 @@ impl ListenerConfigs {
                 let reason = match self.protocol_of(name) {
                     Some(protocol) if protocol.eq_ignore_ascii_case("PLAINTEXT") => continue,
                     Some(protocol) => format!(
-                        "{name} has the protocol {protocol} in listener.security.protocol.map; only PLAINTEXT is served, \
-                         so its traffic would be neither encrypted nor authenticated"
+                        "{name} has the protocol {protocol} in listener.security.protocol.map; \
+                         only PLAINTEXT is supported, so its traffic would be neither encrypted \
+                         nor authenticated"
                     ),
                     None if config != "listeners" || self.is_controller(name) => continue,
                     None => format!("listener.security.protocol.map has no entry for {name}"),
@@ -180,7 +185,7 @@ impl ListenerConfigs {
             return Err(self.wrong_listeners(reason.into()));
         }
         if let Some((name, _)) = stated.iter().find(|(name, _)| find(&bound, name).is_none()) {
-            return Err(self.wrong_advertised(format!("it has {name}, which listeners has not")));
+            return Err(self.wrong_advertised(format!("{name} is not in listeners")));
         }
         let listener = |(name, bind): Endpoint| {
             let own = find(&stated, &name);
@@ -192,13 +197,14 @@ impl ListenerConfigs {
             }
             if advertised.is_wildcard() {
                 let what = format!(
-                    "{name}://{advertised} is every interface, which clients cannot connect to"
+                    "{name}://{advertised} is a wildcard address, which clients cannot connect to"
                 );
                 return Err(match own {
-                    Some(_) => self
-                        .wrong_advertised(format!("{what}: say the address that they are to use")),
+                    Some(_) => self.wrong_advertised(format!(
+                        "{what}: specify the address that clients should use"
+                    )),
                     None => self.wrong_listeners(format!(
-                        "{what}: say in advertised.listeners what they can"
+                        "{what}: set advertised.listeners to the address that clients should use"
                     )),
                 });
             }
@@ -271,11 +277,11 @@ pub(super) fn parse_endpoints(raw: &str) -> Result<Vec<Endpoint>, String> {
             .ok_or_else(|| format!("{element:?} is not NAME://host:port"))?;
         let legal = |byte: u8| byte.is_ascii_alphanumeric() || b"_-.".contains(&byte);
         if name.is_empty() || !name.bytes().all(legal) {
-            return Err(format!("{name:?} is no listener name"));
+            return Err(format!("{name:?} is not a valid listener name"));
         }
         let address = HostPort::parse(address)?;
         if find(&endpoints, name).is_some() {
-            return Err(format!("the listener name {name} stands twice"));
+            return Err(format!("the listener name {name} appears twice"));
         }
         endpoints.push((name.into(), address));
     }
@@ -395,8 +401,8 @@ mod tests {
             ("localhost:9092", "", "is not NAME://host:port"),
             ("PLAINTEXT://localhost", "", "is not host:port"),
             ("PLAINTEXT://::1:9092", "", "IPv6"),
-            ("PLAINTEXT://a:70000", "", "no port"),
-            ("P L://a:1", "", "no listener name"),
+            ("PLAINTEXT://a:70000", "", "not a valid port"),
+            ("P L://a:1", "", "not a valid listener name"),
             ("PLAINTEXT://a:1,plaintext://b:2", "", "twice"),
             ("OTHER://a:1", "", "no entry for OTHER"),
             ("PLAINTEXT://a:1", "OTHER://b:1", "OTHER"),

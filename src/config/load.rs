@@ -169,7 +169,7 @@ fn read_text(path: &Path) -> io::Result<String> {
         .read_to_end(&mut bytes)?;
     if bytes.len() as u64 > FILE_BYTES_MAX {
         return Err(io::Error::other(format!(
-            "a properties file has at most {FILE_BYTES_MAX} bytes"
+            "a properties file may have at most {FILE_BYTES_MAX} bytes"
         )));
     }
     Ok(decode(&bytes))
@@ -258,7 +258,7 @@ impl Given {
                 };
                 if !parse_list(&entry.value).all(is_accepted) {
                     let reason = match values.first() {
-                        Some(value) => format!("only {value:?} is served: {reason}"),
+                        Some(value) => format!("only {value:?} is supported: {reason}"),
                         None => reason.to_owned(),
                     };
                     self.refuse(entry, reason);
@@ -298,7 +298,7 @@ impl Given {
     fn finish(mut self, sources: &Sources<'_>) -> Result<Loaded, LoadError> {
         if !self.ignored_variables.is_empty() {
             self.warnings.push(format!(
-                "these environment variables name no config and are ignored: {}",
+                "ignoring environment variables that match no config: {}",
                 self.ignored_variables.join(", ")
             ));
         }
@@ -393,8 +393,8 @@ impl Given {
             .settings
             .get("controller.quorum.bootstrap.servers")
             .unwrap_or_default();
-        let rule = "the voters are the controllers that controller.quorum.bootstrap.servers names when the cluster is formed; add \
-            later ones with `corelog cluster voter add`";
+        let rule = "the initial voters are the controllers in controller.quorum.bootstrap.servers; add \
+             further voters with `corelog cluster voter add`";
         if parse_list(named).count() == 1 && !cluster.bootstrap_servers.is_empty() {
             self.refuse(entry, rule.into());
         } else {
@@ -446,7 +446,7 @@ fn named(name: &str) -> Result<Option<&'static Setting>, &'static str> {
     default
         .and_then(|synonym| broker_setting(synonym.name))
         .map(Some)
-        .ok_or("is set for single topics; there is no default of all topics")
+        .ok_or("can be set only per topic; it has no broker-wide default")
 }
 
 /// Every name that means something here.
@@ -462,7 +462,7 @@ impl fmt::Display for LoadError {
         if let [problem] = self.0.as_slice() {
             return write!(f, "{problem}");
         }
-        write!(f, "{} settings are wrong:", self.0.len())?;
+        write!(f, "{} configs are invalid:", self.0.len())?;
         for problem in &self.0 {
             write!(f, "\n  {problem}")?;
         }

@@ -224,6 +224,19 @@ impl Setting {
             .map_err(|reason| ConfigError::invalid(self.name, value, reason))
     }
 
+    /// Describes the range or set of valid values. Returns `None` if the type or the description already says it.
+    pub fn valid_values(&self) -> Option<String> {
+        match self.check {
+            Check::Any | Check::Form(_) => None,
+            Check::AtLeast(min) => Some(format!("at least {min}")),
+            Check::Between(min, max) => Some(format!("{min} to {max}")),
+            Check::RatioUpTo1 => Some("0 to 1".to_owned()),
+            Check::OneOf(values) => Some(format!("one of {}", values.join(", "))),
+            Check::ElementsOf(values) => Some(format!("any of {}", values.join(", "))),
+            Check::Only { reason, .. } => Some(format!("only the default, because {reason}")),
+        }
+    }
+
     pub fn is_read_only(&self) -> bool {
         self.update == Update::ReadOnly
     }

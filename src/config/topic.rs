@@ -204,10 +204,10 @@ impl Default for TopicConfig {
             unclean_leader_election: false,
         };
         for setting in TOPIC_SETTINGS {
-            let default = setting.default.expect("every topic setting has a default");
+            let default = setting.default.expect("every topic config has a default");
             config
                 .set(setting.name, default)
-                .expect("every default is a legal value");
+                .expect("every default is valid");
         }
         Self {
             min_insync_replica_count: None,
@@ -225,11 +225,11 @@ pub fn check_topic_value(name: &str, value: &str) -> Result<(), ConfigError> {
 }
 
 fn unsigned(raw: &str) -> Result<u64, String> {
-    u64::try_from(parse_long(raw)?).map_err(|_| "may not be negative".into())
+    u64::try_from(parse_long(raw)?).map_err(|_| "must not be negative".into())
 }
 
 fn size(raw: &str) -> Result<usize, String> {
-    usize::try_from(parse_int(raw)?).map_err(|_| "may not be negative".into())
+    usize::try_from(parse_int(raw)?).map_err(|_| "must not be negative".into())
 }
 
 /// A limit where -1 is none.
@@ -389,7 +389,7 @@ mod tests {
         let error = overridden(&[("retention.mss", "1")]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "unknown setting \"retention.mss\"; did you mean retention.ms?"
+            "unknown config \"retention.mss\"; did you mean retention.ms?"
         );
     }
 }

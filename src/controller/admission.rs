@@ -155,7 +155,7 @@ impl Admission {
         let waiting = "waiting for a controller to admit this empty node";
         if !me.may_vote {
             let addresses = list(self.addresses.iter().map(ToString::to_string).collect());
-            return format!("{waiting}; it asks {addresses}");
+            return format!("{waiting}; contacting {addresses}");
         }
         if self.voters.is_empty() {
             let silent = self
@@ -163,13 +163,14 @@ impl Admission {
                 .iter()
                 .filter(|(_, server)| server.node.is_none());
             return format!(
-                "{waiting}, or for a controller to answer at each of controller.quorum.bootstrap.servers; none has at: {}",
+                "{waiting}, or for a controller to answer at each of \
+                 controller.quorum.bootstrap.servers; no answer from: {}",
                 list(silent.map(|(at, _)| at.to_string()).collect())
             );
         }
         format!(
-            "{waiting}, or for all voters to answer that they are empty too and have the same controller.quorum.voters or \
-             controller.quorum.bootstrap.servers; missing: [{}]",
+            "{waiting}, or for all voters to report that they are also empty and have the same \
+             controller.quorum.voters or controller.quorum.bootstrap.servers; missing: [{}]",
             list(
                 self.missing(me, now)
                     .iter()
@@ -213,7 +214,8 @@ impl Admission {
         {
             if self.addresses.is_empty() {
                 tracing::warn!(
-                    "node {} of a cluster calls this empty node, which forms none of its own: a majority of that cluster's voters has to admit it",
+                    "node {} of an existing cluster has contacted this empty node, so it will not \
+                     form a new cluster: a majority of that cluster's voters must admit it",
                     caller.node
                 );
             }
@@ -272,7 +274,7 @@ impl Admission {
             return Ok(());
         }
         if before.is_none() {
-            tracing::error!("the node at {by} refuses this one: {refusal}");
+            tracing::error!("the node at {by} refused this node: {refusal}");
         }
         let since = before
             .filter(|it| now.since(it.last_at) < ANSWER_TIME)

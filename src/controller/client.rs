@@ -21,7 +21,7 @@ pub struct ControllerClient {
 
 /// The controller no longer accepts commands, or dropped this command, because the broker is stopping.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the controller is stopping")]
+#[error("the controller is shutting down")]
 pub struct ControllerGone;
 
 impl ControllerClient {

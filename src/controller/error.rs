@@ -5,7 +5,7 @@ use crate::config::{ConfigError, HostPort};
 use crate::metadata::DirectoryId;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use crate::model::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
-use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition};
+use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition, counted};
 use crate::peer::Refusal;
 use std::sync::Arc;
 
@@ -16,26 +16,28 @@ pub enum ControllerError {
     DataDirectory(#[from] DataDirectoryError),
     #[error(transparent)]
     Log(#[from] Arc<MetadataLogError>),
-    #[error("a setting that was stored online cannot hold any more: {0}")]
+    #[error("a stored dynamic config is no longer valid: {0}")]
     OnlineSettings(#[from] ConfigError),
-    #[error("the node at {by} refuses this one: {refusal}")]
+    #[error("the node at {by} refused this node: {refusal}")]
     Refused { by: HostPort, refusal: Refusal },
-    #[error("entry {index} of the metadata log cannot be followed: {reason}")]
+    #[error("cannot apply entry {index} of the metadata log: {reason}")]
     Unfollowable { index: u64, reason: BadChange },
     #[error("broker {0} was unregistered, or another process has registered with its node.id")]
     Displaced(NodeId),
     #[error(
-        "the controller has another entry {index} than the one that this node knows as committed: voters were set back to older copies"
+        "the controller's entry {index} differs from the committed entry on this node: voters \
+         were restored from outdated copies"
     )]
     Diverged { index: u64 },
     #[error(
-        "the data directory is an older copy: its metadata log lacks entries that this node has confirmed. It has a new directory id now; \
-         started again, the node joins as one that lost its disk, with the records of this copy"
+        "the data directory is an outdated copy: its metadata log lacks entries that this node \
+         had acknowledged. The directory now has a new directory id. After a restart, the node \
+         joins as if it had lost its disk, but keeps the records in this directory"
     )]
     OlderCopy,
     #[error(
-        "the data directory is an older copy, in which this node is the only voter, and the cluster has gone on since: \
-         start the node with its present directory, or with an empty one"
+        "the data directory is an outdated copy from when this node was the only voter, and the \
+         cluster has changed since: start the node with its current directory or with an empty one"
     )]
     OlderCopyOfOnlyVoter,
 }
@@ -43,16 +45,15 @@ pub enum ControllerError {
 /// Why a change was not stored, or why its outcome is unknown.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum NotStored {
-    #[error("the change could not be stored: {0}")]
+    #[error("cannot store the change: {0}")]
     Disk(Arc<MetadataLogError>),
-    #[error("the change takes {0} bytes; at most {CHANGE_BYTES_MAX} are stored at once")]
+    #[error("the change has {0} bytes; the limit is {CHANGE_BYTES_MAX}")]
     TooLarge(usize),
-    #[error(
-        "the request names {0} things to change; at most {COMMAND_ITEMS_MAX} are taken at once"
-    )]
+    #[error("the request has {0} items; the limit is {COMMAND_ITEMS_MAX}")]
     TooMany(usize),
     #[error(
-        "no controller with a majority of the voters has confirmed the change in time; it may still be made"
+        "no controller with a majority of the voters committed the change in time; it may still \
+         take effect"
     )]
     Unconfirmed,
 }
@@ -60,22 +61,22 @@ pub enum NotStored {
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum MemberError {
     #[error(
-        "node {0} is not in the cluster: it joins when it is started with controller.quorum.voters"
+        "node {0} is not in the cluster: start it with controller.quorum.voters so that it joins"
     )]
     Unknown(NodeId),
     #[error("node {0} has the directory id {1}")]
     OtherDirectory(NodeId, DirectoryId),
     #[error("node {0} is a voter")]
     Voter(NodeId),
-    #[error("node {0} is no voter")]
+    #[error("node {0} is not a voter")]
     NoVoter(NodeId),
-    #[error("the process.roles of node {0} have no controller")]
+    #[error("process.roles of node {0} does not include controller")]
     NoController(NodeId),
-    #[error("node {0} is silent, or has not caught up with the metadata log")]
+    #[error("node {0} is unreachable or has not caught up with the metadata log")]
     Behind(NodeId),
-    #[error("without node {0} no majority of the voters would be running")]
+    #[error("without node {0}, no majority of the voters would be running")]
     Needed(NodeId),
-    #[error("node {0} still runs")]
+    #[error("node {0} is still running")]
     InUse(NodeId),
     #[error("{0}")]
     NotStored(#[from] NotStored),
@@ -92,25 +93,30 @@ pub enum LayoutError {
     TooManyPartitions,
     #[error("the replication factor must be at least 1, or -1 for the default")]
     ReplicationFactor,
-    #[error("the replication factor is {wanted}, but the cluster has {brokers} broker{}", if *.brokers == 1 { "" } else { "s" })]
+    #[error(
+        "the replication factor is {wanted}, but the cluster has {}",
+        counted(brokers, "broker")
+    )]
     TooFewBrokers { wanted: i16, brokers: usize },
     #[error("all brokers are fenced")]
     AllFenced,
-    #[error("all brokers of an assignment are fenced")]
+    #[error("all brokers in an assignment are fenced")]
     AssignedFenced,
-    #[error("the partitions of a topic must have the same number of replicas")]
+    #[error("all partitions of a topic must have the same number of replicas")]
     UnequalReplicas,
-    #[error("partitions are numbered from 0 up without gaps; {0} is missing")]
+    #[error("partitions must be numbered consecutively from 0; partition {0} is missing")]
     AssignmentGap(i32),
-    #[error("a partition stands twice in the assignment, or is negative: {0}")]
+    #[error("partition {0} is negative or appears twice in the assignment")]
     AssignmentIndex(i32),
-    #[error("broker {0} of the assignment is not in the cluster")]
+    #[error("broker {0} in the assignment is not in the cluster")]
     UnknownBroker(NodeId),
-    #[error("an assignment names broker {0} twice")]
+    #[error("an assignment lists broker {0} twice")]
     BrokerTwice(NodeId),
-    #[error("an assignment names no broker")]
+    #[error("an assignment lists no broker")]
     NoBroker,
-    #[error("{wanted} new partitions were asked for, with assignments for {assigned}")]
+    #[error(
+        "the number of new partitions ({wanted}) differs from the number of assignments ({assigned})"
+    )]
     AssignmentCount { wanted: i32, assigned: usize },
 }
 
@@ -118,15 +124,15 @@ pub enum LayoutError {
 pub enum CreateTopicError {
     #[error("{0}")]
     Name(#[from] TopicNameError),
-    #[error("'{CLUSTER_METADATA_TOPIC}' is the name of the controllers' own log")]
+    #[error("'{CLUSTER_METADATA_TOPIC}' is reserved for the metadata log")]
     ClusterMetadata,
     #[error("topic '{0}' already exists")]
     Exists(String),
     #[error(
-        "topic '{name}' collides with topic '{other}': '.' and '_' are the same in the names of metrics"
+        "topic '{name}' collides with topic '{other}': '.' and '_' are equivalent in metric names"
     )]
     Collides { name: String, other: String },
-    #[error("topic '{0}' stands twice in the request")]
+    #[error("topic '{0}' appears twice in the request")]
     Twice(String),
     #[error("{0}")]
     Layout(#[from] LayoutError),
@@ -144,11 +150,11 @@ pub enum DeleteTopicError {
     UnknownName(String),
     #[error("no topic has the id {0}")]
     UnknownId(TopicId),
-    #[error("topic '{0}' is the broker's own and may not be deleted")]
+    #[error("topic '{0}' is internal and cannot be deleted")]
     Internal(TopicName),
-    #[error("the topic stands twice in the request")]
+    #[error("the topic appears twice in the request")]
     Twice,
-    #[error("topics may not be deleted: delete.topic.enable is false")]
+    #[error("topic deletion is disabled: delete.topic.enable is false")]
     Disabled,
     #[error("{0}")]
     NotStored(#[from] NotStored),
@@ -160,13 +166,17 @@ pub enum DeleteTopicError {
 pub enum CreatePartitionsError {
     #[error("topic '{0}' does not exist")]
     UnknownTopic(String),
-    #[error("topic '{0}' stands twice in the request")]
+    #[error("topic '{0}' appears twice in the request")]
     Twice(String),
     #[error(
-        "groups find their offsets by the number of partitions of '{0}', so that it keeps them"
+        "the partition count of '{0}' cannot change, because it determines where each group's \
+         offsets are stored"
     )]
     Internal(String),
-    #[error("topic '{topic}' has {current} partitions; {wanted} would not be an increase")]
+    #[error(
+        "topic '{topic}' has {}; {wanted} would not be an increase",
+        counted(current, "partition")
+    )]
     NoIncrease {
         topic: String,
         current: i32,
@@ -186,7 +196,7 @@ pub enum AlterConfigError {
     UnknownTopic(String),
     #[error("broker {0} is not in the cluster")]
     UnknownBroker(NodeId),
-    #[error("the resource stands twice in the request")]
+    #[error("the resource appears twice in the request")]
     Twice,
     #[error("{0}")]
     Config(#[from] ConfigError),
@@ -196,7 +206,7 @@ pub enum AlterConfigError {
 
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum ProducerIdError {
-    #[error("every producer id was handed out")]
+    #[error("no producer ids are left")]
     Exhausted,
     #[error("{0}")]
     NotStored(#[from] NotStored),
@@ -206,11 +216,11 @@ pub enum ProducerIdError {
 pub enum ElectionError {
     #[error("partition {0} does not exist")]
     UnknownPartition(TopicPartition),
-    #[error("the partition needs no such election")]
+    #[error("the partition does not need this election")]
     NotNeeded,
     #[error("the preferred leader is not in sync, or its disk is full")]
     PreferredNotInSync,
-    #[error("no replica can lead")]
+    #[error("no replica is available to become leader")]
     NoCandidate,
     #[error("{0}")]
     NotStored(#[from] NotStored),

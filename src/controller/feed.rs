@@ -174,7 +174,7 @@ impl MetadataFeed {
         unopened: impl IntoIterator<Item = (TopicId, Arc<str>)>,
     ) {
         let update = self.in_flight.iter_mut().find(|it| it.version == version);
-        let update = update.expect("a shard reports an update that it was sent, once");
+        let update = update.expect("a shard reports each update that it received exactly once");
         update.missing.retain(|it| *it != shard);
         let mut report = Followed::default();
         for (topic, why) in unopened {

@@ -18,13 +18,14 @@ pub struct Followed {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NotFollowed {
     #[error(
-        "it is stored, but {partition_count} of its partitions could not be opened; the broker tries again by itself: {why}"
+        "the change is stored, but {partition_count} of its partitions could not be opened; the \
+         broker keeps retrying: {why}"
     )]
     Unopened {
         partition_count: usize,
         why: Arc<str>,
     },
-    #[error("it is stored, but not every core has followed it within {FOLLOW_METADATA_MS} ms")]
+    #[error("the change is stored, but not every shard applied it within {FOLLOW_METADATA_MS} ms")]
     Late,
 }
 

@@ -98,7 +98,7 @@ impl Leadership {
         while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {
             match quorum.append(change) {
                 Ok(()) => break,
-                Err(error) => tracing::error!(%node, %error, "a proposed change is refused"),
+                Err(error) => tracing::error!(%node, %error, "rejected a proposed metadata change"),
             }
         }
         Ok(())

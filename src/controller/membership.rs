@@ -250,7 +250,7 @@ impl Membership {
             return Err(error.into());
         }
         if self.rests_until.is_none() {
-            tracing::error!(%error, "a change of the metadata could not be stored");
+            tracing::error!(%error, "cannot store a metadata change");
         }
         self.rests_until = Some(self.rests_until.map_or(now, |_| now + REST_AFTER_FAILURE));
         self.quorum = Quorum::new(
@@ -395,13 +395,13 @@ fn tell_changes(before: &Nodes, after: &Nodes) {
         .controller()
         .filter(|it| before.controller() != Some(*it))
     {
-        tracing::info!("node {node} is the controller");
+        tracing::info!("node {node} is the active controller");
     }
     for it in after
         .members()
         .filter(|it| before.member(it.node) != Some(it))
     {
-        tracing::info!(seat = it.seat.name(), directory = %it.directory, address = %it.address, "node {} is a member", it.node);
+        tracing::info!(seat = it.seat.name(), directory = %it.directory, address = %it.address, "node {} joined the cluster", it.node);
     }
     for it in after
         .brokers()
@@ -411,12 +411,15 @@ fn tell_changes(before: &Nodes, after: &Nodes) {
         match before.broker(node) {
             Some(was) if was.directory != it.directory => tracing::warn!(
                 epoch,
-                "broker {node} has another data directory: its partitions go on without what the one before held"
+                "broker {node} has a different data directory; its replicas in the previous \
+                 directory are treated as lost"
             ),
             Some(was) if was.epoch == it.epoch && it.is_fenced => {
                 tracing::warn!(epoch, "broker {node} is fenced")
             }
-            Some(was) if was.epoch == it.epoch => tracing::info!(epoch, "broker {node} serves"),
+            Some(was) if was.epoch == it.epoch => {
+                tracing::info!(epoch, "broker {node} is unfenced")
+            }
             _ => tracing::info!(
                 epoch,
                 ending = it.ending.name(),

@@ -208,7 +208,7 @@ impl Requests {
             let would_be = basis
                 .image
                 .apply(&records)
-                .expect("a change fits the image that it was planned on");
+                .expect("a change applies to the image that it was planned on");
             return self.conclude(basis, Ok(Arc::new(would_be)), now);
         }
         let change = Change { id, records }.encode();
@@ -231,7 +231,10 @@ impl Requests {
         outcome: Result<Arc<MetadataImage>, NotStored>,
         now: Monotonic,
     ) {
-        let (command, _) = self.queue.pop_front().expect("a step is that of a command");
+        let (command, _) = self
+            .queue
+            .pop_front()
+            .expect("every step belongs to a command");
         if outcome.is_ok() {
             self.progressed_at = now;
         }

@@ -494,9 +494,7 @@ impl Controller {
             return;
         }
         if self.me.cluster.is_some() {
-            return tracing::warn!(
-                "waiting for a controller, which a majority of the voters has to elect"
-            );
+            return tracing::warn!("waiting for a majority of the voters to elect a controller");
         }
         tracing::warn!("{}", self.admission.awaited(&self.me, now));
     }

@@ -110,43 +110,43 @@ pub struct DescribedMember {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, thiserror::Error)]
 pub enum GroupError {
     /// INVALID_GROUP_ID.
-    #[error("the group id is empty, or longer than is allowed")]
+    #[error("the group id is empty or too long")]
     InvalidGroupId,
     /// UNKNOWN_MEMBER_ID.
     #[error("the group has no such member")]
     UnknownMember,
     /// MEMBER_ID_REQUIRED.
-    #[error("the member must join again with the id that it was given")]
+    #[error("the member must rejoin with its assigned member id")]
     MemberIdRequired,
     /// FENCED_INSTANCE_ID.
-    #[error("another member has taken over this instance id")]
+    #[error("another member has taken over this group instance id")]
     FencedInstance,
     /// ILLEGAL_GENERATION.
-    #[error("the generation is not the group's")]
+    #[error("the generation is not the group's current generation")]
     IllegalGeneration,
     /// REBALANCE_IN_PROGRESS.
-    #[error("the group is rebalancing: the member must join again")]
+    #[error("the group is rebalancing: the member must rejoin")]
     RebalanceInProgress,
     /// INCONSISTENT_GROUP_PROTOCOL.
-    #[error("the member's protocol is not one that the whole group has")]
+    #[error("the member supports no protocol that all other members support")]
     InconsistentProtocol,
     /// INVALID_SESSION_TIMEOUT.
-    #[error("the session time-out is outside what the broker's settings allow")]
+    #[error("the session timeout is outside the range that the broker allows")]
     InvalidSessionTimeout,
     /// GROUP_MAX_SIZE_REACHED.
-    #[error("the group, or the memory for groups, is full")]
+    #[error("the group has reached its maximum size, or the memory for groups is full")]
     GroupFull,
     /// INVALID_REQUEST.
-    #[error("a part of the request is longer than is allowed")]
+    #[error("a field of the request is too long")]
     TooLong,
     /// OFFSET_METADATA_TOO_LARGE.
-    #[error("the metadata of the offset is longer than the setting allows")]
+    #[error("the offset metadata is longer than offset.metadata.max.bytes")]
     OffsetMetadataTooLarge,
     /// INVALID_COMMIT_OFFSET_SIZE.
-    #[error("the offsets do not fit in a record, or in the memory for groups")]
+    #[error("the offsets do not fit in a record or in the memory for groups")]
     CommitTooLarge,
     /// GROUP_ID_NOT_FOUND.
-    #[error("there is no such group")]
+    #[error("the group does not exist")]
     GroupNotFound,
     /// NON_EMPTY_GROUP.
     #[error("the group has members")]
@@ -158,10 +158,10 @@ pub enum GroupError {
     #[error("the group is being deleted, or the coordinator is loading")]
     CoordinatorLoading,
     /// COORDINATOR_NOT_AVAILABLE.
-    #[error("the change could not be written")]
+    #[error("cannot write the change")]
     CoordinatorNotAvailable,
     /// NOT_COORDINATOR.
-    #[error("this is not the group's coordinator any more")]
+    #[error("this broker is no longer the group's coordinator")]
     NotCoordinator,
     /// UNKNOWN_SERVER_ERROR.
     #[error("the group's members do not fit in a record")]

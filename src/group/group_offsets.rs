@@ -182,7 +182,10 @@ impl GroupOffsets {
         if !self.topics.contains_key(topic) {
             self.topics.insert(topic.clone(), BTreeMap::new());
         }
-        let partitions = self.topics.get_mut(topic).expect("it was just put there");
+        let partitions = self
+            .topics
+            .get_mut(topic)
+            .expect("the entry was just inserted");
         partitions.entry(partition).or_insert_with(|| {
             self.count += 1;
             Slot::default()

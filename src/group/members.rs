@@ -217,7 +217,7 @@ impl<T> Members<T> {
         self.bytes -= member.bytes();
         self.joining_count -= usize::from(member.joining.is_some());
         for name in distinct(&member.protocols) {
-            let count = self.having.get_mut(&name).expect("it was counted in");
+            let count = self.having.get_mut(&name).expect("the member was counted");
             *count -= 1;
             if *count == 0 {
                 self.having.remove(&name);

@@ -52,20 +52,20 @@ pub enum ApplyError {
     NoSuchTopic(TopicId),
     #[error("topic {0} has no partition {1}")]
     NoSuchPartition(TopicId, i32),
-    #[error("topic {0} exists already")]
+    #[error("topic {0} already exists")]
     TopicExists(String),
-    #[error("a topic is named {name:?}: {reason}")]
+    #[error("invalid topic name {name:?}: {reason}")]
     TopicName {
         name: String,
         reason: TopicNameError,
     },
     #[error("topic {0} has no partitions")]
     NoPartitions(String),
-    #[error("producer ids go back from {from} to {to}")]
+    #[error("the next producer id decreases from {from} to {to}")]
     ProducerIdsGoBack { from: ProducerId, to: i64 },
     #[error("the cluster was formed twice")]
     ClusterFormedTwice,
-    #[error("the first record is not that of the cluster's forming")]
+    #[error("the first record does not form the cluster")]
     NotFormed,
     #[error(transparent)]
     Node(#[from] UnfittingNode),

@@ -38,7 +38,9 @@ pub enum NodeRecord {
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnfittingNode {
-    #[error("the cluster has feature level {0}; this program knows levels up to {FEATURE_LEVEL}")]
+    #[error(
+        "the cluster has feature level {0}; this release supports levels up to {FEATURE_LEVEL}"
+    )]
     FeatureLevel(u16),
     #[error("node {0} has the directory id of another node")]
     DirectoryTwice(NodeId),

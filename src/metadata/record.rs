@@ -122,7 +122,7 @@ pub enum RecordError {
         "the records have layout version {0}; this broker reads versions 1 to {RECORD_LAYOUT_VERSION}"
     )]
     Version(u8),
-    #[error("the records are not readable: {0}")]
+    #[error("cannot decode the records: {0}")]
     Archive(rancor::Error),
 }
 

@@ -36,13 +36,13 @@ impl MetricsRegistry {
     /// Once, at the start.
     pub fn set_descriptor_budget(&self, parts: Vec<BudgetPart>) {
         let is_first = self.budgets.descriptors.set(parts).is_ok();
-        assert!(is_first, "descriptors are divided once");
+        assert!(is_first, "the descriptor budget is set once");
     }
 
     /// Once, at the start.
     pub fn set_memory_budget(&self, parts: Vec<BudgetPart>) {
         let is_first = self.budgets.memory.set(parts).is_ok();
-        assert!(is_first, "memory is divided once");
+        assert!(is_first, "the memory budget is set once");
     }
 
     pub fn memory_budget(&self) -> &[BudgetPart] {

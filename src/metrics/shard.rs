@@ -96,7 +96,7 @@ impl ShardMetrics {
         let writer = *figures.writer.get_or_init(|| here);
         assert_eq!(
             writer, here,
-            "the figures of shard {} are written by one thread only",
+            "the metrics of shard {} are written by one thread only",
             figures.shard
         );
         Self {

@@ -2,6 +2,9 @@ use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
 use super::limits::TOPIC_NAME_BYTES_MAX;
 
 /// A broker's number in its cluster (`node.id`).
@@ -63,21 +66,22 @@ impl TopicId {
     pub const ZERO: Self = Self(uuid::Uuid::nil());
 }
 
+/// Formats the id as Kafka does: 22 characters of unpadded URL-safe base64.
 impl fmt::Display for TopicId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
+        f.pad(&URL_SAFE_NO_PAD.encode(self.0.as_bytes()))
     }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TopicNameError {
-    #[error("a topic name is empty")]
+    #[error("a topic name must not be empty")]
     Empty,
-    #[error("a topic name may not be '.' or '..'")]
+    #[error("a topic name must not be '.' or '..'")]
     Dots,
     #[error("a topic name has {0} bytes; at most {TOPIC_NAME_BYTES_MAX} are allowed")]
     TooLong(usize),
-    #[error("a topic name may hold only ASCII letters, digits, '.', '_' and '-'")]
+    #[error("a topic name may contain only ASCII letters, digits, '.', '_' and '-'")]
     IllegalCharacter,
 }
 

@@ -6,6 +6,7 @@
 //! After a crash: nothing survives, because this module persists nothing itself.
 
 pub mod api_key;
+mod counted;
 mod epoch;
 mod id;
 pub mod internal_topic;
@@ -14,6 +15,7 @@ mod offset;
 mod producer;
 mod timestamp;
 
+pub use counted::counted;
 pub use epoch::{BrokerEpoch, LeaderEpoch};
 pub use id::{NodeId, PartitionIndex, ShardId, TopicId, TopicName, TopicNameError, TopicPartition};
 pub use offset::{FilePosition, LogMark, Offset};

@@ -94,7 +94,7 @@ impl Hello {
         let is_address =
             address.host.len() <= HOST_BYTES_MAX && HostPort::parse(&address.to_string()).is_ok();
         if node.0 < 0 || !is_address || address.is_wildcard() {
-            return Err(Refusal::body("the hello names no node"));
+            return Err(Refusal::body("the handshake has no node id"));
         }
         if address.is_loopback() && !source.to_canonical().is_loopback() {
             return Err(Refusal::Loopback {

@@ -90,7 +90,7 @@ impl Link {
                     Ok(()) => {
                         let Err(end) =
                             future::or(self.send_all(writer), take_receipts(reader)).await;
-                        tracing::debug!(peer = %self.address, %end, "a connection to a peer has ended");
+                        tracing::debug!(peer = %self.address, %end, "the connection to a peer closed");
                         self.local.tell(PeerEvent::Disconnected(&self.address));
                         (was_there, looks_left, failure_count) = (true, 3, 0);
                     }
@@ -169,7 +169,7 @@ impl Link {
                 .queue
                 .borrow_mut()
                 .pop_front()
-                .expect("it was waited for");
+                .expect("the value was awaited");
             let mut pieces = message.chunks(PIECE_BYTES);
             let last = pieces.next_back().unwrap_or_default();
             for piece in pieces {

@@ -17,18 +17,21 @@ const LOGGED_MAX: usize = 1024;
 )]
 pub enum Refusal {
     #[error(
-        "a frame has peer protocol version {found}, where version {spoken} is spoken (is it Kafka's protocol?)"
+        "a frame has peer protocol version {found}, expected {spoken} (is a Kafka client \
+         connecting to the peer listener?)"
     )]
     Version { found: u16, spoken: u16 },
-    #[error("a frame of kind {0} is unknown or out of place")]
+    #[error("a frame of kind {0} is unknown or unexpected")]
     Kind(u16),
-    #[error("{0} bytes are more than there is room for")]
+    #[error("a frame of {0} bytes is too large")]
     Size(u64),
-    #[error("a frame's checksum does not fit")]
+    #[error("a frame's checksum does not match")]
     Checksum,
-    #[error("a message makes no sense: {0}")]
+    #[error("invalid message: {0}")]
     Body(String),
-    #[error("the data directory of node {node} is of cluster {its}, not of cluster {expected}")]
+    #[error(
+        "the data directory of node {node} belongs to cluster {its}, not to cluster {expected}"
+    )]
     OtherCluster {
         node: NodeId,
         its: ClusterId,
@@ -40,13 +43,13 @@ pub enum Refusal {
         "node {node} is on another machine, but its peer listener is the loopback address {address}"
     )]
     Loopback { node: NodeId, address: HostPort },
-    #[error("shard {0} does not exist, or takes no connection now")]
+    #[error("shard {0} does not exist or is not accepting connections")]
     Shard(u16),
-    #[error("the cluster has no place for the node: {0}")]
+    #[error("the cluster cannot admit the node: {0}")]
     NoPlace(String),
-    #[error("the peer listener has no room for another connection")]
+    #[error("the peer listener has too many connections")]
     Connections,
-    #[error("the data directory of node {0} is an older copy")]
+    #[error("the data directory of node {0} is an outdated copy")]
     OlderCopy(NodeId),
 }
 
@@ -96,7 +99,7 @@ impl RefusalCounts {
         *counts.by_reason.entry(refusal.reason()).or_default() += 1;
         if counts.logged.len() < LOGGED_MAX && counts.logged.insert((refusal.reason(), from, node))
         {
-            tracing::error!(%from, "a peer is refused: {refusal}");
+            tracing::error!(%from, "refused a peer: {refusal}");
         }
     }
 

@@ -18,7 +18,7 @@ pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Why a connection is over.
 #[derive(Debug, thiserror::Error)]
 pub enum StreamEnd {
-    #[error("the connection was closed, or fell silent")]
+    #[error("the connection closed or timed out")]
     Closed,
     #[error(transparent)]
     Refused(#[from] Refusal),

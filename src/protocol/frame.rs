@@ -29,7 +29,7 @@ pub enum FrameError {
         declared: i32,
         frame_bytes_max: usize,
     },
-    #[error("the client speaks {0}, not Kafka's protocol")]
+    #[error("the client speaks {0}, not the Kafka protocol")]
     Greeting(Greeting),
 }
 

@@ -24,12 +24,12 @@ pub struct Request {
 pub enum RequestError {
     #[error("a request of {frame_bytes} bytes ends inside its header")]
     CutShort { frame_bytes: usize },
-    #[error("api key {key} is not served")]
+    #[error("API key {key} is not supported")]
     UnknownKey { key: i16 },
-    #[error("version {version} of {key:?} is not served")]
+    #[error("version {version} of {key:?} is not supported")]
     UnknownVersion { key: ApiKey, version: i16 },
     /// To be answered by [`super::api_versions::unsupported`]: so a client learns what it may ask (KIP-511).
-    #[error("version {version} of ApiVersions is not served")]
+    #[error("version {version} of ApiVersions is not supported")]
     UnknownApiVersions { version: i16, correlation_id: i32 },
     #[error("{key:?} version {version}: {shape}")]
     Shape {

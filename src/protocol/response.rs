@@ -9,7 +9,7 @@ use super::frame::SIZE_PREFIX_BYTES;
 /// The codec refused a response: a field is set that the version does not have, or something is too long for its length. A bug here,
 /// not of the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("a response to {key:?} version {version} does not encode: {reason}")]
+#[error("cannot encode a response to {key:?} version {version}: {reason}")]
 pub struct ResponseError {
     pub key: ApiKey,
     pub version: i16,

@@ -17,16 +17,17 @@ pub const REQUEST_ELEMENTS_MAX: usize = 200_000;
 /// Why a body is not the request that its header names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ShapeError {
-    #[error("the request is not served")]
+    #[error("the request is not supported")]
     NoShape,
-    #[error("field {field} reaches past the end of the message")]
+    #[error("field {field} extends past the end of the message")]
     CutShort { field: &'static str },
-    #[error("field {field} may not be null")]
+    #[error("field {field} must not be null")]
     Null { field: &'static str },
     #[error("field {field} declares a length of {length}")]
     Length { field: &'static str, length: i32 },
     #[error(
-        "field {field} declares {count} elements, more than the {remaining_bytes} bytes behind it can hold"
+        "field {field} declares {count} elements, more than the remaining {remaining_bytes} bytes \
+         can hold"
     )]
     Count {
         field: &'static str,
@@ -34,7 +35,8 @@ pub enum ShapeError {
         remaining_bytes: usize,
     },
     #[error(
-        "a struct declares {count} tagged fields, more than the {remaining_bytes} bytes behind it can hold"
+        "a struct declares {count} tagged fields, more than the remaining {remaining_bytes} bytes \
+         can hold"
     )]
     TagCount {
         count: usize,
@@ -42,11 +44,11 @@ pub enum ShapeError {
     },
     #[error("tagged field {tag} comes after tagged field {before}")]
     TagOrder { tag: u32, before: u32 },
-    #[error("a tagged field reaches past the end of the message")]
+    #[error("a tagged field extends past the end of the message")]
     TagCutShort,
-    #[error("tagged field {field} declares a size that it does not have")]
+    #[error("tagged field {field} declares the wrong size")]
     TagSize { field: &'static str },
-    #[error("the message has more elements than are taken")]
+    #[error("the message has too many elements")]
     TooManyElements,
 }
 

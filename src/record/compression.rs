@@ -15,7 +15,7 @@ pub enum Codec {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("codec {0} does not exist")]
+#[error("unknown compression codec {0}")]
 pub struct UnknownCodec(pub u8);
 
 impl Codec {

@@ -18,7 +18,7 @@ pub fn crc32c_with_new_head(old: u32, old_head: &[u8], new_head: &[u8], rest_byt
     assert_eq!(
         old_head.len(),
         new_head.len(),
-        "a head may change but not grow"
+        "the new header must have the same length as the old one"
     );
     old ^ multiply(
         crc32c(old_head) ^ crc32c(new_head),
@@ -63,7 +63,7 @@ const fn multiply(a: u32, mut b: u32) -> u32 {
 
 /// x^(8 * bytes): what appending so many zero bytes multiplies a checksum by.
 fn power_of_x_per_byte(bytes: usize) -> u32 {
-    assert!(bytes < 1 << 31, "a batch of {bytes} bytes does not exist");
+    assert!(bytes < 1 << 31, "invalid batch size of {bytes} bytes");
     let bits_set = (0..31).filter(|bit| bytes >> bit & 1 == 1);
     bits_set.fold(ONE, |power, bit| multiply(power, POWERS[3 + bit]))
 }

@@ -133,7 +133,7 @@ impl BatchBuilder {
         let codec = self
             .attributes
             .codec()
-            .expect("the flags of a batch that is built name a codec");
+            .expect("a batch being built has a valid codec");
         let compressed;
         let records = match codec {
             Codec::None => &self.records,

@@ -110,7 +110,7 @@ pub enum HeaderError {
         "a record batch declares a length of {batch_length}; the smallest is {BATCH_LENGTH_MIN}"
     )]
     Length { batch_length: i32 },
-    #[error("magic {magic}; only record batches of magic {MAGIC} are stored")]
+    #[error("unsupported magic {magic}; only record batches with magic {MAGIC} are supported")]
     Magic { magic: i8 },
 }
 
@@ -307,7 +307,7 @@ impl CrcCheck {
 fn field<const N: usize>(header: &[u8; RECORD_BATCH_HEADER_BYTES], at: usize) -> [u8; N] {
     *header[at..]
         .first_chunk()
-        .expect("every field lies in the header")
+        .expect("every field is inside the header")
 }
 
 /// Sets what only the broker knows. Both fields lie outside the CRC.

@@ -23,14 +23,14 @@ const INFLATE_INPUT_WORK: usize = 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InflateError {
-    #[error("the {codec:?} data does not inflate: {reason}")]
+    #[error("cannot decompress the {codec:?} data: {reason}")]
     Corrupt { codec: Codec, reason: String },
-    #[error("the {codec:?} data inflates to more than {inflated_bytes_max} bytes")]
+    #[error("the {codec:?} data decompresses to more than {inflated_bytes_max} bytes")]
     TooLarge {
         codec: Codec,
         inflated_bytes_max: usize,
     },
-    #[error("inflating the {codec:?} data takes more than {window_bytes_max} bytes of memory")]
+    #[error("decompressing the {codec:?} data needs more than {window_bytes_max} bytes of memory")]
     WindowTooLarge {
         codec: Codec,
         window_bytes_max: usize,
@@ -169,7 +169,7 @@ impl<'a> Inflater<'a> {
     pub fn consume(&mut self, bytes: usize) {
         assert!(
             bytes <= self.end - self.start,
-            "only what was inflated is consumed"
+            "only decompressed bytes are consumed"
         );
         self.start += bytes;
     }
@@ -230,7 +230,7 @@ impl<'a> Inflater<'a> {
                 let (rest, complete) = decoder.finish();
                 complete.map_err(|_| InflateError::Corrupt {
                     codec: self.codec,
-                    reason: "the frame has no end".to_owned(),
+                    reason: "the frame is incomplete".to_owned(),
                 })?;
                 rest.rest()
             }
@@ -265,7 +265,7 @@ impl<'a> Inflater<'a> {
             let short_reads_max =
                 INFLATE_SHORT_READS_MAX + self.inflated_bytes / INFLATE_READ_WORK_BYTES;
             if self.short_read_count > short_reads_max {
-                return Err(self.corrupt("it is in too many small parts"));
+                return Err(self.corrupt("the data is split into too many small blocks"));
             }
             if self.inflated_bytes > self.bounds.inflated_bytes_max {
                 return Err(self.too_large());

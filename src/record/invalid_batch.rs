@@ -18,11 +18,12 @@ pub enum InvalidBatch {
     TooShort { field_bytes: usize },
     /// INVALID_RECORD
     #[error(
-        "messages of the old magic {magic} are not taken, only record batches of magic {MAGIC}"
+        "the old message format (magic {magic}) is not supported; use record batches with magic \
+         {MAGIC}"
     )]
     OldMagic { magic: i8 },
     /// CORRUPT_MESSAGE
-    #[error("magic {magic} does not exist")]
+    #[error("unknown magic {magic}")]
     UnknownMagic { magic: i8 },
     /// CORRUPT_MESSAGE
     #[error("the batch declares a length of {batch_length} in a field of {field_bytes} bytes")]
@@ -41,7 +42,8 @@ pub enum InvalidBatch {
     Crc { declared: u32, computed: u32 },
     /// INVALID_RECORD
     #[error(
-        "{behind_bytes} bytes stand behind the one batch of {batch_bytes} bytes that is allowed"
+        "only one batch is allowed, but {behind_bytes} bytes follow the batch of {batch_bytes} \
+         bytes"
     )]
     BytesBehindBatch {
         batch_bytes: usize,
@@ -51,27 +53,29 @@ pub enum InvalidBatch {
     #[error(transparent)]
     Codec(#[from] UnknownCodec),
     /// INVALID_RECORD
-    #[error("clients may not write control batches")]
+    #[error("clients must not write control batches")]
     Control,
     /// INVALID_TXN_STATE
-    #[error("the batch is part of a transaction, and no transaction is open here")]
+    #[error("the batch is transactional, and transactions are not supported")]
     Transactional,
     /// INVALID_RECORD
-    #[error("clients may not set a delete horizon")]
+    #[error("clients must not set a delete horizon")]
     DeleteHorizon,
     /// INVALID_TIMESTAMP
-    #[error("clients may not set the timestamp type to LogAppendTime")]
+    #[error("clients must not set the timestamp type to LogAppendTime")]
     LogAppendTimeFromClient,
     /// INVALID_RECORD
     #[error(
-        "the batch declares {record_count} records and a last offset delta of {last_offset_delta}"
+        "the record count {record_count} does not match the last offset delta {last_offset_delta}"
     )]
     Count {
         record_count: i32,
         last_offset_delta: i32,
     },
     /// INVALID_RECORD
-    #[error("producer id {id} with epoch {epoch} and base sequence {base_sequence}")]
+    #[error(
+        "invalid combination of producer id {id}, epoch {epoch} and base sequence {base_sequence}"
+    )]
     Producer {
         id: ProducerId,
         epoch: ProducerEpoch,
@@ -81,7 +85,9 @@ pub enum InvalidBatch {
     #[error("record {index} of the batch: {problem}")]
     Record { index: i32, problem: RecordProblem },
     /// INVALID_RECORD
-    #[error("{behind_bytes} bytes stand behind the {record_count} records that the batch declares")]
+    #[error(
+        "{behind_bytes} bytes follow the batch's last record (declared record count: {record_count})"
+    )]
     BytesBehindRecords {
         record_count: i32,
         behind_bytes: usize,
@@ -91,8 +97,9 @@ pub enum InvalidBatch {
     NullKeys { indexes: Vec<i32> },
     /// INVALID_TIMESTAMP, with the index, if it is known, among the record errors
     #[error(
-        "timestamp {timestamp} is out of range: the clock says {now}, message.timestamp.before.max.ms is {before_max_ms} \
-         and message.timestamp.after.max.ms {after_max_ms}"
+        "timestamp {timestamp} is out of range: the broker's time is {now}, \
+         message.timestamp.before.max.ms is {before_max_ms} and message.timestamp.after.max.ms is \
+         {after_max_ms}"
     )]
     Timestamp {
         index: Option<i32>,
@@ -105,26 +112,27 @@ pub enum InvalidBatch {
     #[error(transparent)]
     Inflate(InflateError),
     /// MESSAGE_TOO_LARGE
-    #[error("the batch inflates to more than {inflated_bytes_max} bytes")]
+    #[error("the batch decompresses to more than {inflated_bytes_max} bytes")]
     InflatesTooLarge { inflated_bytes_max: usize },
     /// MESSAGE_TOO_LARGE: in smaller batches the same records may do.
     #[error(
-        "inflating the batch takes more than the {window_bytes_max} bytes of memory that are left for it; smaller batches take less, \
-         and so does a lower compression level"
+        "decompressing the batch needs more than the {window_bytes_max} bytes of memory \
+         available; use smaller batches or a lower compression level"
     )]
     InflatingTakesTooMuch { window_bytes_max: usize },
     /// MESSAGE_TOO_LARGE
     #[error(
-        "in the topic's compression.type the batch is larger than max.message.bytes, which is {batch_bytes_max}"
+        "after recompression to the topic's compression.type, the batch exceeds \
+         max.message.bytes={batch_bytes_max}"
     )]
     TooLargeRecompressed { batch_bytes_max: usize },
     /// UNKNOWN_SERVER_ERROR
-    #[error("the batch could not be recompressed: {0}")]
+    #[error("cannot recompress the batch: {0}")]
     Recompress(String),
     /// CORRUPT_MESSAGE
-    #[error("{behind_bytes} bytes stand behind the end of the compressed records")]
+    #[error("{behind_bytes} bytes follow the end of the compressed records")]
     BytesBehindStream { behind_bytes: usize },
     /// INVALID_RECORD
-    #[error("more records stand in the compressed batch than the {record_count} that it declares")]
+    #[error("the compressed batch has more records than the {record_count} that it declares")]
     RecordsBehindLast { record_count: i32 },
 }

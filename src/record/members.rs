@@ -63,7 +63,7 @@ impl<'a, M: Member<'a>> Members<'a, M> {
             }
             self.empty_count += usize::from(self.is_empty);
             if self.empty_count > EMPTY_PARTS_MAX {
-                return Err(io::Error::other("too many parts of it are empty"));
+                return Err(io::Error::other("the data has too many empty parts"));
             }
             self.is_empty = true;
             self.rest = member.source().rest();

@@ -47,7 +47,9 @@ impl BufRead for Metered<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
         let Allowance { bytes, reads } = self.left.get();
         let reads = reads.checked_sub(1).filter(|_| bytes > 0);
-        let reads = reads.ok_or_else(|| io::Error::other("too much of it stands for nothing"))?;
+        let reads = reads.ok_or_else(|| {
+            io::Error::other("too much of the compressed data produces no output")
+        })?;
         self.left.set(Allowance { bytes, reads });
         let piece_bytes = self.rest.len().min(INFLATE_INPUT_PIECE_BYTES).min(bytes);
         Ok(&self.rest[..piece_bytes])

@@ -18,23 +18,23 @@ pub(super) const RECORD_HEADER_BYTES_MIN: usize = 2;
 /// Why bytes are no record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordProblem {
-    #[error("its length is cut short, negative or reaches past the batch")]
+    #[error("its length is truncated, negative or extends past the batch")]
     Length,
-    #[error("a field in front of its key is cut short")]
+    #[error("a field before its key is truncated")]
     Prefix,
     #[error("its timestamp overflows")]
     Timestamp,
     #[error("its offset delta is {offset_delta}")]
     OffsetDelta { offset_delta: i32 },
-    #[error("its key reaches past its end")]
+    #[error("its key extends past the end of the record")]
     Key,
-    #[error("its value reaches past its end")]
+    #[error("its value extends past the end of the record")]
     Value,
-    #[error("its headers reach past its end")]
+    #[error("its headers extend past the end of the record")]
     Headers,
     #[error("it has {header_count} headers; at most {RECORD_HEADERS_MAX} are allowed")]
     TooManyHeaders { header_count: usize },
-    #[error("it has {left_bytes} bytes behind its headers")]
+    #[error("it has {left_bytes} extra bytes after its headers")]
     BytesLeft { left_bytes: usize },
 }
 
@@ -156,7 +156,7 @@ fn read_header<'a>(rest: &mut &'a [u8]) -> Option<(&'a [u8], Option<&'a [u8]>)> 
 pub enum RecordsError {
     #[error(transparent)]
     Header(#[from] HeaderError),
-    #[error("a batch of {batch_bytes} bytes is cut to {have_bytes}")]
+    #[error("a batch of {batch_bytes} bytes is truncated to {have_bytes}")]
     CutShort {
         batch_bytes: usize,
         have_bytes: usize,
@@ -167,7 +167,7 @@ pub enum RecordsError {
     Inflate(#[from] InflateError),
     #[error("record {index} of the batch: {problem}")]
     Record { index: i32, problem: RecordProblem },
-    #[error("the batch declares {declared} records and has bytes behind them")]
+    #[error("extra bytes follow the batch's last record (declared record count: {declared})")]
     BytesBehindRecords { declared: i32 },
 }
 

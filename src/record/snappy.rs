@@ -65,10 +65,10 @@ const STEP_BYTES: usize = 64 * 1024;
 pub enum SnappyError {
     #[error("{0}")]
     Corrupt(String),
-    #[error("a block is larger than everything may be")]
+    #[error("a block exceeds the decompressed size limit")]
     TooLarge,
     /// The block is held as a whole.
-    #[error("a block is larger than what may be held")]
+    #[error("a block exceeds the memory limit")]
     HoldsTooMuch,
 }
 
@@ -142,7 +142,7 @@ impl<'a> SnappyReader<'a> {
         if !self.is_framed {
             return Ok(std::mem::take(&mut self.rest));
         }
-        let cut_short = || SnappyError::corrupt("a block is cut short");
+        let cut_short = || SnappyError::corrupt("a block is truncated");
         let (length, rest) = self.rest.split_first_chunk::<4>().ok_or_else(cut_short)?;
         let length = u32::from_be_bytes(*length) as usize;
         let (block, rest) = rest.split_at_checked(length).ok_or_else(cut_short)?;
@@ -247,7 +247,8 @@ impl<'a> Block<'a> {
             .len()
             .checked_sub(offset)
             .filter(|_| offset > 0);
-        let from = from.ok_or_else(|| SnappyError::corrupt("a copy from outside the block"))?;
+        let from =
+            from.ok_or_else(|| SnappyError::corrupt("a back-reference points outside the block"))?;
         if offset >= length {
             self.inflated.extend_from_within(from..from + length);
         } else {
@@ -262,7 +263,7 @@ impl<'a> Block<'a> {
 fn take<'a>(elements: &mut &'a [u8], bytes: usize) -> Result<&'a [u8], SnappyError> {
     let (taken, rest) = elements
         .split_at_checked(bytes)
-        .ok_or_else(|| SnappyError::corrupt("a block is cut short"))?;
+        .ok_or_else(|| SnappyError::corrupt("a block is truncated"))?;
     *elements = rest;
     Ok(taken)
 }

@@ -258,7 +258,7 @@ impl<'a> Validation<'a> {
                     Ok(Some(self.stamped(batch, checks.finish()?)))
                 }
             },
-            Stage::Ended => panic!("a check that has ended is not continued"),
+            Stage::Ended => panic!("a finished validation is not resumed"),
         }
     }
 
@@ -350,7 +350,7 @@ impl<'a> Validation<'a> {
         {
             header::stamp_timestamps(&mut batch.bytes, timestamp_type, stored_max);
             batch.header = RecordBatchHeader::from_array(&batch.bytes)
-                .expect("a stamp leaves the shape of a header");
+                .expect("stamping keeps the header valid");
         }
         batch
     }

@@ -138,7 +138,7 @@ impl State {
                     // the same.
                     if !error.is_disconnect() {
                         if let Some(unlogged) = self.accept_failures.turn(self.now()) {
-                            tracing::warn!(%error, unlogged_before = unlogged, "no connection was accepted");
+                            tracing::warn!(%error, unlogged_before = unlogged, "cannot accept a connection");
                         }
                         executor::sleep(Duration::from_millis(ACCEPT_PAUSE_MS)).await;
                     }
@@ -163,7 +163,8 @@ impl State {
                     tracing::warn!(
                         %peer,
                         unlogged_before = unlogged,
-                        "connection refused: its address has reached max.connections.per.ip, or its override"
+                        "connection refused: its address has reached max.connections.per.ip or \
+                         its override"
                     );
                 }
                 continue;
@@ -214,7 +215,8 @@ impl State {
                 %peer,
                 connections_max = connections_max.min(self.descriptors.count_max()),
                 unlogged_before = unlogged,
-                "connection refused: so many are open already (max.connections, and what the limit of open files leaves for connections)"
+                "connection refused: too many connections (the limit is max.connections, or lower \
+                 if the open file limit requires it)"
             );
         }
     }

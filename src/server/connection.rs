@@ -37,7 +37,7 @@ pub enum ConnectionEnd {
     Request(#[from] RequestError),
     #[error(transparent)]
     Response(#[from] crate::protocol::response::ResponseError),
-    #[error("the request does not decode: {0}")]
+    #[error("cannot decode the request: {0}")]
     Decode(dispatch::DecodeError),
 }
 
@@ -103,7 +103,7 @@ pub async fn serve(
     if let Ok(Err(error)) = sent
         && !error.is_disconnect()
     {
-        tracing::debug!(%error, "a connection ended while sending");
+        tracing::debug!(%error, "a connection closed while sending a response");
     }
     context.shard.metrics().lower_gauge(Gauge::Connections, 1);
     received
@@ -247,7 +247,7 @@ async fn send(
                 closes |= reply.closes;
             }
             Err(error) => {
-                tracing::error!(%error, "a bug: a response does not encode; its connection is closed");
+                tracing::error!(%error, "bug: cannot encode a response; closing its connection");
                 closes = true;
             }
         }

@@ -24,7 +24,7 @@ pub enum ReceiveError {
     Net(#[from] NetError),
     #[error(transparent)]
     Frame(#[from] FrameError),
-    #[error("the connection ended inside a request")]
+    #[error("the connection closed in the middle of a request")]
     EndInsideFrame,
 }
 

@@ -76,7 +76,7 @@ fn produce_is_refused_at_the_mark_and_retention_makes_room_for_it_again() {
     let mut client = broker.client();
     create_topic(&mut client, "t", 1, &[SMALLEST_SEGMENT, EVERYTHING]);
     assert_eq!(broker.figure("corelog_disk_guard_level", ""), 0.0);
-    assert!(broker.page("/").contains("full at this rate"));
+    assert!(broker.page("/").contains("time until full"));
 
     let refusal = produce_until_refused(&mut client, "t");
     let message = refusal.error_message.expect("a reason").to_string();
@@ -85,7 +85,7 @@ fn produce_is_refused_at_the_mark_and_retention_makes_room_for_it_again() {
     assert!((0.6..0.9).contains(&used), "{used} of the disk is used");
     assert_eq!(broker.figure("corelog_disk_guard_level", ""), 1.0);
     assert_eq!(broker.figure("corelog_seconds_until_full", ""), 0.0);
-    assert!(broker.page("/").contains("produce is refused"));
+    assert!(broker.page("/").contains("rejecting produce requests"));
     let end = log_end(&mut client, "t");
     for offset in [0, end / 2, end - 1] {
         expect_value(&mut client, "t", offset, &value(offset));

@@ -106,7 +106,7 @@ fn a_line_for_each_of_many_partitions_is_rate_limited_and_the_rest_is_counted() 
     let log = fs::read_to_string(log).unwrap();
     let (summaries, warnings): (Vec<&str>, Vec<&str>) = log
         .lines()
-        .filter(|line| line.contains("a partition of another name"))
+        .filter(|line| line.contains("files of a different partition"))
         .partition(|line| line.contains("suppressed="));
     assert_eq!((warnings.len(), summaries.len()), (10, 1), "{log}");
     assert!(summaries[0].contains("suppressed=20 "), "{log}");

@@ -134,7 +134,7 @@ fn a_wrong_hello_is_refused_and_counted_each_time_and_logged_once() {
         }
         assert_eq!(scene.refused_count(reason), 3, "{reason}");
     }
-    let logged = || scene.broker.log().matches("a peer is refused").count();
+    let logged = || scene.broker.log().matches("refused a peer").count();
     crate::broker::until("every reason is logged", || logged() >= wrong.len());
     assert_eq!(logged(), wrong.len());
     let from_elsewhere = Hello {

@@ -133,17 +133,17 @@ fn produce_and_consume_live_through_a_kill_of_the_broker_and_nothing_is_doubled(
     let (code, said) = producer.end();
     assert_eq!(code, Some(0), "{said}");
     assert!(
-        said.contains("trying again") && said.contains("answers again"),
+        said.contains("retrying") && said.contains("reachable again"),
         "{said}"
     );
-    assert_eq!(producer.next_line(), "t: 3 records confirmed");
+    assert_eq!(producer.next_line(), "t: 3 records acknowledged");
     for consumer in [&mut member, &mut reader] {
         assert_eq!(consumer.next_line(), "meanwhile");
         assert_eq!(consumer.next_line(), "after");
         let (code, said) = consumer.end();
         assert_eq!(code, Some(0), "{said}");
         assert!(
-            said.contains("trying again") && said.contains("answers again"),
+            said.contains("retrying") && said.contains("reachable again"),
             "{said}"
         );
     }
@@ -168,7 +168,7 @@ fn consume_takes_no_outage_for_the_end_of_what_comes() {
     assert_eq!(reader.next_line(), "after");
     let (code, said) = reader.end();
     assert_eq!(code, Some(0), "{said}");
-    assert!(said.contains("answers again"), "{said}");
+    assert!(said.contains("reachable again"), "{said}");
     broker.stop();
 }
 
@@ -309,7 +309,7 @@ fn consume_stops_at_the_first_signal_while_nobody_reads_its_output() {
     reader.terminate();
     let (code, said) = reader.end();
     assert_eq!(code, Some(143), "{said}");
-    assert!(said.contains("reader of stdout"), "{said}");
+    assert!(said.contains("writing to stdout"), "{said}");
 }
 
 #[test]

@@ -1,7 +1,6 @@
 """Files that are changed, on the cluster of `tables`."""
 
 import os
-import re
 import shutil
 import signal
 import time
@@ -170,7 +169,8 @@ def a_loss_is_found_in_a_copy_that_is_opened_after_the_start(cluster, _relay):
         if elsewhere.exists():
             elsewhere.rename(directory)
     os.kill(cluster.pids[1], signal.SIGCONT)
-    until("they are opened", lambda: "opened partitions that had failed" in cluster.path(1, "broker.log").read_text().rpartition("returning KAFKA_STORAGE_ERROR for them")[2])
+    log = cluster.path(1, "broker.log")
+    until("they are opened", lambda: "that had failed to open" in log.read_text().rpartition("KAFKA_STORAGE_ERROR for them")[2])
     expect_to_wait_for_an_unclean_election(cluster, partitions)
 
 
@@ -204,7 +204,7 @@ def after_an_unclean_election_of_a_copy_without_its_first_segment_no_start_finds
     # It has told the controller by then where the log starts.
     time.sleep(2)
     cluster.script("restart", 2)
-    assert not re.search(f"replica is damaged.*topic={p0.topic} ", cluster.path(2, "broker.log").read_text())
+    cluster.expect_not_logged(2, "replica is damaged", f"topic={p0.topic} ")
 
 
 CHECKS = [

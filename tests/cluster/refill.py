@@ -26,7 +26,7 @@ def a_backlog_that_comes_in_parts_between_live_batches_is_the_leaders_log_byte_f
     for p0 in behind:
         leaders, followers = (p0.segments(node)[0].read_bytes().rstrip(b"\0") for node in (1, 3))
         assert leaders == followers and len(leaders) > 1 << 20, p0.topic
-    assert "rejected batches from the leader" not in cluster.path(3, "broker.log").read_text()
+    cluster.expect_not_logged(3, "rejected batches from the leader")
 
 
 CHECKS = [a_backlog_that_comes_in_parts_between_live_batches_is_the_leaders_log_byte_for_byte]

@@ -111,7 +111,7 @@ fn a_good_partition_has_no_problem_and_every_batch_is_shown() {
     let first = text(&output).lines().nth(1).unwrap();
     let base_offset = writer.segments[1].base_offset;
     assert!(
-        first.starts_with(&format!("offsets {base_offset}..")) && first.ends_with("fits"),
+        first.starts_with(&format!("offsets {base_offset}..")) && first.ends_with("valid"),
         "{first}"
     );
 }
@@ -156,9 +156,9 @@ fn what_is_no_log_is_refused_by_name() {
     let dir = crate::writer::temp_dir();
     fs::write(dir.path().join("notes.txt"), "x").unwrap();
     for (path, reason) in [
-        ("notes.txt", "no .log, .index or .timeindex"),
+        ("notes.txt", "not a .log, .index or .timeindex"),
         ("absent", "cannot look up"),
-        ("", "no directory of"),
+        ("", "a partition directory or a data directory"),
     ] {
         for command in ["dump", "verify"] {
             let output = corelog_log(command, &dir.path().join(path), &[]);

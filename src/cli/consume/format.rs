@@ -73,8 +73,8 @@ impl FromStr for RecordFormat {
 
 fn unknown(mark: char, letter: Option<char>) -> String {
     match letter {
-        Some(letter) => format!("'{mark}{letter}' means nothing here"),
-        None => format!("a '{mark}' stands at the end"),
+        Some(letter) => format!("unknown format specifier '{mark}{letter}'"),
+        None => format!("the format ends with a lone '{mark}'"),
     }
 }
 

@@ -28,7 +28,8 @@ const LEAVE_GRACE: Duration = Duration::from_secs(1);
 /// Kafka's default for consumers (`auto.commit.interval.ms`).
 const COMMIT_INTERVAL: Duration = Duration::from_secs(5);
 
-const NOT_COMMITTED: &str = "what was printed last is not committed, so the group reads it again";
+const NOT_COMMITTED: &str =
+    "the last printed records were not committed, so the group will read them again";
 
 /// When it ends by itself.
 #[derive(Clone, Copy, Debug)]
@@ -253,7 +254,7 @@ impl Session {
                 let limit = self.outage.limit();
                 self.outage.bear(cluster, error, |error| {
                     tell(&format!(
-                        "{error}; trying again for up to {} s",
+                        "{error}; retrying for up to {} s",
                         limit.as_secs_f64()
                     ));
                 })?;
@@ -264,7 +265,7 @@ impl Session {
         match result {
             Ok(done) => {
                 if self.outage.end() {
-                    tell("the cluster answers again");
+                    tell("the cluster is reachable again");
                 }
                 Ok(Some(done))
             }
@@ -420,7 +421,7 @@ impl Session {
             let nearest = (*position).clamp(start, end.max(start));
             if nearest != *position {
                 tell(&format!(
-                    "{at} has no offset {position}; going on at {nearest}"
+                    "{at} has no offset {position}; continuing at offset {nearest}"
                 ));
                 *position = nearest;
                 moved = true;

@@ -30,9 +30,9 @@ impl FromStr for Start {
                 Ok(last) if text.starts_with('-') => last
                     .checked_neg()
                     .map(Self::Last)
-                    .ok_or_else(|| "more records than there can be".to_owned()),
+                    .ok_or_else(|| "the record count is too large".to_owned()),
                 Ok(offset) => Ok(Self::Offset(Offset(offset))),
-                Err(_) => Err("not earliest, latest, an offset, or -N".to_owned()),
+                Err(_) => Err("expected earliest, latest, an offset, or -N".to_owned()),
             },
         }
     }
@@ -61,7 +61,7 @@ impl Start {
                     // There is nobody left to tell if stderr is closed.
                     let _ = writeln!(
                         io::stderr(),
-                        "corelog: {at} ends at {end}, before {offset}; beginning at {end}"
+                        "corelog: {at} ends at offset {end}, before {offset}; starting at {end}"
                     );
                     end
                 }

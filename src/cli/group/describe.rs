@@ -8,7 +8,7 @@ use crate::client::error::ClientError;
 use crate::client::groups::Group;
 use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
-use crate::model::Offset;
+use crate::model::{Offset, counted};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
@@ -169,11 +169,8 @@ impl fmt::Display for Described {
         if !self.assignor.is_empty() {
             write!(f, ", {} assignor", printable(&self.assignor))?;
         }
-        let noun = match self.members.len() {
-            1 => "member",
-            _ => "members",
-        };
-        write!(f, ", {} {noun}, lag {}", self.members.len(), self.lag)?;
+        let members = counted(self.members.len(), "member");
+        write!(f, ", {members}, lag {}", self.lag)?;
         if !self.members.is_empty() {
             let mut table = Table::new(&[
                 ("MEMBER", Align::Left),

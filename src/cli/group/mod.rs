@@ -21,11 +21,11 @@ pub(super) enum GroupCommand {
     List(ListArguments),
     /// Show members, committed offsets and lag of groups.
     Describe(DescribeArguments),
-    /// Delete groups with what they have committed. Refused while a group has members.
+    /// Delete groups and their committed offsets. A group must have no members.
     Delete(DeleteArguments),
-    /// Set what a group has committed. Shows what would be; done with --yes. Refused while the group has members.
+    /// Reset a group's committed offsets. This is a dry run unless --yes is given. The group must have no members.
     ResetOffsets(ResetArguments),
-    /// Forget what a group has committed for some partitions. Refused while a member is subscribed to the topic.
+    /// Delete a group's committed offsets for some partitions. No member may be subscribed to the topic.
     DeleteOffsets(DeleteOffsetsArguments),
 }
 
@@ -82,12 +82,12 @@ pub(super) struct ResetArguments {
     /// A topic, or some of its partitions; may be repeated.
     #[arg(long, group = "which", value_name = "TOPIC[:0,1,...]")]
     topic: Vec<PartitionChoice>,
-    /// All partitions for which the group has committed something.
+    /// All partitions for which the group has a committed offset.
     #[arg(long, group = "which")]
     all_topics: bool,
     #[command(flatten)]
     target: TargetArguments,
-    /// Do it, in place of showing what would be done.
+    /// Apply the new offsets instead of only showing them.
     #[arg(long, alias = "execute")]
     yes: bool,
     /// Print JSON.
@@ -97,26 +97,26 @@ pub(super) struct ResetArguments {
     cluster: ClusterArguments,
 }
 
-/// Where the group is to go on.
+/// The new position of the group.
 #[derive(Args, Debug)]
 #[command(group(ArgGroup::new("target").required(true)))]
 struct TargetArguments {
-    /// At the first record that is still there.
+    /// Reset to the log start offset.
     #[arg(long, group = "target")]
     to_earliest: bool,
-    /// Behind the last record.
+    /// Reset to the latest offset.
     #[arg(long, group = "target")]
     to_latest: bool,
-    /// Where it is; where it has committed nothing, behind the last record.
+    /// Keep the committed offset; for a partition without one, use the latest offset.
     #[arg(long, group = "target")]
     to_current: bool,
-    /// At this offset, or the nearest that there is.
+    /// Reset to this offset, or to the nearest valid one.
     #[arg(long, group = "target", value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
     to_offset: Option<i64>,
-    /// At the first record that is not older: 2026-11-30T08:00:00Z, milliseconds since 1970, or how long ago, as 2h.
+    /// Reset to the first record at or after this time: 2026-11-30T08:00:00Z, milliseconds since 1970, or an age such as 2h.
     #[arg(long, group = "target", value_name = "TIME", value_parser = parse_time)]
     to_time: Option<TimestampMs>,
-    /// So many records further, or back if negative; no further than there are records.
+    /// Move the offsets forward by this number, or back if it is negative, within the partition's range.
     #[arg(
         long,
         group = "target",

@@ -2,6 +2,7 @@ use std::str::FromStr;
 
 use crate::client::cluster::Cluster;
 use crate::client::metadata::TopicPartition;
+use crate::model::counted;
 
 use super::super::exit::CliError;
 
@@ -17,7 +18,7 @@ impl FromStr for PartitionChoice {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
-        let wrong = || "not TOPIC or TOPIC:0,1,...".to_owned();
+        let wrong = || "expected TOPIC or TOPIC:0,1,...".to_owned();
         let (topic, partitions) = match text.split_once(':') {
             None => (text, None),
             Some((topic, list)) => {
@@ -56,9 +57,9 @@ impl PartitionChoice {
                 let at = TopicPartition::new(&choice.topic, index);
                 if !there.contains(&at) {
                     return Err(CliError::Input(format!(
-                        "{} has {} partitions, so there is no partition {index}",
+                        "{} has {}, so there is no partition {index}",
                         choice.topic,
-                        there.len()
+                        counted(there.len(), "partition")
                     )));
                 }
                 chosen.push(at);

@@ -7,7 +7,7 @@ use crate::client::error::ErrorCode;
 use crate::client::groups::Committer;
 use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
-use crate::model::Offset;
+use crate::model::{Offset, counted};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
@@ -65,11 +65,11 @@ pub(super) fn run(arguments: &ResetArguments) -> Result<Outcome, CliError> {
     print(&if arguments.json {
         to_json(&moves)
     } else if moves.is_empty() {
-        format!("{group} has committed nothing")
+        format!("{group} has no committed offsets")
     } else {
         let end = match arguments.yes {
             true => "done",
-            false => "nothing is changed yet; add --yes to do it",
+            false => "dry run: nothing was changed; add --yes to apply",
         };
         format!("{}\n{end}", table(&moves))
     })?;
@@ -81,9 +81,9 @@ fn refuse_members(cluster: &mut Cluster, group: &str) -> Result<(), CliError> {
     match cluster.group(group) {
         Ok(described) if described.members.is_empty() => Ok(()),
         Ok(described) => Err(CliError::Input(format!(
-            "group '{group}' is {} and has {} members; its offsets can be reset when they have left",
+            "group '{group}' is {} and has {}; offsets can be reset only when the group is empty",
             described.state,
-            described.members.len()
+            counted(described.members.len(), "member")
         ))),
         Err(error) if error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND) => Ok(()),
         Err(error) => Err(error.into()),
@@ -112,11 +112,8 @@ fn moves(
                 committed: committed.get(at).copied(),
                 at_time: times.get(at).copied().flatten(),
             };
-            let new = goal(target, span).ok_or_else(|| {
-                CliError::Input(format!(
-                    "nothing is committed for {at}, so there is nothing to shift"
-                ))
-            })?;
+            let new = goal(target, span)
+                .ok_or_else(|| CliError::Input(format!("{at} has no committed offset to shift")))?;
             Ok(Move {
                 topic: at.topic.clone(),
                 partition: at.partition,

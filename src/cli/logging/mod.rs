@@ -143,7 +143,7 @@ fn write_lines(rate_limit: &RateLimit) {
             if is_last && drops > reported_drops {
                 tracing::warn!(
                     dropped = drops - reported_drops,
-                    "log lines were dropped: stderr was too slow or could not be written"
+                    "dropped log lines: stderr was too slow or not writable"
                 );
                 reported_drops = drops;
             }
@@ -229,7 +229,7 @@ mod tests {
         let mut lines = BufReader::new(child.stderr.take().unwrap())
             .lines()
             .map(Result::unwrap);
-        let report = format!("could not be written dropped={dropped}");
+        let report = format!("not writable dropped={dropped}");
         let before_report = lines.by_ref().take_while(|line| !line.ends_with(&report));
         let written = before_report.filter(|line| line.contains("INFO line "));
         assert_eq!(written.count() + dropped, 3_000);

@@ -53,7 +53,7 @@ pub(super) fn checks(
 ) -> Vec<Finding> {
     let place = nearest_existing(data);
     if !place.is_dir() {
-        let found = format!("{} is no directory", place.display());
+        let found = format!("{} is not a directory", place.display());
         return vec![Finding::fail(
             DIRECTORY,
             found,
@@ -69,7 +69,7 @@ pub(super) fn checks(
         Err(error) if is_disk_full(&error) => return vec![disk_full(&place)],
         Err(error) => {
             let path = data.display();
-            let found = format!("no file can be made in {}: {error}", place.display());
+            let found = format!("cannot create a file in {}: {error}", place.display());
             let fix =
                 format!("sudo mkdir -p '{path}' && sudo chown \"$(id -u):$(id -g)\" '{path}'");
             return vec![Finding::fail(DIRECTORY, found, fix)];
@@ -86,7 +86,7 @@ pub(super) fn checks(
         Err(error) => findings.push(Finding::fail(
             FILE_SYSTEM,
             format!("{}: statfs: {error}", place.display()),
-            "put the data on a local ext4 or xfs: --data DIR",
+            "put the data on a local ext4 or XFS file system: --data DIR",
         )),
     }
     findings
@@ -94,9 +94,9 @@ pub(super) fn checks(
 
 fn directory(data: &Path, place: &Path) -> Finding {
     let note = if data == place {
-        "is there and writable"
+        "exists and is writable"
     } else {
-        "will be made"
+        "will be created"
     };
     Finding::ok(DIRECTORY, format!("{} {note}", data.display()))
 }
@@ -104,9 +104,9 @@ fn directory(data: &Path, place: &Path) -> Finding {
 fn file_system(stat: &StatFs, data: &Path) -> Finding {
     let magic = magic_of(stat);
     let Some((_, name, kind)) = FILE_SYSTEMS.iter().find(|(known, ..)| *known == magic) else {
-        return Finding::ok(FILE_SYSTEM, format!("of the unknown kind {magic:#x}"));
+        return Finding::ok(FILE_SYSTEM, format!("unknown type {magic:#x}"));
     };
-    let elsewhere = "put the data on a local ext4 or xfs: --data DIR";
+    let elsewhere = "put the data on a local ext4 or XFS file system: --data DIR";
     match kind {
         Kind::Local => Finding::ok(FILE_SYSTEM, *name),
         Kind::CopyOnWrite => {
@@ -116,23 +116,27 @@ fn file_system(stat: &StatFs, data: &Path) -> Finding {
             );
             Finding::warn(
                 FILE_SYSTEM,
-                format!("{name} copies on write, which costs a log much of its speed"),
+                format!("{name} is copy-on-write, which makes log writes much slower"),
                 fix,
             )
         }
         Kind::Memory => Finding::warn(
             FILE_SYSTEM,
-            format!("{name} is memory: everything is lost when the machine stops"),
+            format!("{name} is in memory: all data is lost when the machine stops"),
             elsewhere,
         ),
         Kind::Layered => Finding::warn(
             FILE_SYSTEM,
-            format!("{name} is a container's own layer: the data ends with the container"),
+            format!(
+                "{name} is a container's writable layer: the data is deleted with the container"
+            ),
             "mount a volume and point --data at it: docker run -v /srv/corelog:/data ...",
         ),
         Kind::Remote => Finding::warn(
             FILE_SYSTEM,
-            format!("{name} may confirm writes and syncs that another machine has not stored"),
+            format!(
+                "{name} may acknowledge writes and syncs before the remote machine has stored them"
+            ),
             elsewhere,
         ),
     }
@@ -150,7 +154,8 @@ fn free_space(space: io::Result<FileSystemSpace>, place: &Path, high_watermark: 
         return Finding::warn(
             FREE_SPACE,
             format!(
-                "{found}, {used} % are used: produce is refused from {mark} % on (log.dirs.high.watermark)"
+                "{found}, {used} % used: produce requests are rejected at {mark} % \
+                 (log.dirs.high.watermark)"
             ),
             room(place),
         );
@@ -160,7 +165,7 @@ fn free_space(space: io::Result<FileSystemSpace>, place: &Path, high_watermark: 
     }
     Finding::warn(
         FREE_SPACE,
-        format!("only {found}: producing stops when it is used up"),
+        format!("only {found}: produce requests will fail when it is used up"),
         room(place),
     )
 }
@@ -169,7 +174,7 @@ fn disk_full(place: &Path) -> Finding {
     Finding::warn(
         FREE_SPACE,
         format!(
-            "none in {}: reading works, producing does not",
+            "none in {}: consumers can read, but produce requests will fail",
             place.display()
         ),
         room(place),
@@ -178,7 +183,8 @@ fn disk_full(place: &Path) -> Finding {
 
 pub(super) fn room(place: &Path) -> String {
     format!(
-        "make room (see what is large: sudo du -xh -d 2 '{}' | sort -h | tail), or move: --data DIR",
+        "free some space (to find large directories: sudo du -xh -d 2 '{}' | sort -h | tail), or \
+         choose another disk: --data DIR",
         place.display()
     )
 }
@@ -260,11 +266,7 @@ mod tests {
         };
         let found = |mark| free_space(Ok(space), Path::new("/x"), mark);
         assert_eq!(found(0.95).status, Status::Warn);
-        assert!(
-            found(0.95).found.contains("96 % are used"),
-            "{:?}",
-            found(0.95)
-        );
+        assert!(found(0.95).found.contains("96 % used"), "{:?}", found(0.95));
         assert_eq!(found(0.97).status, Status::Ok);
     }
 

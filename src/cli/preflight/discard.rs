@@ -16,13 +16,15 @@ pub(super) fn check(file: &File) -> Option<Finding> {
 
 fn finding(mount: &Mount<'_>) -> Finding {
     if !mount.discards() {
-        return Finding::ok(DISCARD, "off: deleting segments does not hold writes up");
+        return Finding::ok(DISCARD, "off: deleting segments does not delay writes");
     }
     Finding::warn(
         DISCARD,
-        "on: while the device forgets the blocks of deleted or compacted segments, it lets writes wait, for a tenth of a second after some GB",
+        "on: writes stall while the device discards the blocks of deleted or compacted segments, \
+         for about 0.1 s after a few GB",
         format!(
-            "sudo mount -o remount,nodiscard '{}', take it out of /etc/fstab, and let fstrim.timer do it once a week",
+            "sudo mount -o remount,nodiscard '{}', remove discard from /etc/fstab, and enable \
+             fstrim.timer for a weekly trim",
             mount.point
         ),
     )

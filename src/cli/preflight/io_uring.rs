@@ -40,7 +40,7 @@ pub(super) fn rings_and_operations() -> Finding {
         Err(error) => {
             return Finding::fail(
                 CHECK,
-                format!("a ring cannot be set up: {error}"),
+                format!("cannot set up a ring: {error}"),
                 fix_for(&error),
             );
         }
@@ -49,7 +49,7 @@ pub(super) fn rings_and_operations() -> Finding {
     if let Err(error) = ring.submitter().register_probe(&mut probe) {
         return Finding::fail(
             CHECK,
-            format!("its operations cannot be asked for: {error}"),
+            format!("cannot probe the supported operations: {error}"),
             fix_for(&error),
         );
     }
@@ -57,7 +57,7 @@ pub(super) fn rings_and_operations() -> Finding {
     if let Err(error) = ring.submit() {
         return Finding::fail(
             CHECK,
-            format!("nothing can be submitted to a ring: {error}"),
+            format!("cannot submit to a ring: {error}"),
             fix_for(&error),
         );
     }
@@ -69,10 +69,7 @@ pub(super) fn rings_and_operations() -> Finding {
     if missing.is_empty() {
         return Finding::ok(
             CHECK,
-            format!(
-                "all {} operations that are used are there",
-                OPERATIONS.len()
-            ),
+            format!("all {} required operations are supported", OPERATIONS.len()),
         );
     }
     Finding::fail(
@@ -82,7 +79,8 @@ pub(super) fn rings_and_operations() -> Finding {
     )
 }
 
-const UPGRADE: &str = "install a kernel of 5.15 or newer, such as: sudo apt-get install linux-image-generic && sudo reboot";
+const UPGRADE: &str = "install Linux 5.15 or newer, for example: sudo apt-get install linux-image-generic && sudo \
+     reboot";
 
 const ALLOW_IN_SECCOMP: &str = "allow io_uring_setup, io_uring_enter and io_uring_register in the seccomp profile \
      (docker or podman: --security-opt seccomp=unconfined; Kubernetes: securityContext.seccompProfile; systemd: SystemCallFilter)";

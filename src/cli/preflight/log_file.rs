@@ -13,7 +13,7 @@ use crate::model::limits::PAGE_BYTES;
 
 const DIRECT: &str = "O_DIRECT";
 const LOG_FILE: &str = "log file";
-const ELSEWHERE: &str = "put the data on a local ext4 or xfs: --data DIR";
+const ELSEWHERE: &str = "put the data on a local ext4 or XFS file system: --data DIR";
 
 /// What a successful trial found.
 struct Trial {
@@ -34,12 +34,12 @@ pub(super) fn check(directory: &Path) -> Finding {
     match trial {
         Ok(trial) if !trial.is_read_back => Finding::fail(
             LOG_FILE,
-            "a read returned other bytes than were written",
+            "a read returned different bytes than were written",
             ELSEWHERE,
         ),
         Ok(trial) if trial.is_direct => Finding::ok(
             DIRECT,
-            "on; a file was opened, preallocated, written and read as a shard does it",
+            "on; a test file was opened, preallocated, written and read",
         ),
         Ok(_) => Finding::warn(
             DIRECT,
@@ -64,7 +64,7 @@ pub(super) fn check(directory: &Path) -> Finding {
 pub(super) fn not_checked() -> Finding {
     Finding::warn(
         DIRECT,
-        "not checked, because no shard can start",
+        "not checked, because a shard cannot start",
         "fix the failed checks first",
     )
 }

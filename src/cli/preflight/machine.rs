@@ -13,18 +13,18 @@ pub(super) fn kernel() -> Finding {
 
 fn kernel_finding(release: &str) -> Finding {
     const CHECK: &str = "kernel";
-    const UPGRADE: &str =
-        "sudo apt-get install linux-image-generic && sudo reboot (or as your distribution does it)";
+    const UPGRADE: &str = "sudo apt-get install linux-image-generic && sudo reboot (or your distribution's \
+         equivalent)";
     let (minimum, advised) = (version_text(KERNEL_MIN), version_text(KERNEL_ADVISED));
     match version(release) {
         Some(found) if found < KERNEL_MIN => Finding::fail(
             CHECK,
-            format!("Linux {release}; at least {minimum} is needed"),
+            format!("Linux {release}; {minimum} or newer is required"),
             UPGRADE,
         ),
         Some(found) if found < KERNEL_ADVISED => Finding::warn(
             CHECK,
-            format!("Linux {release}; {advised} or newer is better"),
+            format!("Linux {release}; {advised} or newer is recommended"),
             UPGRADE,
         ),
         // A release that cannot be read is no reason to refuse: what counts is what the other checks find.
@@ -49,7 +49,7 @@ pub(super) fn congestion_control() -> Finding {
     const CHECK: &str = "congestion control";
     match fs::read_to_string("/proc/sys/net/ipv4/tcp_congestion_control") {
         Ok(name) => Finding::ok(CHECK, name.trim()),
-        Err(error) => Finding::ok(CHECK, format!("not told by the kernel ({error})")),
+        Err(error) => Finding::ok(CHECK, format!("not reported by the kernel ({error})")),
     }
 }
 

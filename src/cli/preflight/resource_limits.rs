@@ -47,7 +47,8 @@ pub(super) fn open_files(config: &BrokerConfig) -> Finding {
     );
     if budget.limit < OPEN_FILES_ADVISED {
         let found = format!(
-            "{found}; with many partitions or connections, files are opened and closed again and again"
+            "{found}; with many partitions or connections, the broker will have to reopen files \
+             often"
         );
         return Finding::warn(CHECK, found, RAISE);
     }
@@ -56,8 +57,8 @@ pub(super) fn open_files(config: &BrokerConfig) -> Finding {
 
 pub(super) fn memory(config: &BrokerConfig) -> Finding {
     const CHECK: &str = "memory";
-    const RAISE: &str = "give the machine or the container more memory (docker run --memory; for a systemd service: MemoryMax), \
-         or the broker fewer cores (cores)";
+    const RAISE: &str = "give the machine or container more memory (docker run --memory; for a systemd service: \
+         MemoryMax), or lower the cores config";
     let connections_max = config.connections_max as usize;
     let budget = match MemoryBudget::of_process(config, shard_count(config), connections_max) {
         Ok(budget) => budget,
@@ -66,7 +67,7 @@ pub(super) fn memory(config: &BrokerConfig) -> Finding {
     match budget.is_plenty {
         true => Finding::ok(CHECK, budget.told()),
         false => {
-            let found = format!("{}; with more the caches would be larger", budget.told());
+            let found = format!("{}; more memory would allow larger caches", budget.told());
             Finding::warn(CHECK, found, RAISE)
         }
     }

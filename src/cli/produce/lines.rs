@@ -99,7 +99,7 @@ impl LineFormat {
             None => (None, line),
             Some(separator) => {
                 let at = find(line, separator)
-                    .ok_or_else(|| format!("has no '{separator}' behind a key"))?;
+                    .ok_or_else(|| format!("has no key separator '{separator}'"))?;
                 (Some(&line[..at]), &line[at + separator.len()..])
             }
         };

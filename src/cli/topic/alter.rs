@@ -9,7 +9,7 @@ pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
     let settings = changes_of(&arguments.set, &arguments.unset);
     if settings.is_empty() && arguments.partitions.is_none() {
         return Err(CliError::Usage(
-            "nothing to change: give --partitions, --set or --unset".to_owned(),
+            "nothing to change: specify --partitions, --set or --unset".to_owned(),
         ));
     }
     let topic = &arguments.topic;

@@ -12,7 +12,7 @@ pub(super) fn run(arguments: &CreateArguments) -> Result<Outcome, CliError> {
         let topic = NewTopic {
             name: name.clone(),
             partitions: arguments.partitions,
-            replication: arguments.replication,
+            replication: arguments.replication_factor,
             settings: arguments.set.clone(),
         };
         match cluster.create_topic(&topic) {

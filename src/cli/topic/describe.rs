@@ -1,14 +1,14 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use serde::Serialize;
+use serde::{Serialize, Serializer};
 
 use crate::client::cluster::Cluster;
 use crate::client::configs::{ConfigSource, Resource};
 use crate::client::error::ClientError;
 use crate::client::metadata::{PartitionMetadata, TopicMetadata, TopicPartition};
 use crate::client::offsets::OffsetAt;
-use crate::model::{NodeId, Offset};
+use crate::model::{NodeId, Offset, TopicId, counted};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
@@ -19,10 +19,12 @@ use super::DescribeArguments;
 #[derive(Debug, Serialize)]
 struct Described {
     name: String,
-    id: String,
+    /// JSON has the hyphenated UUID; text has Kafka's base64 form.
+    #[serde(serialize_with = "hyphenated")]
+    id: uuid::Uuid,
     internal: bool,
     replication: usize,
-    /// The settings that are not the defaults of the software.
+    /// The configs that do not have their built-in default.
     settings: BTreeMap<String, Option<String>>,
     partitions: Vec<DescribedPartition>,
 }
@@ -37,6 +39,10 @@ struct DescribedPartition {
     /// `null`: there is no leader to ask.
     start_offset: Option<i64>,
     end_offset: Option<i64>,
+}
+
+fn hyphenated<S: Serializer>(id: &uuid::Uuid, serializer: S) -> Result<S::Ok, S::Error> {
+    serializer.collect_str(id)
 }
 
 pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
@@ -88,7 +94,7 @@ impl Described {
     ) -> Self {
         Self {
             name: topic.name.clone(),
-            id: topic.id.to_string(),
+            id: topic.id,
             internal: topic.is_internal,
             replication: topic.replication(),
             settings,
@@ -115,16 +121,11 @@ impl fmt::Display for Described {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "{}: {} partitions, {} {}, id {}{}",
+            "{}: {}, replication factor {}, id {}{}",
             printable(&self.name),
-            self.partitions.len(),
+            counted(self.partitions.len(), "partition"),
             self.replication,
-            if self.replication == 1 {
-                "copy"
-            } else {
-                "copies"
-            },
-            self.id,
+            TopicId(self.id),
             if self.internal { ", internal" } else { "" }
         )?;
         for (name, value) in &self.settings {
@@ -174,7 +175,7 @@ mod tests {
         };
         let described = Described {
             name: "orders".to_owned(),
-            id: "6f1e".to_owned(),
+            id: uuid::Uuid::from_u128(0x6f1e_fbff_0000_4000_8000_0000_0000_0001),
             internal: false,
             replication: 2,
             settings: BTreeMap::from([("retention.ms".to_owned(), Some("1000".to_owned()))]),
@@ -184,11 +185,13 @@ mod tests {
             ],
         };
         let expected = "\
-orders: 2 partitions, 2 copies, id 6f1e
+orders: 2 partitions, replication factor 2, id bx77_wAAQACAAAAAAAAAAQ
     retention.ms=1000
 PARTITION  LEADER  REPLICAS  IN SYNC  START    END
         0       1  1,2       1            0  12345
         1       -  1,2       1            -      -";
         assert_eq!(described.to_string(), expected);
+        let json = serde_json::to_value(&described).unwrap();
+        assert_eq!(json["id"], "6f1efbff-0000-4000-8000-000000000001");
     }
 }

@@ -15,7 +15,7 @@ struct Listed {
     id: String,
     internal: bool,
     partitions: usize,
-    /// The most copies that a partition has.
+    /// The replication factor.
     replication: usize,
 }
 

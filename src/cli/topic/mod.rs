@@ -18,11 +18,11 @@ pub(super) enum TopicCommand {
     Create(CreateArguments),
     /// List the topics.
     List(ListArguments),
-    /// Show settings, leaders, replicas and offsets of topics.
+    /// Show the configs, leaders, replicas and offsets of topics.
     Describe(DescribeArguments),
-    /// Add partitions to a topic, or change its settings.
+    /// Add partitions to a topic, or change its configs.
     Alter(AlterArguments),
-    /// Delete topics with all that is in them.
+    /// Delete topics and all their records.
     Delete(DeleteArguments),
 }
 
@@ -30,16 +30,16 @@ pub(super) enum TopicCommand {
 pub(super) struct CreateArguments {
     #[arg(value_name = "TOPIC", required = true)]
     topics: Vec<String>,
-    /// How many partitions [default: the broker's num.partitions]
+    /// Number of partitions [default: the broker's num.partitions]
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// How many copies of each [default: the broker's default.replication.factor]
-    #[arg(long, short, value_parser = clap::value_parser!(i16).range(1..))]
-    replication: Option<i16>,
-    /// A setting of the topics; may be repeated.
+    /// Number of replicas of each partition [default: the broker's default.replication.factor]
+    #[arg(long, short, value_name = "N", visible_aliases = ["replication", "copies"], value_parser = clap::value_parser!(i16).range(1..))]
+    replication_factor: Option<i16>,
+    /// Set a topic config; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, String)>,
-    /// A topic that is there already is left as it is, and is no error.
+    /// Succeed without changes if a topic already exists.
     #[arg(long)]
     if_not_exists: bool,
     /// Print JSON.
@@ -51,7 +51,7 @@ pub(super) struct CreateArguments {
 
 #[derive(Args, Debug)]
 pub(super) struct ListArguments {
-    /// Show the cluster's own topics too, such as __consumer_offsets.
+    /// Also show internal topics, such as __consumer_offsets.
     #[arg(long)]
     internal: bool,
     /// Print JSON.
@@ -76,13 +76,13 @@ pub(super) struct DescribeArguments {
 pub(super) struct AlterArguments {
     #[arg(value_name = "TOPIC")]
     topic: String,
-    /// How many partitions it is to have; more than now.
+    /// New number of partitions; must be higher than the current number.
     #[arg(long, short, value_parser = clap::value_parser!(i32).range(1..))]
     partitions: Option<i32>,
-    /// A setting that gets a value; may be repeated.
+    /// Set a topic config; may be repeated.
     #[arg(long, value_name = "NAME=VALUE", value_parser = parse_assignment)]
     set: Vec<(String, String)>,
-    /// A setting that gets its default back; may be repeated.
+    /// Reset a topic config to its default; may be repeated.
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
     /// Print JSON.
@@ -96,7 +96,7 @@ pub(super) struct AlterArguments {
 pub(super) struct DeleteArguments {
     #[arg(value_name = "TOPIC", required = true)]
     topics: Vec<String>,
-    /// A topic that is not there is no error.
+    /// Succeed if a topic does not exist.
     #[arg(long)]
     if_exists: bool,
     /// Print JSON.

@@ -172,7 +172,10 @@ fn an_answer_to_another_request_or_with_bytes_behind_it_is_no_answer() {
         let correlation_id = request(&mut stream);
         answer(&mut stream, correlation_id + 1, &[]);
     });
-    assert!(error.to_string().contains("is numbered 2"), "{error}");
+    assert!(
+        error.to_string().contains("has correlation id 2"),
+        "{error}"
+    );
     let error = metadata_from(|mut stream| {
         greet(&mut stream, 0, 8);
         let correlation_id = request(&mut stream);

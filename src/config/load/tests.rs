@@ -52,7 +52,7 @@ fn a_topics_setting_without_a_default_for_all_says_so() {
     let refused = of_set("remote.storage.enable=false")
         .unwrap_err()
         .to_string();
-    assert!(refused.contains("single topics"), "{refused}");
+    assert!(refused.contains("only per topic"), "{refused}");
 }
 
 #[test]
@@ -75,7 +75,7 @@ fn everything_that_is_wrong_is_told_at_once_with_its_line() {
         ]
     );
     let told = error.to_string();
-    assert!(told.starts_with("6 settings are wrong:\n  "), "{told}");
+    assert!(told.starts_with("6 configs are invalid:\n  "), "{told}");
     assert!(
         told.contains(": line 6: log.segment.bytes=1: must be at least"),
         "{told}"
@@ -97,7 +97,7 @@ fn what_settings_must_agree_on_is_told_with_the_line_of_the_wrong_one() {
         "listeners=SSL://h:9092\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL\n",
     );
     assert!(secured.contains(": line 1: listeners="), "{secured}");
-    assert!(secured.contains("only PLAINTEXT is served"), "{secured}");
+    assert!(secured.contains("only PLAINTEXT is supported"), "{secured}");
 }
 
 #[test]
@@ -251,7 +251,7 @@ fn an_unknown_variable_is_refused_only_if_it_is_a_misspelt_config() {
         .unwrap_err()
         .to_string();
     assert!(
-        refused.starts_with("KAFKA_NUM_PARTITONS: unknown setting"),
+        refused.starts_with("KAFKA_NUM_PARTITONS: unknown config"),
         "{refused}"
     );
 }

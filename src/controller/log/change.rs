@@ -24,7 +24,7 @@ pub struct Change {
 
 #[derive(Debug, thiserror::Error)]
 pub enum BadChange {
-    #[error("it ends within its head")]
+    #[error("its header is truncated")]
     Short,
     #[error(transparent)]
     Records(#[from] RecordError),

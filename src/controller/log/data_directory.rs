@@ -23,7 +23,8 @@ pub enum DataDirectoryError {
         source: io::Error,
     },
     #[error(
-        "{path} is missing, but the data directory was in use: {evidence} is there. Restore it from a copy, or move the data away",
+        "{path} is missing, but {evidence} shows that the data directory was in use. Restore the \
+         file from a backup, or move the data away",
         path = .path.display(), evidence = .evidence.display()
     )]
     MetadataMissing { path: PathBuf, evidence: PathBuf },
@@ -35,7 +36,7 @@ pub enum DataDirectoryError {
         found: String,
         configured: NodeId,
     },
-    #[error("{path} names cluster {found}, but the metadata is that of cluster {metadata}", path = .path.display())]
+    #[error("{path} has cluster id {found}, but the metadata belongs to cluster {metadata}", path = .path.display())]
     OtherCluster {
         path: PathBuf,
         found: String,
@@ -49,7 +50,8 @@ pub enum DataDirectoryError {
 /// batch of its log. Partitions without metadata are an error, so a node never starts empty next to existing data.
 pub(super) fn format_if_new(data: &Path, first: &[u8]) -> Result<PathBuf, DataDirectoryError> {
     let directory = data.join(METADATA_DIRECTORY);
-    let exists = fs::try_exists(&directory).map_err(io_error(&directory, "look for it"))?;
+    let exists =
+        fs::try_exists(&directory).map_err(io_error(&directory, "check whether it exists"))?;
     if !exists {
         if let Some(evidence) = evidence_of_use(data)? {
             return Err(DataDirectoryError::MetadataMissing {
@@ -126,7 +128,7 @@ pub fn write_meta_properties(
     match atomic_file::replace_through(&path, UNFINISHED_SUFFIX, text.as_bytes()) {
         // The old file already has everything that is checked at startup.
         Err(error) if present.is_some() && error.is_disk_full() => {
-            tracing::warn!(%error, "the directory id is written at a later start");
+            tracing::warn!(%error, "cannot write the directory id; retrying at the next start");
             Ok(())
         }
         written => written.map_err(io_error(&path, "write it")),
@@ -169,7 +171,7 @@ pub(super) fn check_identity(
     let found = value("cluster.id")?;
     let cluster = cluster.ok_or_else(|| {
         refused(format!(
-            "it names cluster {found}, but the metadata is of none"
+            "it has cluster id {found}, but the metadata belongs to no cluster"
         ))
     })?;
     if found != cluster.to_string() {

@@ -11,7 +11,7 @@ pub(super) const FRAME_VERSION: u8 = 3;
 pub enum FrameDefect {
     #[error(transparent)]
     Broken(#[from] BrokenFrame),
-    #[error("it has number {found} where {expected} belongs")]
+    #[error("its sequence number is {found}, expected {expected}")]
     Sequence { expected: u64, found: u64 },
 }
 

@@ -65,7 +65,8 @@ pub enum MetadataLogError {
         defect: FrameDefect,
     },
     #[error(
-        "{path}: the batch at position {position} is damaged, but a whole one stands behind it at {behind}: {defect}",
+        "{path}: the batch at position {position} is damaged, but an intact batch follows at \
+         position {behind}: {defect}",
         path = .path.display()
     )]
     DamagedInside {
@@ -75,7 +76,8 @@ pub enum MetadataLogError {
         defect: FrameDefect,
     },
     #[error(
-        "{path}: it ends at position {position} with batch {found}, but batch {promised} was confirmed: the file was shortened",
+        "{path}: the file was truncated: it ends at position {position} with batch {found}, but \
+         batch {promised} was acknowledged",
         path = .path.display()
     )]
     Shortened {
@@ -84,7 +86,7 @@ pub enum MetadataLogError {
         found: u64,
         promised: u64,
     },
-    #[error("{path}: neither copy of the last batch's number is whole", path = .path.display())]
+    #[error("{path}: both copies of the last batch's sequence number are damaged", path = .path.display())]
     EndUnreadable { path: PathBuf },
     #[error("{path}: the batch at position {position} cannot be used: {reason}", path = .path.display())]
     Unfitting {
@@ -92,9 +94,9 @@ pub enum MetadataLogError {
         position: u64,
         reason: Unusable,
     },
-    #[error("{path}: its entries make no image: {reason}", path = .path.display())]
+    #[error("{path}: its entries do not form a valid metadata image: {reason}", path = .path.display())]
     NoImage { path: PathBuf, reason: Unusable },
-    #[error("{path}: an earlier write failed, so that nothing more is written before a restart", path = .path.display())]
+    #[error("{path}: an earlier write failed; no more writes are possible until a restart", path = .path.display())]
     Offline { path: PathBuf },
 }
 
@@ -138,7 +140,7 @@ impl FrameLog {
                 .map_err(|source| match source.kind() {
                     io::ErrorKind::NotFound => MetadataLogError::Missing {
                         path: path.clone(),
-                        reason: "it is the metadata log",
+                        reason: "this file holds the metadata log",
                     },
                     _ => io_error(&path, "open it")(source),
                 })?;
@@ -209,7 +211,7 @@ impl FrameLog {
         match self.compact(&snapshot()) {
             Ok(()) => self.snapshot_at_bytes = self.snapshot_interval_bytes,
             Err(error) => {
-                tracing::warn!(%error, "no metadata snapshot was made");
+                tracing::warn!(%error, "cannot create a metadata snapshot");
                 self.snapshot_at_bytes = self.length_bytes + self.snapshot_interval_bytes;
             }
         }
@@ -255,15 +257,15 @@ impl FrameLog {
                 file = %path.display(),
                 position = self.length_bytes,
                 cut_bytes = self.reserved_bytes - self.length_bytes,
-                "cut off an unfinished write at the end of the metadata log"
+                "truncating an incomplete write at the end of the metadata log"
             );
-            self.take_back().map_err(io_error(&path, "cut it"))?;
+            self.take_back().map_err(io_error(&path, "truncate it"))?;
         }
         if is_unfinished || self.sequence > promised {
             let position = self.length_bytes - unpromised.len() as u64;
             self.file
                 .write_all_at(unpromised, position)
-                .map_err(io_error(&path, "write its end again"))?;
+                .map_err(io_error(&path, "rewrite its end"))?;
             self.file.sync_data().map_err(io_error(&path, "sync it"))?;
             let end_path = self.directory.join(END);
             self.end
@@ -429,7 +431,7 @@ fn open_end(directory: &Path) -> Result<(EndCheckpoint, u64), MetadataLogError> 
     let (end, promised) = EndCheckpoint::open(&path).map_err(|source| match source.kind() {
         io::ErrorKind::NotFound => MetadataLogError::Missing {
             path: path.clone(),
-            reason: "it says how far the metadata log goes",
+            reason: "this file records where the metadata log ends",
         },
         _ => io_error(&path, "read it")(source),
     })?;

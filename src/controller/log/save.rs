@@ -44,7 +44,7 @@ pub enum Life {
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("entry {index} does not follow on a log that ends with entry {last_index}")]
+#[error("entry {index} cannot follow the log's last entry {last_index}")]
 pub struct Gap {
     index: u64,
     last_index: u64,

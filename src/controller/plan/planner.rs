@@ -253,7 +253,7 @@ fn topic_after<T, E: From<NotStored>>(
     Ok(outcome
         .clone()?
         .topic(name)
-        .expect("what was planned is in the image")
+        .expect("the planned change is in the image")
         .clone())
 }
 

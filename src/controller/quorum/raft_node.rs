@@ -98,7 +98,7 @@ impl Quorum {
         };
         let silence = slog::Logger::root(slog::Discard, slog::o!());
         let node = RawNode::new(&config, Store::new(saved, image), &silence)
-            .expect("settings and members were checked");
+            .expect("the configs and members were validated");
         Self {
             node,
             saved: saved.state,
@@ -178,7 +178,7 @@ impl Quorum {
             true => self.node.propose_conf_change(bytes, ConfChange::default()),
             false => self.node.propose(bytes, Vec::new()),
         };
-        proposed.expect("a leader takes proposals");
+        proposed.expect("a leader accepts proposals");
         Ok(())
     }
 
@@ -293,7 +293,7 @@ impl Quorum {
 
     /// Continues after the in-flight save has become durable. The stored snapshot covers at least the entries up to `snapshot_index`.
     pub fn on_saved(&mut self, snapshot_index: u64) -> Result<(), ControllerError> {
-        let after = self.saving.take().expect("a save is under way");
+        let after = self.saving.take().expect("a save is in flight");
         if after.state.term != self.saved.term {
             self.campaign_at_tick = None;
             if self.node.raft.state == StateRole::Candidate {

@@ -68,7 +68,7 @@ pub fn check_snapshot(snapshot: &Snapshot) -> Result<MetadataImage, Refusal> {
         [snapshot.index, snapshot.term]
             .iter()
             .all(|it| (1..NUMBER_MAX).contains(it)),
-        "a snapshot of no entry",
+        "a snapshot without an entry",
     )?;
     image_of(snapshot).map_err(Refusal::body)
 }
@@ -92,7 +92,7 @@ pub(super) fn from_raft(message: &Message) -> RaftMessage {
         MessageType::MsgRequestVoteResponse => RaftKind::VoteResponse,
         MessageType::MsgReadIndex => RaftKind::ReadIndex,
         MessageType::MsgReadIndexResp => RaftKind::ReadIndexResponse,
-        other => unreachable!("nothing is asked of Raft that makes it send {other:?}"),
+        other => unreachable!("Raft is never asked to send {other:?}"),
     };
     let context = context_of(
         message
@@ -146,7 +146,7 @@ pub(super) fn to_raft(from: u64, message: RaftMessage) -> Result<Message, Refusa
     )?;
     require(
         (term == 0) == (kind == RaftKind::ReadIndex) && from != to,
-        "no term, or no sender",
+        "a missing term or sender",
     )?;
     let context = context.map_or_else(Bytes::new, |it| it.to_le_bytes().to_vec().into());
     let mut message = Message {
@@ -176,7 +176,7 @@ pub(super) fn to_raft(from: u64, message: RaftMessage) -> Result<Message, Refusa
             MessageType::MsgAppend
         }
         RaftKind::Snapshot(snapshot) => {
-            require(snapshot.term <= term, "a snapshot of a later term")?;
+            require(snapshot.term <= term, "a snapshot from a later term")?;
             let image = check_snapshot(&snapshot)?;
             message.set_snapshot(to_raft_snapshot(snapshot, &image));
             MessageType::MsgSnapshot
@@ -195,7 +195,7 @@ pub(super) fn to_raft(from: u64, message: RaftMessage) -> Result<Message, Refusa
 }
 
 fn check_entries(append: &Message, entries: &[Entry]) -> Result<(), Refusal> {
-    require(append.log_term > 0, "entries that follow on none")?;
+    require(append.log_term > 0, "entries without a preceding entry")?;
     let mut term_before = append.log_term;
     for (entry, index) in entries.iter().zip(append.index + 1..) {
         require(

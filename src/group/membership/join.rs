@@ -190,7 +190,7 @@ impl<T> Membership<T> {
         let old = self
             .members
             .get(old_id)
-            .expect("an instance id is a member's");
+            .expect("an instance id belongs to a member");
         let old_topics = self.topics_of(&old.protocols);
         let takeover = Takeover {
             generation: self.generation,

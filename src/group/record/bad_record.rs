@@ -13,12 +13,12 @@ pub enum BadRecord {
         field: &'static str,
         length: i64,
     },
-    #[error("{field} of the {part} is not what it may be")]
+    #[error("{field} of the {part} is invalid")]
     Illegal {
         part: RecordPart,
         field: &'static str,
     },
-    #[error("the value has version {0}, which is not known")]
+    #[error("the value has the unknown version {0}")]
     ValueVersion(i16),
 }
 

@@ -45,7 +45,9 @@ impl<'a> FieldReader<'a> {
 
     fn array<const N: usize>(&mut self, field: &'static str) -> Result<[u8; N], BadRecord> {
         let taken = self.take(field, N)?;
-        Ok(taken.try_into().expect("as many bytes were taken"))
+        Ok(taken
+            .try_into()
+            .expect("the slice has the requested length"))
     }
 
     pub fn i16(&mut self, field: &'static str) -> Result<i16, BadRecord> {

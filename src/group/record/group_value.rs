@@ -134,10 +134,10 @@ impl<'a> MemberValue<'a> {
         let client_id = reader.string("client id")?;
         let client_host = reader.string("client host")?;
         let rebalance_timeout_ms = match version >= WITH_REBALANCE_TIMEOUT {
-            true => Some(reader.i32("rebalance time-out")?).filter(|&timeout| timeout != -1),
+            true => Some(reader.i32("rebalance timeout")?).filter(|&timeout| timeout != -1),
             false => None,
         };
-        let session_timeout_ms = reader.i32("session time-out")?;
+        let session_timeout_ms = reader.i32("session timeout")?;
         let value = Self {
             member,
             instance,

@@ -101,7 +101,7 @@ def topics_made_at_each_broker_are_listed_at_each(cluster):
     for node in cluster.clients:
         for topic in ("at-1", "at-2", "at-3"):
             until(f"{topic} is spread", lambda: collections.Counter(leaders(cluster, node, topic)) == {1: 2, 2: 2, 3: 2})
-    has(refusal_of(cluster, [f"t{it}" for it in range(10_001)]), "at most 10000")
+    has(refusal_of(cluster, [f"t{it}" for it in range(10_001)]), "the limit is 10000")
 
 
 def kafkas_tools_see_the_cluster(cluster):
@@ -227,9 +227,9 @@ def strangers_are_refused_at_both_ends(cluster):
     cluster.script("restart", 2)
     with running(stranger(cluster, "foreign", 9, "controller.quorum.voters=")):
         pass
-    has(run(*stranger(cluster, "foreign", 9), code=1), "corelog: .*directory of node 9 is of cluster")
+    has(run(*stranger(cluster, "foreign", 9), code=1), "corelog: .*directory of node 9 belongs to cluster")
     logs = "".join(cluster.path(node, "broker.log").read_text() for node in cluster.clients)
-    has(logs, "refused: node.id 2 is in use", "refused: the data directory of node 9")
+    has(logs, "refused a peer: node.id 2 is in use", "refused a peer: the data directory of node 9")
 
 
 def the_first_node_of_a_grown_cluster_forms_no_second_one(cluster):
@@ -241,13 +241,13 @@ def the_first_node_of_a_grown_cluster_forms_no_second_one(cluster):
         for node in (2, 3):
             corelog(grown, 1, "cluster", "voter", "add", node)
         grown.script("stop", 1)
-        has(run(grown.binary, "broker", "--config", grown.path(1, "server.properties"), "--data", copy, code=1), "older copy")
+        has(run(grown.binary, "broker", "--config", grown.path(1, "server.properties"), "--data", copy, code=1), "outdated copy")
         the_voter_with_the_lowest_id_loses_its_disk_and_is_replaced(grown)
 
 
 def a_node_that_waits_for_its_cluster_stops_when_asked(cluster):
     command = stranger(cluster, "waiting", 7, f"controller.quorum.voters=8@127.0.0.1:{cluster.base_port + 51}")
-    with running(command, "waiting for a controller"):
+    with running(command, "waiting for a controller to admit"):
         pass
 
 

@@ -58,6 +58,12 @@ class LocalCluster:
     def path(self, node, name):
         return self.folder / f"node-{node}" / name
 
+    def expect_not_logged(self, node, message, fields=""):
+        """Fails if the node logged `message`, or if the broker no longer has that message, which would make the check meaningless."""
+        assert message.encode() in pathlib.Path(self.binary).read_bytes(), f"the broker has no message {message!r}; update the test"
+        lines = [line for line in self.path(node, "broker.log").read_text().splitlines() if message in line and fields in line]
+        assert not lines, lines
+
     def freeze(self, node):
         """Sends SIGSTOP and waits for it: on a busy machine some threads run on for a while."""
         os.kill(self.pids[node], signal.SIGSTOP)

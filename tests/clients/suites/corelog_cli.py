@@ -84,7 +84,7 @@ def records(suite):
             corelog(suite, "topic", "create", name, "--partitions", "3")
             options = ("--key-separator", ":", "--header", "trace=1", "--compression", codec)
             out = corelog(suite, "produce", name, *options, stdin="\n".join(lines) + "\n")
-            expect(out, f"{name}: 500 records confirmed", "what it prints")
+            expect(out, f"{name}: 500 records acknowledged", "what it prints")
             read = corelog(suite, "consume", name, "--until-end", "--format", "%k:%v").splitlines()
             expect(sorted(read), sorted(lines), "the records")
         suite.check_stored_codec(codec)
@@ -129,7 +129,7 @@ def records(suite):
         expect(shown.splitlines()[-1], "gone=-", "with a marker")
     with suite.check("a start past the end is told, and reading begins at the end"):
         error = run_corelog(["consume", name, "-p", "1", "--from", "100", "-e", "-b", suite.bootstrap]).stderr
-        expect(f"{name}-1 ends at 3, before 100; beginning at 3" in error, True, error)
+        expect(f"{name}-1 ends at offset 3, before 100; starting at 3" in error, True, error)
     with suite.check("a pipe that is closed ends it, though nothing more comes"):
         command = f"'{os.environ['CORELOG_BIN']}' consume {name} --bootstrap {suite.bootstrap} | head -n 1"
         piped = subprocess.run(["sh", "-c", command], capture_output=True, text=True, timeout=TIMEOUT_S)
@@ -149,7 +149,7 @@ def records(suite):
         expect((told.returncode, told.stdout), (DONE, "acks 0\n"), told.stderr)
     with suite.check("a line without a key ends it; what came before is sent"):
         error = fails(suite, REFUSED, "produce", name, "-p", "0", "-k", ":", stdin="a:1\nbroken\nb:2\n")
-        expect("line 2 has no ':'" in error, True, error)
+        expect("line 2 has no key separator ':'" in error, True, error)
         expect(corelog(suite, "consume", name, "-p", "0", "-e", "-f", "%k:%v"), "a:1", "what was sent")
 
 
@@ -182,7 +182,7 @@ def groups(suite):
         expect((shown["current"], shown["new"]), (before, 0), "what is shown")
         expect(committed(suite, group)[2], before, "what is committed still")
         text = corelog(suite, *options[:-1], "--to-earliest")
-        expect(text.endswith("nothing is changed yet; add --yes to do it"), True, text)
+        expect(text.endswith("dry run: nothing was changed; add --yes to apply"), True, text)
         for target, wanted in (
             (("--to-offset", "1"), 1),
             (("--shift-by", "1"), 2),

@@ -64,7 +64,7 @@ def bootstrap_servers_form_one_cluster_and_no_node_forms_one_alone(binary, folde
         quorum = "controller.quorum.bootstrap.servers=" + ",".join(nodes.controller(node) for node in (1, 2, 3))
         for node in (1, 2):
             nodes.start(node, "broker,controller", quorum)
-        nodes.await_log(1, f"none has at: {nodes.controller(3)}")
+        nodes.await_log(1, f"no answer from: {nodes.controller(3)}")
         assert "ready:" not in nodes.log(1) + nodes.log(2)
         nodes.start(3, "broker,controller", quorum)
         nodes.start(4, "broker", quorum)

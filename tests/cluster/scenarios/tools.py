@@ -10,7 +10,7 @@ def consume_says_why_it_cannot_join_below_min_isr(binary, folder):
     with LocalCluster(binary, folder, 3, ["group.initial.rebalance.delay.ms=0"]) as cluster:
         cluster.await_whole()
         to = ["-b", cluster.clients[1], "--timeout", "30s"]
-        run(binary, "topic", "create", "t", "--replication", "3", *to)
+        run(binary, "topic", "create", "t", "--replication-factor", "3", *to)
         run(binary, "consume", "t", "--group", "g", "--until-end", *to)
         run(binary, "config", "alter", "--topic", "__consumer_offsets", "--set", "min.insync.replicas=3", *to)
         cluster.script("stop", 3)

@@ -222,7 +222,7 @@ impl Scenario {
             self.clients
                 .note_lost_disk(self.stage.machines[at].broker.address());
             self.stage.machines[at].swap_disk(&self.stage.world, &copy);
-            self.stage.machines[at].excuses = &["older copy"];
+            self.stage.machines[at].excuses = &["outdated copy"];
             self.stage.watcher.forget(then.directory);
             self.settle()?;
         }

@@ -188,6 +188,11 @@ pub fn list_offset(client: &mut Client, topic: &str, timestamp: i64) -> i64 {
 pub fn expect_value(client: &mut Client, topic: &str, offset: i64, value: &[u8]) {
     let data =
         fetch(client, topic, offset).unwrap_or_else(|code| panic!("offset {offset}: error {code}"));
+    expect_fetched_value(data, offset, value);
+}
+
+/// Asserts that the first fetched batch starts at `offset` and holds this value.
+pub fn expect_fetched_value(data: PartitionData, offset: i64, value: &[u8]) {
     let records = data.records.unwrap();
     let header = RecordBatchHeader::parse(&records).unwrap();
     assert_eq!(header.base_offset.0, offset);

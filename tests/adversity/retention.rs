@@ -16,7 +16,8 @@ use kafka_protocol::messages::delete_records_request::{
 
 use crate::broker::{Broker, WAIT_MAX, new_directory};
 use crate::produce::{
-    create_topic, expect_value, fetch, list_offset, log_end, now, produce, topic_name,
+    create_topic, expect_fetched_value, expect_value, fetch, list_offset, log_end, now, produce,
+    topic_name,
 };
 use crate::settings::{alter_brokers, alter_topic};
 use crate::wire::Client;
@@ -395,7 +396,7 @@ fn who_reads_what_is_being_deleted_gets_data_or_out_of_range_and_keeps_the_conne
                 while next < RECORDS {
                     match fetch(&mut client, "t", next) {
                         Ok(data) if data.records.as_ref().is_some_and(|it| !it.is_empty()) => {
-                            expect_value(&mut client, "t", next, &value(next));
+                            expect_fetched_value(data, next, &value(next));
                             next += 1;
                         }
                         Ok(data) => panic!("nothing at {next}: {data:?}"),

@@ -274,7 +274,8 @@ impl Figures {
             }
         }
 
-        let help = "Error codes in produce, fetch, offset and group responses, counting every occurrence";
+        let help =
+            "Error codes in produce, fetch, offset and group responses, counting every occurrence";
         let mut family =
             encoder.encode_descriptor("corelog_request_errors", help, None, MetricType::Counter)?;
         for (shard, key, api) in self.apis() {

@@ -300,8 +300,7 @@ mod tests {
         let mut bytes = batch(7, Codec::None, &["value"]);
         *bytes.last_mut().unwrap() ^= 1;
         let (_, next) = values(&fetched(7, bytes));
-        let expected =
-            "cannot decode the records of t-0: the batch at offset 7 fails its checksum";
+        let expected = "cannot decode the records of t-0: the batch at offset 7 fails its checksum";
         assert_eq!(next.unwrap_err(), expected);
     }
 

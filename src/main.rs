@@ -1,3 +1,5 @@
+//! The entry point of the `corelog` program.
+
 use std::process::ExitCode;
 
 fn main() -> ExitCode {

@@ -1,3 +1,5 @@
+//! Limits the number and lifetime of connections to the admin listener.
+
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;

@@ -1,3 +1,5 @@
+//! Measures how fast the logs grow, for the estimate of when the disk will be full.
+
 use std::collections::VecDeque;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Detects stuck shards for `/healthz` by watching their tick counters.
+
 use std::time::Duration;
 
 use crate::metrics::{Counter, MetricsRegistry};

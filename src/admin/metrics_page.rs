@@ -1,3 +1,5 @@
+//! Encodes the process, disk, shard and API metrics for `/metrics`.
+
 use std::fmt;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::SystemTime;

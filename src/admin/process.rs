@@ -1,3 +1,5 @@
+//! Reads the CPU time, memory and file descriptors of this process.
+
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::FileExt;

@@ -1,3 +1,5 @@
+//! The phase of the process, from start to shutdown, as `/readyz` reports it.
+
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 

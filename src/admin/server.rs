@@ -1,3 +1,5 @@
+//! The admin listener's thread and its HTTP routes.
+
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};

@@ -1,3 +1,5 @@
+//! Renders the HTML status page.
+
 use std::fmt::Write;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! Derives the status page's traffic rates from the byte counters.
+
 use std::collections::VecDeque;
 use std::time::Duration;
 

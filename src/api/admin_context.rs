@@ -1,3 +1,5 @@
+//! The interface through which admin APIs read the metadata and call the controller.
+
 use std::sync::Arc;
 
 use crate::config::BrokerConfig;

@@ -1,3 +1,5 @@
+//! Kafka's config resource types, shared by the config APIs.
+
 use crate::controller::ConfigResource;
 use crate::model::NodeId;
 

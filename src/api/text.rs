@@ -1,3 +1,5 @@
+//! Converts names and error messages to the protocol codec's string types.
+
 use std::fmt::Display;
 
 use kafka_protocol::messages::TopicName as WireTopicName;

@@ -1,3 +1,5 @@
+//! The queues through which other threads send commands to the shards.
+
 use crate::io::mesh::ForeignSender;
 use crate::shard::command::Message;
 

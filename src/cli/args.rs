@@ -1,3 +1,5 @@
+//! The top-level command line: subcommands, broker flags and the list of exit codes.
+
 use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};

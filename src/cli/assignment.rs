@@ -1,3 +1,5 @@
+//! Parses `NAME=VALUE` arguments.
+
 /// A setting with the value it is to have, `NAME=VALUE`.
 pub(super) fn parse_assignment(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {

@@ -1,3 +1,5 @@
+//! Collects and prints the results of a command that changes several items.
+
 use std::fmt;
 
 use serde::Serialize;

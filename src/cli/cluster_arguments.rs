@@ -1,3 +1,5 @@
+//! The `--bootstrap` and `--timeout` flags that all cluster commands share.
+
 use std::time::Duration;
 
 use clap::Args;

@@ -1,3 +1,5 @@
+//! `corelog completions`: prints a shell completion script.
+
 use std::io::{self, Write};
 
 use clap::CommandFactory;

@@ -1,3 +1,5 @@
+//! Command outcomes and errors, and their exit codes.
+
 use std::io;
 use std::process::ExitCode;
 

@@ -1,3 +1,5 @@
+//! `corelog config list`: prints the config definitions.
+
 use std::fmt::Write;
 
 use serde::Serialize;

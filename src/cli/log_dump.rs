@@ -1,3 +1,5 @@
+//! `corelog log dump`: prints batches, records and index entries.
+
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 

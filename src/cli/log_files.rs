@@ -1,3 +1,5 @@
+//! Resolves the path argument of `corelog log` to a segment or to partition directories.
+
 use std::fs;
 use std::path::{Path, PathBuf};
 

@@ -1,3 +1,5 @@
+//! `corelog log verify`: checks logs and reports their problems.
+
 use std::fmt::Write;
 use std::path::Path;
 

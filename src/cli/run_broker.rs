@@ -1,3 +1,5 @@
+//! `corelog broker`: loads the configs, runs preflight, and runs the broker until it stops.
+
 use std::sync::{Arc, OnceLock};
 
 use super::args::BrokerArguments;

@@ -1,3 +1,5 @@
+//! Handles SIGTERM and SIGINT: the first signal stops cleanly, and the second exits immediately.
+
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

@@ -1,3 +1,5 @@
+//! Formats text tables with aligned columns.
+
 use std::fmt;
 
 use unicode_width::UnicodeWidthStr;

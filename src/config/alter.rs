@@ -1,3 +1,5 @@
+//! Validates and applies changes to dynamic configs.
+
 use super::broker::BrokerConfig;
 use super::broker_settings::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;

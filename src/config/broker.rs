@@ -1,3 +1,5 @@
+//! `BrokerConfig`: the parsed and validated broker configs.
+
 use std::path::PathBuf;
 
 use super::alter::check_broker_value;

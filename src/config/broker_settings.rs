@@ -1,3 +1,5 @@
+//! The definitions of all broker configs. `docs/config-reference.md` is generated from them.
+
 use super::check::{Check, parse_double, parse_long};
 use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;

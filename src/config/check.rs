@@ -1,3 +1,5 @@
+//! Parses config values and checks them against their type and range.
+
 use super::setting::ValueType;
 
 /// The value of one setting, as written: what a string of the wire holds (a 16-bit length). Longer: INVALID_CONFIG.

@@ -1,3 +1,5 @@
+//! Parses the `cores` config.
+
 use super::check::parse_list;
 
 /// One more than the highest core number that the setting `cores` may name (the kernel's own bound of a CPU set).

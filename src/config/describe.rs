@@ -1,3 +1,5 @@
+//! Builds the entries that DescribeConfigs returns.
+
 use super::broker::BrokerConfig;
 use super::broker_settings::BROKER_SETTINGS;
 use super::layers::{Candidate, Source};

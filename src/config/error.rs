@@ -1,3 +1,5 @@
+//! Errors for unknown or invalid configs.
+
 use super::suggestion::nearest;
 
 /// What is wrong with a setting. Each names the setting and the reason, as the user reads it.

@@ -1,3 +1,5 @@
+//! The precedence of config sources, from the default to a topic override.
+
 use super::broker_settings::broker_setting;
 use super::listener::HostName;
 use super::overrides::Overrides;

@@ -1,3 +1,5 @@
+//! Parses and validates listeners and their advertised addresses.
+
 use std::fmt;
 use std::net::IpAddr;
 

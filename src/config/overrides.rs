@@ -1,3 +1,5 @@
+//! The configs that one source has set explicitly, as unparsed text.
+
 use std::collections::BTreeMap;
 
 /// Settings that were set by somebody, by name, as they were written. What is not in it has a lower layer's value.

@@ -1,3 +1,5 @@
+//! `Setting`: the definition of one config, with its type, default, check and description.
+
 use super::check::{Check, check};
 use super::error::ConfigError;
 

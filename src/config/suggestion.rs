@@ -1,3 +1,5 @@
+//! Suggests the intended name for a misspelt config.
+
 /// The name that was most likely meant: the nearest one, if it is near enough that saying it helps.
 pub(super) fn nearest<'a>(wrong: &str, names: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     // A setting's name has at most a few dozen bytes; a longer input is not worth the quadratic comparison.

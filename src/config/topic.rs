@@ -1,3 +1,5 @@
+//! `TopicConfig`: the parsed and validated configs of one topic.
+
 use super::check::{parse_boolean, parse_double, parse_int, parse_list, parse_long};
 use super::error::ConfigError;
 use super::overrides::Overrides;

@@ -1,3 +1,5 @@
+//! The definitions of all topic configs. `docs/config-reference.md` is generated from them.
+
 use super::check::{Check, parse_int};
 use super::setting::{Setting, Synonym};
 

@@ -1,3 +1,5 @@
+//! The side effects that the controller's state machine asks its caller to perform.
+
 use std::sync::Arc;
 
 use super::command::Execution;

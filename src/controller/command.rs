@@ -1,3 +1,5 @@
+//! Requests to the controller and their replies.
+
 use std::sync::Arc;
 
 use super::error::{

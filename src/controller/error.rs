@@ -1,3 +1,5 @@
+//! Fatal controller errors, and the reasons for rejecting a metadata change.
+
 use super::command::COMMAND_ITEMS_MAX;
 use super::followed::NotFollowed;
 use super::log::{BadChange, CHANGE_BYTES_MAX, DataDirectoryError, MetadataLogError};

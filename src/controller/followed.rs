@@ -1,3 +1,5 @@
+//! The result of waiting for the shards to apply a stored change.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

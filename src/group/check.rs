@@ -1,3 +1,5 @@
+//! Checks group requests against their size limits.
+
 use super::answer::GroupError;
 use super::id::GroupId;
 use super::request::{GroupRequest, HeartbeatRequest, JoinRequest, LeaveRequest, SyncRequest};

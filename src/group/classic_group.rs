@@ -1,3 +1,5 @@
+//! One consumer group of the classic protocol, with its members and committed offsets.
+
 mod outcome;
 
 use std::time::Duration;

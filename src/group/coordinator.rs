@@ -1,3 +1,5 @@
+//! The coordinator of all groups in one `__consumer_offsets` partition.
+
 use super::answer::{GroupAnswer, GroupError, ListedGroup};
 use super::check::check;
 use super::classic_group::ClassicGroup;

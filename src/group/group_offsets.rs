@@ -1,3 +1,5 @@
+//! The committed offsets of one group.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

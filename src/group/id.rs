@@ -1,3 +1,5 @@
+//! Identifiers of groups, members and generations.
+
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;

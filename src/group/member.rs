@@ -1,3 +1,5 @@
+//! One group member, with its protocols and pending requests.
+
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,3 +1,5 @@
+//! The members of one group: the leader, static members and common protocols.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

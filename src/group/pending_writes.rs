@@ -1,3 +1,5 @@
+//! Group writes that are in flight, and what happens when each completes.
+
 use std::collections::BTreeMap;
 
 use bytes::Bytes;

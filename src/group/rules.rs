@@ -1,3 +1,5 @@
+//! The configs that a group coordinator uses.
+
 use std::time::Duration;
 
 /// The settings that a coordinator follows, each under the name of its setting; their defaults are Kafka's.

@@ -1,3 +1,5 @@
+//! The states of a consumer group, with Kafka's names.
+
 /// A group's state, by Kafka's names.
 ///
 /// ```text

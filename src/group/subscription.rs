@@ -1,3 +1,5 @@
+//! Reads the subscribed topics from a consumer's protocol metadata.
+
 use std::collections::BTreeSet;
 
 use crate::model::TopicName;

@@ -1,3 +1,5 @@
+//! The periodic, incremental scan for expired offsets and groups.
+
 use std::time::Duration;
 
 use super::id::GroupId;

@@ -1,3 +1,5 @@
+//! The deadlines of a coordinator's groups and members.
+
 use std::collections::BTreeSet;
 
 use super::id::{GroupId, MemberId};

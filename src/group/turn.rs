@@ -1,3 +1,5 @@
+//! The context and the outputs of one call to the coordinator.
+
 use super::answer::{GroupAnswer, GroupError, JoinRefused};
 use super::id::{GroupId, MemberId};
 use super::pending_writes::{Awaited, PendingWrites};

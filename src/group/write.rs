@@ -1,3 +1,5 @@
+//! The records that a coordinator asks its host to append to `__consumer_offsets`.
+
 use bytes::Bytes;
 
 use super::answer::{GroupAnswer, GroupError};

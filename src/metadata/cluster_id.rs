@@ -1,3 +1,5 @@
+//! The cluster id and its text form.
+
 use std::fmt;
 
 use base64::Engine;

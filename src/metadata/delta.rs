@@ -1,3 +1,5 @@
+//! The differences between two metadata images.
+
 use std::sync::Arc;
 
 use super::partition::Partition;

@@ -1,3 +1,5 @@
+//! The immutable metadata image, and how records are applied to it.
+
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;

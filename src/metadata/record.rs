@@ -1,3 +1,5 @@
+//! The records of the metadata log and their encoding.
+
 use rkyv::rancor;
 use rkyv::util::AlignedVec;
 

@@ -1,3 +1,5 @@
+//! The metadata of one topic.
+
 use super::partition::Partition;
 use crate::config::Overrides;
 use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};

@@ -1,3 +1,5 @@
+//! The metrics of one Kafka API on one shard.
+
 use super::catalogue::Stage;
 use super::histogram::LatencyHistogram;
 use super::single_writer::SingleWriterU64;

@@ -1,3 +1,5 @@
+//! The disk usage metrics of the log directory.
+
 use super::single_writer::SingleWriterU64;
 
 /// The file system of the log directory, as last measured. The values are only ever set, so any shard may write them.

@@ -1,3 +1,5 @@
+//! A latency histogram that records without locks or allocation.
+
 use super::single_writer::SingleWriterU64;
 use hdrhistogram::Histogram;
 

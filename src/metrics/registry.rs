@@ -1,3 +1,5 @@
+//! The registry that holds the metrics of all shards.
+
 use std::sync::{Arc, OnceLock};
 
 use super::directory::DirectoryFigures;

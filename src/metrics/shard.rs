@@ -1,3 +1,5 @@
+//! The metrics of one shard, with separate handles for writing and reading.
+
 use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};

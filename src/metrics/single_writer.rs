@@ -1,3 +1,5 @@
+//! A counter with one writing thread and any number of readers.
+
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// A number that one thread writes and any thread reads.

@@ -1,3 +1,5 @@
+//! Leader epochs and broker epochs.
+
 use std::fmt;
 
 /// The term of a partition's leader; each new leader has a higher one (KIP-101).

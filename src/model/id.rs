@@ -1,3 +1,5 @@
+//! Identifiers of nodes, shards, topics and partitions.
+
 use std::borrow::Borrow;
 use std::fmt;
 use std::sync::Arc;

@@ -1,3 +1,5 @@
+//! Log offsets and file positions.
+
 use std::fmt;
 
 /// The number of a record in its partition. The log end offset is the one to be assigned next.

@@ -1,3 +1,5 @@
+//! The id, epoch and sequence number of an idempotent producer.
+
 use std::fmt;
 
 /// The id of an idempotent producer (KIP-98), handed out by InitProducerId.

@@ -1,3 +1,5 @@
+//! Record timestamps.
+
 use std::fmt;
 
 /// Milliseconds since 1970-01-01T00:00:00Z, as Kafka stamps records. -1 is "no timestamp".

@@ -1,3 +1,5 @@
+//! The header of a record batch.
+
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 

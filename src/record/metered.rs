@@ -1,3 +1,5 @@
+//! Limits how much compressed input a decoder may consume without producing output.
+
 use std::cell::Cell;
 use std::io::{self, BufRead, Read};
 

@@ -1,3 +1,5 @@
+//! Parses and applies the `--format` string of `corelog consume`.
+
 use std::io::{self, Write};
 use std::str::FromStr;
 

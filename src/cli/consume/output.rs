@@ -1,3 +1,5 @@
+//! Prints consumed records as text or JSON.
+
 use std::io::{self, BufWriter, Stdout, Write};
 
 use base64::Engine;

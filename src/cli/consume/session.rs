@@ -1,3 +1,5 @@
+//! The fetch loop of `corelog consume`, with its retries, commits and exit conditions.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::time::{Duration, Instant};

@@ -1,3 +1,5 @@
+//! The start position of `corelog consume`.
+
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::str::FromStr;

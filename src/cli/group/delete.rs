@@ -1,3 +1,5 @@
+//! `corelog group delete` and `corelog group delete-offsets`.
+
 use super::super::changes::Changes;
 use super::super::exit::{CliError, Outcome};
 use super::partitions::PartitionChoice;

@@ -1,3 +1,5 @@
+//! `corelog group describe`: members, committed offsets and lag.
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 

@@ -1,3 +1,5 @@
+//! `corelog group list`.
+
 use serde::Serialize;
 
 use crate::client::groups::ListedGroup;

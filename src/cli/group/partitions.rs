@@ -1,3 +1,5 @@
+//! Parses and resolves `--topic TOPIC[:0,1,...]`.
+
 use std::str::FromStr;
 
 use crate::client::cluster::Cluster;

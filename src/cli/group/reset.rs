@@ -1,3 +1,5 @@
+//! `corelog group reset-offsets`.
+
 use std::collections::BTreeMap;
 
 use serde::Serialize;

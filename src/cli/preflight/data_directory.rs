@@ -1,3 +1,5 @@
+//! Preflight checks of the data directory: access, file system type and free space.
+
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};

@@ -1,3 +1,5 @@
+//! Preflight check that io_uring is available and supports the required operations.
+
 use io_uring::{IoUring, Probe, opcode};
 
 use super::report::Finding;

@@ -1,3 +1,5 @@
+//! Preflight checks of the kernel version and TCP congestion control.
+
 use std::fs;
 
 use super::report::Finding;

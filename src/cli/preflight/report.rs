@@ -1,3 +1,5 @@
+//! Preflight findings and their text and JSON output.
+
 use std::fmt;
 use std::path::{Path, PathBuf};
 

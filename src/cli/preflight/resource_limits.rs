@@ -1,3 +1,5 @@
+//! Preflight checks of locked memory, open files, memory and cores.
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use super::report::Finding;

@@ -1,3 +1,5 @@
+//! Collects the records of `corelog produce` into one batch per partition.
+
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 

@@ -1,3 +1,5 @@
+//! Reads input lines on a separate thread and turns them into records.
+
 use std::io::{self, BufRead};
 use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, SendError, SyncSender, sync_channel};
 use std::thread;

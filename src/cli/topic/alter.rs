@@ -1,3 +1,5 @@
+//! `corelog topic alter`.
+
 use crate::client::configs::Resource;
 
 use super::super::changes::Changes;

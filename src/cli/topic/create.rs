@@ -1,3 +1,5 @@
+//! `corelog topic create`.
+
 use crate::client::error::ErrorCode;
 use crate::client::topics::NewTopic;
 

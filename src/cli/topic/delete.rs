@@ -1,3 +1,5 @@
+//! `corelog topic delete`.
+
 use crate::client::error::ErrorCode;
 
 use super::super::changes::Changes;

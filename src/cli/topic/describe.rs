@@ -1,3 +1,5 @@
+//! `corelog topic describe`.
+
 use std::collections::BTreeMap;
 use std::fmt;
 

@@ -1,3 +1,5 @@
+//! `corelog topic list`.
+
 use serde::Serialize;
 
 use crate::client::cluster::Topics;

@@ -1,3 +1,5 @@
+//! Tests of the client connection against a scripted peer.
+
 use std::io::{Read, Write};
 use std::net::TcpListener;
 use std::thread;

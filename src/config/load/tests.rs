@@ -1,3 +1,5 @@
+//! Tests of loading configs from a file, the environment and the command line.
+
 use super::*;
 use crate::config::config_variables;
 

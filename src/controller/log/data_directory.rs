@@ -1,3 +1,5 @@
+//! The identity of a data directory: `meta.properties` and the metadata subdirectory.
+
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -1,3 +1,5 @@
+//! The files of the metadata log: atomic appends, snapshots and recovery.
+
 use std::io;
 use std::path::{Path, PathBuf};
 

@@ -1,3 +1,5 @@
+//! Plans changes to topic and broker configs.
+
 use std::collections::BTreeMap;
 
 use super::upgrade_gate;

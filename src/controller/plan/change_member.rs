@@ -1,3 +1,5 @@
+//! Plans changes to the cluster's membership.
+
 use super::planner::Basis;
 use crate::controller::command::MemberChange;
 use crate::controller::error::MemberError;

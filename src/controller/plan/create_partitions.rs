@@ -1,3 +1,5 @@
+//! Plans the addition of partitions to topics.
+
 use std::collections::BTreeMap;
 
 use super::placement::Placement;

@@ -1,3 +1,5 @@
+//! Plans the creation of topics.
+
 use std::collections::BTreeMap;
 
 use super::placement::Placement;

@@ -1,3 +1,5 @@
+//! Plans the deletion of topics.
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 

@@ -1,3 +1,5 @@
+//! Plans preferred and unclean leader elections.
+
 use crate::controller::command::Election;
 use crate::controller::error::ElectionError;
 use crate::metadata::{MetadataImage, Partition};

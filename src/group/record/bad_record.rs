@@ -1,3 +1,5 @@
+//! The error for a `__consumer_offsets` record that cannot be decoded.
+
 /// A record of `__consumer_offsets` that cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecord {

@@ -1,3 +1,5 @@
+//! Decodes the fields of a `__consumer_offsets` key or value.
+
 use super::bad_record::{BadRecord, RecordPart};
 
 /// Takes fields from the front of a key or value. Flexible versions have compact lengths and tagged fields.

@@ -1,3 +1,5 @@
+//! Encodes the fields of a `__consumer_offsets` key or value.
+
 use bytes::{BufMut, Bytes};
 
 use crate::protocol::varint;

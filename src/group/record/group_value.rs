@@ -1,3 +1,5 @@
+//! The value of a group metadata record.
+
 use bytes::Bytes;
 
 use super::bad_record::{BadRecord, RecordPart};

@@ -1,3 +1,5 @@
+//! The keys of `__consumer_offsets` records.
+
 use bytes::Bytes;
 
 use super::bad_record::{BadRecord, RecordPart};

@@ -1,3 +1,5 @@
+//! The value of an offset commit record.
+
 use bytes::Bytes;
 
 use super::bad_record::{BadRecord, RecordPart};

@@ -1,3 +1,5 @@
+//! Tests of applying records to the metadata image.
+
 use super::*;
 use crate::model::PartitionIndex;
 

@@ -1,3 +1,5 @@
+//! Tests of the metadata log's files.
+
 use std::fs;
 use std::path::PathBuf;
 

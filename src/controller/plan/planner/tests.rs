@@ -1,3 +1,5 @@
+//! Tests of planning metadata changes.
+
 use std::sync::mpsc;
 
 use super::*;

@@ -1,3 +1,5 @@
+//! Tests of the Raft node.
+
 use std::collections::VecDeque;
 
 use super::*;

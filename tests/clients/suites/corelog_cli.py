@@ -42,7 +42,7 @@ def topics(suite):
         fails(suite, USAGE, "topic", "alter", name)
     with suite.check("topic describe, as a table"):
         text = corelog(suite, "topic", "describe", name)
-        expect(text.startswith(f"{name}: 4 partitions, 1 copy, id "), True, text)
+        expect(text.startswith(f"{name}: 4 partitions, replication factor 1, id "), True, text)
         expect("\n    retention.ms=86400000\n" in text, True, text)
         expect(len(re.findall(r"^ +\d+ +\d+ +\d+ +\d+ +0 +0$", text, re.MULTILINE)), 4, f"lines of partitions: {text}")
     with suite.check("topic delete, and what is not there"):

@@ -1,3 +1,5 @@
+//! The phase of the process, from start to shutdown, as `/readyz` reports it.
+
 use std::fmt;
 use std::sync::{Mutex, PoisonError};
 
@@ -28,7 +30,7 @@ impl fmt::Display for Phase {
             } => {
                 write!(
                     f,
-                    "recovering: {partitions_done} of {partitions_all} partitions"
+                    "recovering: {partitions_done}/{partitions_all} partitions"
                 )
             }
             Self::Joining => f.write_str("joining the cluster"),

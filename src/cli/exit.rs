@@ -1,3 +1,5 @@
+//! Command outcomes and errors, and their exit codes.
+
 use std::io;
 use std::process::ExitCode;
 
@@ -34,7 +36,7 @@ pub(super) enum CliError {
     Preflight(String, String),
     #[error("cannot start logging: {0}")]
     Logging(#[source] io::Error),
-    #[error("signals cannot be received: {0}")]
+    #[error("cannot install signal handlers: {0}")]
     Signals(#[source] io::Error),
     #[error(transparent)]
     Start(#[from] StartError),
@@ -52,7 +54,7 @@ pub(super) enum CliError {
     Usage(String),
     #[error("{0}")]
     Input(String),
-    #[error("the result cannot be written to stdout: {0}")]
+    #[error("cannot write to stdout: {0}")]
     Output(#[source] io::Error),
 }
 

@@ -1,3 +1,5 @@
+//! Resolves the path argument of `corelog log` to a segment or to partition directories.
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -21,7 +23,7 @@ pub(super) enum LogFilesError {
     #[error(transparent)]
     File(#[from] FileError),
     #[error(
-        "{} is no .log, .index or .timeindex file of a segment, and no directory of a partition or of a broker's data",
+        "{} is not a .log, .index or .timeindex file, a partition directory or a data directory",
         .0.display()
     )]
     Unknown(PathBuf),

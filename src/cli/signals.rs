@@ -1,3 +1,5 @@
+//! Handles SIGTERM and SIGINT: the first signal stops cleanly, and the second exits immediately.
+
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
@@ -18,7 +20,7 @@ pub(super) fn on_stop_signal(stop: impl FnOnce() + Send + 'static) -> io::Result
         } else {
             "SIGINT"
         };
-        tracing::info!("{name}: stopping; a second signal ends the process at once");
+        tracing::info!("{name}: shutting down; a second signal exits immediately");
         stop();
     })
 }

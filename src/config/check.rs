@@ -1,3 +1,5 @@
+//! Parses config values and checks them against their type and range.
+
 use super::setting::ValueType;
 
 /// The value of one setting, as written: what a string of the wire holds (a 16-bit length). Longer: INVALID_CONFIG.
@@ -103,7 +105,7 @@ fn check_text(check: &Check, raw: &str) -> Result<(), String> {
         }
         Check::ElementsOf(allowed) => check_elements(allowed, raw),
         Check::Only { value, reason } if raw != *value => {
-            Err(format!("only {value:?} is served: {reason}"))
+            Err(format!("only {value:?} is supported: {reason}"))
         }
         Check::Form(form) => form(raw),
         _ => Ok(()),
@@ -117,7 +119,7 @@ fn check_elements(allowed: &[&str], raw: &str) -> Result<(), String> {
             return Err(format!("{element:?} is not one of {}", allowed.join(", ")));
         }
         if elements[..position].contains(element) {
-            return Err(format!("{element:?} stands twice"));
+            return Err(format!("{element:?} appears twice"));
         }
     }
     Ok(())
@@ -167,7 +169,7 @@ mod tests {
         };
         assert_eq!(
             why(ValueType::String, &only, "zstd"),
-            "only \"producer\" is served: why"
+            "only \"producer\" is supported: why"
         );
     }
 

@@ -1,3 +1,5 @@
+//! Parses the `cores` config.
+
 use super::check::parse_list;
 
 /// One more than the highest core number that the setting `cores` may name (the kernel's own bound of a CPU set).
@@ -25,7 +27,7 @@ impl Cores {
                 None => (parse_core(element)?, parse_core(element)?),
             };
             if first > last {
-                return Err(format!("{element:?} runs backwards"));
+                return Err(format!("{element:?} is a descending range"));
             }
             cores.extend(first..=last);
         }
@@ -47,7 +49,7 @@ fn parse_core(raw: &str) -> Result<usize, String> {
     match raw.trim().parse() {
         Ok(core) if core < CORES_MAX => Ok(core),
         _ => Err(format!(
-            "{raw:?} is no core number from 0 to {}",
+            "{raw:?} is not a core number from 0 to {}",
             CORES_MAX - 1
         )),
     }

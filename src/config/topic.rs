@@ -1,3 +1,5 @@
+//! `TopicConfig`: the parsed and validated configs of one topic.
+
 use super::check::{parse_boolean, parse_double, parse_int, parse_list, parse_long};
 use super::error::ConfigError;
 use super::overrides::Overrides;
@@ -207,10 +209,10 @@ impl Default for TopicConfig {
             write_caching: false,
         };
         for setting in TOPIC_SETTINGS {
-            let default = setting.default.expect("every topic setting has a default");
+            let default = setting.default.expect("every topic config has a default");
             config
                 .set(setting.name, default)
-                .expect("every default is a legal value");
+                .expect("every default is valid");
         }
         Self {
             min_insync_replica_count: None,
@@ -228,11 +230,11 @@ pub fn check_topic_value(name: &str, value: &str) -> Result<(), ConfigError> {
 }
 
 fn unsigned(raw: &str) -> Result<u64, String> {
-    u64::try_from(parse_long(raw)?).map_err(|_| "may not be negative".into())
+    u64::try_from(parse_long(raw)?).map_err(|_| "must not be negative".into())
 }
 
 fn size(raw: &str) -> Result<usize, String> {
-    usize::try_from(parse_int(raw)?).map_err(|_| "may not be negative".into())
+    usize::try_from(parse_int(raw)?).map_err(|_| "must not be negative".into())
 }
 
 /// A limit where -1 is none.
@@ -392,7 +394,7 @@ mod tests {
         let error = overridden(&[("retention.mss", "1")]).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "unknown setting \"retention.mss\"; did you mean retention.ms?"
+            "unknown config \"retention.mss\"; did you mean retention.ms?"
         );
     }
 }

@@ -1,3 +1,5 @@
+//! The metrics of one shard, with separate handles for writing and reading.
+
 use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
@@ -96,7 +98,7 @@ impl ShardMetrics {
         let writer = *figures.writer.get_or_init(|| here);
         assert_eq!(
             writer, here,
-            "the figures of shard {} are written by one thread only",
+            "the metrics of shard {} are written by one thread only",
             figures.shard
         );
         Self {

@@ -1,3 +1,5 @@
+//! Reads input lines on a separate thread and turns them into records.
+
 use std::io::{self, BufRead};
 use std::sync::mpsc::{Receiver, RecvError, RecvTimeoutError, SendError, SyncSender, sync_channel};
 use std::thread;
@@ -99,7 +101,7 @@ impl LineFormat {
             None => (None, line),
             Some(separator) => {
                 let at = find(line, separator)
-                    .ok_or_else(|| format!("has no '{separator}' behind a key"))?;
+                    .ok_or_else(|| format!("has no key separator '{separator}'"))?;
                 (Some(&line[..at]), &line[at + separator.len()..])
             }
         };

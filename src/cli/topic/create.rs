@@ -1,3 +1,5 @@
+//! `corelog topic create`.
+
 use crate::client::error::ErrorCode;
 use crate::client::topics::NewTopic;
 
@@ -12,7 +14,7 @@ pub(super) fn run(arguments: &CreateArguments) -> Result<Outcome, CliError> {
         let topic = NewTopic {
             name: name.clone(),
             partitions: arguments.partitions,
-            replication: arguments.replication,
+            replication: arguments.replication_factor,
             settings: arguments.set.clone(),
         };
         match cluster.create_topic(&topic) {

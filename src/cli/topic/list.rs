@@ -1,3 +1,5 @@
+//! `corelog topic list`.
+
 use serde::Serialize;
 
 use crate::client::cluster::Topics;
@@ -15,7 +17,7 @@ struct Listed {
     id: String,
     internal: bool,
     partitions: usize,
-    /// The most copies that a partition has.
+    /// The replication factor.
     replication: usize,
 }
 

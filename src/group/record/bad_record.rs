@@ -1,3 +1,5 @@
+//! The error for a `__consumer_offsets` record that cannot be decoded.
+
 /// A record of `__consumer_offsets` that cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecord {
@@ -13,12 +15,12 @@ pub enum BadRecord {
         field: &'static str,
         length: i64,
     },
-    #[error("{field} of the {part} is not what it may be")]
+    #[error("{field} of the {part} is invalid")]
     Illegal {
         part: RecordPart,
         field: &'static str,
     },
-    #[error("the value has version {0}, which is not known")]
+    #[error("the value has the unknown version {0}")]
     ValueVersion(i16),
 }
 

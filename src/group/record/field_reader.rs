@@ -1,3 +1,5 @@
+//! Decodes the fields of a `__consumer_offsets` key or value.
+
 use super::bad_record::{BadRecord, RecordPart};
 
 /// Takes fields from the front of a key or value. Flexible versions have compact lengths and tagged fields.
@@ -45,7 +47,9 @@ impl<'a> FieldReader<'a> {
 
     fn array<const N: usize>(&mut self, field: &'static str) -> Result<[u8; N], BadRecord> {
         let taken = self.take(field, N)?;
-        Ok(taken.try_into().expect("as many bytes were taken"))
+        Ok(taken
+            .try_into()
+            .expect("the slice has the requested length"))
     }
 
     pub fn i16(&mut self, field: &'static str) -> Result<i16, BadRecord> {

@@ -66,6 +66,7 @@ pub struct BrokerConfig {
     /// For each shard. `None`: it depends on the partition count and the free space.
     pub journal_bytes: Option<u64>,
     pub journal_bypass_bytes: u64,
+    pub flush_ahead_bytes: u64,
     /// `None`: a sixteenth of the machine's memory.
     pub log_tail_cache_bytes: Option<u64>,
     pub metadata_snapshot_interval_bytes: u64,
@@ -217,6 +218,7 @@ impl BrokerConfig {
                 Some("json") => LogFormat::Json,
                 _ => LogFormat::Human,
             },
+            flush_ahead_bytes: values.number("log.flush.ahead.bytes")?,
             journal_bytes: values.optional_number("log.journal.bytes")?,
             journal_bypass_bytes: values.number("log.journal.bypass.bytes")?,
             log_tail_cache_bytes: values.optional_number("log.tail.cache.bytes")?,

@@ -210,6 +210,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "Disk usage at which the broker also rejects writes to internal topics, such as offset \
          commits. A value below log.dirs.high.watermark is raised to it. Kafka has no such config.",
     ),
+    Setting::long("log.flush.ahead.bytes", "33554432").at_least(65536).bytes().doc(
+        "After this many written bytes, a shard starts a background sync before flush.ms is over. Lower it to 262144 if the disk stalls \
+         writes while it flushes its cache. Low values cost IOPS and so raise the latency on cloud volumes. Kafka has no such config.",
+    ),
     Setting::long("log.flush.interval.messages", "9223372036854775807")
         .high()
         .at_least(1)
@@ -238,7 +242,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .bytes()
         .online()
         .doc("Default for the topic config segment.index.bytes."),
-    Setting::long("log.journal.bypass.bytes", "32768").at_least(8192).bytes().doc(
+    Setting::long("log.journal.bypass.bytes", "24576").at_least(8192).bytes().doc(
         "A partition that has this many new bytes writes them to its segment instead of the journal. The broker lowers the value to \
          half a journal block, which is at most 262144 bytes. Kafka has no such config.",
     ),

@@ -125,7 +125,7 @@ catalogue! {
 catalogue! {
     /// Durations that belong to no request.
     Latency {
-        DiskWrite => ("disk_write", "Time from submitting a segment write to its completion"),
+        DiskWrite => ("disk_write", "Time from submitting a segment or journal write to its completion"),
         DiskRead => ("disk_read", "Time from submitting a segment read to its completion"),
         GroupLoad => ("group_load", "Time to load one __consumer_offsets partition after this broker becomes its leader"),
         Fdatasync => ("fdatasync", "Time from submitting an fdatasync to its completion"),

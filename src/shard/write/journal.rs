@@ -26,8 +26,8 @@ use crate::storage::journal::ring::{BlockSequence, Ring, RingPlace};
 use crate::storage::journal::rings::JournalInUse;
 use crate::storage::marks::JournalRange;
 
-/// At the limit, appends gather for later blocks.
-const BLOCKS_IN_FLIGHT_MAX: usize = 4;
+/// At the limit, appends gather for later blocks. So on a slow disk more partitions reach the size at which they bypass the journal.
+const BLOCKS_IN_FLIGHT_MAX: usize = 2;
 
 /// The log ranges that one block makes durable.
 pub type BlockRanges = Vec<(Rc<HostedPartition>, JournalRange)>;

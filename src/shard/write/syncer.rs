@@ -31,9 +31,8 @@ use crate::storage::marks::SyncPlan;
 /// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
 pub const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
 
-/// Written bytes of one shard that no fdatasync covers, above which one is begun before `flush.ms` is over. A device keeps writes waiting
-/// while it empties its cache, for as long as there is something in it.
-const SYNC_AHEAD_BYTES: u64 = 256 * 1024;
+/// Takes the place of `log.flush.ahead.bytes` during a paced catch-up, whose writes would otherwise fill the device's cache.
+const CATCH_UP_SYNC_AHEAD_BYTES: u64 = 256 * 1024;
 
 /// Between two syncs of a shard that are begun before `flush.ms` is over.
 const SYNC_AHEAD_INTERVAL_MS: u128 = 4;
@@ -80,6 +79,8 @@ pub struct Syncer {
     unsynced_bytes: Cell<u64>,
     /// When the last sync ahead of its time was asked for.
     last_ahead: Cell<Option<Monotonic>>,
+    /// `log.flush.ahead.bytes`
+    ahead_bytes: u64,
     is_running: Cell<bool>,
 }
 
@@ -99,6 +100,7 @@ impl Syncer {
             unsynced: Schedule::new(|it| &it.sync_due),
             unsynced_bytes: Cell::new(0),
             last_ahead: Cell::new(None),
+            ahead_bytes: context.config().flush_ahead_bytes,
             is_running: Cell::new(false),
         })
     }
@@ -179,13 +181,16 @@ impl Syncer {
         round.iter().for_each(|it| self.request(it));
     }
 
-    /// Asks for a sync of the partition that is due next, once enough is written. A device with a write cache keeps writes waiting while
-    /// it empties the cache: for 50 ms after a second of 50 MB/s, for a second after one at full load, for 5 ms after 2 MiB. The interval
-    /// keeps the number of syncs, and of commits of the file system's journal, from growing with the load; a write that `makes_way` does
-    /// not wait for its end, so that the cache stays nearly empty.
+    /// Requests a sync of the partition that is due next, once `log.flush.ahead.bytes` are written. Some devices stall all writes while
+    /// they flush their cache, for longer the more it holds. But each sync also commits the file system's journal, which costs many writes.
     pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, makes_way: bool) {
         let has_passed = |last| makes_way || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
-        if self.unsynced_bytes.get() < SYNC_AHEAD_BYTES
+        let ahead_bytes = if makes_way {
+            self.ahead_bytes.min(CATCH_UP_SYNC_AHEAD_BYTES)
+        } else {
+            self.ahead_bytes
+        };
+        if self.unsynced_bytes.get() < ahead_bytes
             || self.is_running.get()
             || !self.last_ahead.get().is_none_or(has_passed)
         {

@@ -1,10 +1,10 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::controller::META_PROPERTIES;
 use crate::io::file_error::FileError;
 use crate::storage::directory::partition_dir::PartitionDirName;
 use crate::storage::directory::partition_files::PartitionFiles;
+use crate::storage::journal::guard::META_PROPERTIES;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// What a path on the command line names.

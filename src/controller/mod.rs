@@ -44,7 +44,7 @@ pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};
 pub use lease::Grant;
 pub use log::{
-    DataDirectoryError, Life, META_PROPERTIES, METADATA_DIRECTORY, MetadataLog, MetadataLogError,
+    DataDirectoryError, Life, METADATA_DIRECTORY, MetadataLog, MetadataLogError,
     Save, SaveFailure, write_meta_properties,
 };
 #[cfg(test)]

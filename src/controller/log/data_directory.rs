@@ -6,13 +6,11 @@ use crate::config::parse_properties;
 use crate::io::{atomic_file, dir, fs};
 use crate::metadata::{ClusterId, DirectoryId};
 use crate::model::{NodeId, TopicName};
+use crate::storage::journal::guard::{self, META_PROPERTIES, META_PROPERTIES_BYTES_MAX};
 
 /// The subdirectory of the data directory that holds the metadata. It cannot collide with a partition directory, whose name ends in a
 /// number.
 pub const METADATA_DIRECTORY: &str = "__metadata";
-
-/// Identifies the node and cluster that own the data directory, like Kafka's file of the same name.
-pub const META_PROPERTIES: &str = "meta.properties";
 
 #[derive(Debug, thiserror::Error)]
 pub enum DataDirectoryError {
@@ -108,7 +106,7 @@ fn is_partition_name(name: &str) -> bool {
     })
 }
 
-/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools.
+/// Updates `meta.properties` to match the metadata log, for operators and for Kafka's tools. Keeps the journal's guard.
 pub fn write_meta_properties(
     data: &Path,
     cluster: ClusterId,
@@ -119,11 +117,13 @@ pub fn write_meta_properties(
     let text =
         format!("version=1\ncluster.id={cluster}\nnode.id={node}\ndirectory.id={directory}\n");
     let present =
-        atomic_file::read(&path, text.len() as u64).map_err(io_error(&path, "read it"))?;
-    if present.as_deref() == Some(text.as_bytes()) {
+        atomic_file::read(&path, META_PROPERTIES_BYTES_MAX).map_err(io_error(&path, "read it"))?;
+    let (guard_line, entries) = guard::split(present.as_deref().unwrap_or_default());
+    if entries == text.as_bytes() {
         return Ok(());
     }
-    match atomic_file::replace_through(&path, UNFINISHED_SUFFIX, text.as_bytes()) {
+    let file = [guard_line, text.as_bytes()].concat();
+    match atomic_file::replace_through(&path, UNFINISHED_SUFFIX, &file) {
         // The old file already has everything that is checked at startup.
         Err(error) if present.is_some() && error.is_disk_full() => {
             tracing::warn!(%error, "the directory id is written at a later start");
@@ -153,7 +153,8 @@ pub(super) fn check_identity(
     let text = String::from_utf8(bytes).map_err(|_| refused("is not text".into()))?;
     let entries = parse_properties(&text).map_err(|error| refused(error.to_string()))?;
     let value = |name: &str| {
-        let entry = entries.iter().find(|(present, _)| present == name);
+        // The last entry counts, as in Java. The journal's guard is an earlier one.
+        let entry = entries.iter().rfind(|(present, _)| present == name);
         entry
             .map(|(_, value)| value.clone())
             .ok_or_else(|| refused(format!("{name} is missing")))
@@ -282,6 +283,26 @@ mod tests {
             error.ends_with("meta.properties: cluster.id is missing"),
             "{error}"
         );
+    }
+
+    #[test]
+    fn the_journals_guard_is_ignored_and_kept() {
+        let directory = tempfile::tempdir().unwrap();
+        let data = directory.path();
+        let cluster = open_as(data, 1).unwrap();
+        crate::storage::journal::rings::prepare(data, 1, 1 << 20).unwrap();
+        let node_ids = || {
+            let text = fs::read_to_string(data.join(META_PROPERTIES)).unwrap();
+            let entries = parse_properties(&text).unwrap().into_iter();
+            let of_node = entries.filter(|(name, _)| name == "node.id");
+            of_node.map(|(_, value)| value).collect::<Vec<_>>()
+        };
+        let guarded = node_ids();
+        assert!(guarded[0].contains("SIGTERM") && guarded[1] == "1");
+        open_as(data, 1).unwrap();
+        write_meta_properties(data, cluster, NodeId(1), DirectoryId(9)).unwrap();
+        assert_eq!(node_ids(), guarded);
+        assert!(open_as(data, 2).is_err());
     }
 
     #[test]

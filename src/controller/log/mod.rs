@@ -16,7 +16,7 @@ mod save;
 
 pub use change::{BadChange, CHANGE_BYTES_MAX, Change, founded, image_of, snapshot_of};
 pub use data_directory::{
-    DataDirectoryError, META_PROPERTIES, METADATA_DIRECTORY, write_meta_properties,
+    DataDirectoryError, METADATA_DIRECTORY, write_meta_properties,
 };
 pub use frame_log::MetadataLogError;
 pub use metadata_log::{MetadataLog, SaveFailure};

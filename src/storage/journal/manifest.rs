@@ -14,11 +14,12 @@ use std::path::{Path, PathBuf};
 use bytes::{Buf, BufMut};
 
 use super::block::{put_partition, take_partition};
+use super::guard;
 use super::ring::RingId;
 use super::slots::{self, SlotsError};
 use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::io::fs::File;
-use crate::io::{atomic_file, dir};
+use crate::io::{atomic_file, dir, fault_point};
 use crate::model::{ShardId, TopicPartition};
 
 const MANIFEST_FILE: &str = "journal.manifest";
@@ -67,9 +68,11 @@ impl Manifest {
         Self::decode(generation, body).ok_or(SlotsError::Damaged)
     }
 
+    /// Creates the file and sets the guard.
     pub fn create(&self, data: &Path) -> Result<(), FileError> {
         let bytes = slots::encode_first(&self.body(), SLOT_BYTES);
-        atomic_file::replace(&Self::path(data), &bytes)
+        atomic_file::replace(&Self::path(data), &bytes)?;
+        guard::set(data)
     }
 
     /// Voids the entries of all partitions but `held`. Needs no disk space.
@@ -85,16 +88,18 @@ impl Manifest {
         for _ in 0..2 {
             next.generation += 1;
             let (position, bytes) = slots::encode(next.generation, &next.body(), SLOT_BYTES);
-            file.write_all_at(&bytes, position)
+            fault_point::change(|| file.write_all_at(&bytes, position))
                 .map_err(FileError::of("write", &path))?;
-            file.sync_data().map_err(FileError::of(SYNC_LOG, &path))?;
+            fault_point::change(|| file.sync_data()).map_err(FileError::of(SYNC_LOG, &path))?;
         }
         *self = next;
         Ok(())
     }
 
-    /// Voids all entries. The directory is synced even if the file is absent: a killed process may have just removed it.
+    /// Clears the guard and removes the file. No entry may be valid any more. The directory is synced even if the file is absent: a killed
+    /// process may have just removed it. Needs no disk space.
     pub fn remove(data: &Path) -> Result<(), FileError> {
+        guard::clear(data)?;
         atomic_file::remove(&Self::path(data))?;
         dir::sync_dir(data)
     }

@@ -3,7 +3,11 @@
 //! ```text
 //! journal.manifest        present while the rings may hold records: their identity and their number
 //! __journal/<shard>.ring  a header, then blocks of entries; an entry repeats bytes of a segment, or revokes earlier entries
+//! meta.properties         its first line is the guard, which makes older releases refuse the directory
 //! ```
+//!
+//! The guard is set after the manifest is created and before the first entry is written. It is cleared after all entries are void and
+//! before the manifest is removed. So an older release never runs while an entry is valid, and no crash leaves a guard without a manifest.
 //!
 //! Owns: the formats, the space in a ring, and replay into segment files.
 //! Must never know: when a block is written or freed (see `shard::write`), or what the bytes of an entry mean.
@@ -13,24 +17,25 @@
 //!
 //! | Case | Found at start | Result |
 //! |---|---|---|
-//! | 1 | No manifest | The journal is empty. The rings are not read. |
+//! | 1 | No manifest and no guard | The journal is empty. The rings are not read. |
 //! | 2 | Consecutive blocks from the header's tail | Their entries are replayed. |
 //! | 3 | A missing or torn block that no other block reports as written | It was not acknowledged. Later blocks are ignored. |
 //! | 4 | A missing block that was written but not synced, after a reboot | A power loss may drop it. Later blocks are ignored. |
 //! | 5 | Any other missing or damaged block | Data loss in that ring. The remaining blocks are replayed. |
 //! | 6 | A ring that is missing, has no valid header, or has another identity or size | Data loss in that ring. |
-//! | 7 | A damaged manifest | Data loss in all rings. |
+//! | 7 | A damaged manifest, or a guard without a manifest | Data loss in all rings. |
 //! | 8 | A block of an earlier lap or process | It is ignored. |
 //! | 9 | An entry before a revoke entry of its partition | It is ignored. |
 //! | 10 | An entry below the partition's recovery point | It is ignored: the segment may have been compacted or deleted. |
 //! | 11 | An entry whose segment file is missing after a power loss | The file is created. |
 //! | 12 | An entry after the end of its segment file | It is ignored, because earlier bytes are missing. |
 //! | 13 | An entry of a partition that this broker no longer has | It is dropped. |
-//! | 14 | Entries of a partition that cannot be opened yet | The manifest keeps them, and the broker runs without a journal. |
+//! | 14 | Entries of a partition that cannot be opened yet | The manifest and the guard keep them, and the broker runs without a journal. |
 //! | 15 | A crash during replay | The next start replays the same entries again. |
 //! | 16 | A newer format version | The broker does not start. |
 
 pub mod block;
+pub mod guard;
 pub mod manifest;
 mod replay;
 pub mod ring;

@@ -9,7 +9,7 @@ use super::ring::{RING_BYTES_MIN, Ring};
 use crate::io::disk::FileSystemSpace;
 use crate::io::file_error::FileError;
 use crate::io::fs::{self, File};
-use crate::io::{atomic_file, boot, dir, random};
+use crate::io::{atomic_file, boot, dir, fault_point, random};
 use crate::model::ShardId;
 use crate::model::limits::PAGE_BYTES;
 
@@ -112,13 +112,13 @@ pub fn abandon(data: &Path) -> Result<(), FileError> {
 }
 
 fn format(path: &Path, ring: &Ring) -> std::io::Result<()> {
-    let file = File::options().write(true).create(true).open(path)?;
+    let file = fault_point::growth(|| File::options().write(true).create(true).open(path))?;
     if file.metadata()?.size_bytes() > ring.size_bytes() {
         file.set_len(ring.size_bytes())?;
     }
-    file.allocate(ring.size_bytes())?;
-    file.write_all_at(&ring.first_header(), 0)?;
-    file.sync_all()
+    fault_point::growth(|| file.allocate(ring.size_bytes()))?;
+    fault_point::write_all_at(&file, &ring.first_header(), 0)?;
+    fault_point::change(|| file.sync_all())
 }
 
 /// Their paths and sizes.

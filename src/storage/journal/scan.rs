@@ -22,6 +22,8 @@ const WINDOW_BYTES: u64 = 8 * CHUNK_BYTES_MAX as u64;
 pub enum RingDamage {
     #[error("the journal manifest is damaged")]
     Manifest,
+    #[error("the journal manifest is missing")]
+    ManifestMissing,
     #[error("the journal ring is missing")]
     Missing,
     #[error("the journal ring's header is damaged")]

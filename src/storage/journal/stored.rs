@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::block::Entry;
+use super::guard;
 use super::manifest::{HELD_PARTITIONS_MAX, Manifest};
 use super::replay::{JournaledBytes, PartitionEntries};
 use super::rings::ring_path;
@@ -62,6 +63,11 @@ impl StoredJournal {
         };
         let path = Manifest::path(data);
         match Manifest::read(data)? {
+            None if guard::is_set(data)? => journal.losses.push(JournalLoss {
+                path,
+                damage: RingDamage::ManifestMissing,
+                ring: None,
+            }),
             None => {}
             Some(Ok(manifest)) => journal.read_rings(manifest)?,
             Some(Err(SlotsError::Version(version))) => {
@@ -78,7 +84,8 @@ impl StoredJournal {
 
     fn read_rings(&mut self, manifest: Manifest) -> Result<(), FileError> {
         let mut partitions: BTreeMap<TopicPartition, PartitionEntries> = BTreeMap::new();
-        for shard in (0..manifest.ring_count).map(ShardId) {
+        let is_void = manifest.held.as_ref().is_some_and(BTreeSet::is_empty);
+        for shard in (0..manifest.ring_count).map(ShardId).filter(|_| !is_void) {
             let path = Arc::new(ring_path(&self.data, shard));
             let has_rebooted = manifest.boot_id != boot::id();
             let scanned = scan(&path, manifest.ring_id(shard), has_rebooted)?;
@@ -171,9 +178,20 @@ impl StoredJournal {
             return Err(FileError::of("update", &Manifest::path(&self.data))(busy));
         };
         let held = self.waiting_where(&is_held);
-        match &mut *manifest {
-            Some(manifest) if !held.is_empty() => manifest.hold(&self.data, held)?,
-            _ => Manifest::remove(&self.data)?,
+        let is_void = held.is_empty();
+        // Also before a removal: once the guard is clear, an older release may change the logs, and no entry may be replayed after that.
+        if let Some(manifest) = &mut *manifest {
+            manifest.hold(&self.data, held)?;
+        }
+        if is_void {
+            *manifest = None;
+            Manifest::remove(&self.data)?;
+        } else {
+            match guard::set(&self.data) {
+                // The guard is set already, unless `meta.properties` was lost.
+                Err(error) if error.shortage().is_some() => {}
+                set => set?,
+            }
         }
         self.waiting().retain(|partition, _| is_held(partition));
         Ok(())

@@ -80,6 +80,8 @@ pub(super) enum Command {
 #[derive(Debug, Subcommand)]
 pub(super) enum LogCommand {
     /// Show every batch of a segment, of a partition, or of all partitions; or the entries of an index.
+    ///
+    /// Batches that are only in the journal are shown and marked.
     Dump {
         /// A .log, .index or .timeindex file, a partition's directory, or a broker's data directory.
         #[arg(value_name = "DIR|FILE")]
@@ -91,7 +93,7 @@ pub(super) enum LogCommand {
         #[arg(long)]
         records: bool,
     },
-    /// Check every CRC, the order of offsets and leader epochs, both indexes and the state files.
+    /// Check every CRC, the order of offsets and leader epochs, both indexes, the state files and the journal.
     ///
     /// After a crash it may find at the end of a log what the broker's next start cuts off.
     Verify {

@@ -1,3 +1,4 @@
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
@@ -12,10 +13,12 @@ use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
 use crate::storage::directory::partition_files::PartitionFiles;
 use crate::storage::index::offset_index::{IndexDamage, OffsetIndex, SegmentEnd};
 use crate::storage::index::time_index::TimeIndex;
+use crate::storage::journal::overlay::SegmentOverlay;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::segment_walk::{Found, SegmentWalk};
 
 use super::log_files::{LogFiles, LogFilesError};
+use super::log_journal::LogJournal;
 
 /// How much of a key or value is shown in a line of text; JSON has all of it.
 const SHOWN_BYTES_MAX: usize = 80;
@@ -67,6 +70,8 @@ struct BatchLine<'a> {
     delete_horizon: Option<i64>,
     crc: u32,
     crc_fits: bool,
+    /// The segment file lacks all or part of the batch.
+    only_in_journal: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     records: Option<Vec<RecordLine>>,
     /// Why not all records can be read.
@@ -114,7 +119,8 @@ struct TimeEntryLine<'a> {
     offset: i64,
 }
 
-/// Shows the segments at `path`, or the one index file there; false if something in them is no batch, or a damaged one.
+/// Shows the segments at `path`, or the one index file there; false if something in them is no batch, or a damaged one, or if
+/// the journal has lost records.
 pub(super) fn dump(
     path: &Path,
     options: DumpOptions,
@@ -130,17 +136,23 @@ pub(super) fn dump(
             SegmentFileKind::OffsetIndex => dump.offset_index(path, name)?,
             SegmentFileKind::TimeIndex => dump.time_index(path, name)?,
             SegmentFileKind::Log | SegmentFileKind::Producers => {
-                dump.segment(&dir.join(name.to_string()))?
+                let journal = LogJournal::around(&dir)?;
+                let overlay = journal.overlay(&dir)?.take(name.base_offset);
+                dump.segment(&dir.join(name.to_string()), overlay)?;
+                dump.losses(&journal)?;
             }
         },
         LogFiles::Partitions(dirs) => {
-            for dir in dirs {
-                for &base_offset in PartitionFiles::list(&dir)?.segments.keys() {
-                    dump.segment(&dir.join(
-                        SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string(),
-                    ))?;
+            let journal = LogJournal::around(path)?;
+            for dir in journal.partitions(dirs)? {
+                let mut overlay = journal.overlay(&dir)?;
+                let files = PartitionFiles::list(&dir)?.segments.into_keys();
+                for base_offset in files.chain(overlay.segments()).collect::<BTreeSet<_>>() {
+                    let name = SegmentFileName::new(base_offset, SegmentFileKind::Log);
+                    dump.segment(&dir.join(name.to_string()), overlay.take(base_offset))?;
                 }
             }
+            dump.losses(&journal)?;
         }
     }
     Ok(dump.all_good)
@@ -153,15 +165,34 @@ struct Dump<'a, Out> {
 }
 
 impl<Out: Write> Dump<'_, Out> {
-    fn segment(&mut self, path: &Path) -> Result<(), DumpError> {
+    fn losses(&mut self, journal: &LogJournal) -> Result<(), DumpError> {
+        for loss in journal.losses() {
+            self.all_good = false;
+            let path = &loss.path.display().to_string();
+            self.title(path)?;
+            let line = NoBatchLine {
+                path,
+                position: 0,
+                problem: Some(loss.damage.to_string()),
+                reserved_bytes: None,
+            };
+            self.line(&line, |_| format!("PROBLEM {}", loss.damage))?;
+        }
+        Ok(())
+    }
+
+    fn segment(&mut self, path: &Path, overlay: SegmentOverlay) -> Result<(), DumpError> {
         let shown_path = path.display().to_string();
         self.title(&shown_path)?;
-        let mut walk = SegmentWalk::open(path)?;
+        let mut walk = SegmentWalk::open(path, overlay)?;
         while let Some((position, found)) = walk.read_next()? {
             match found {
                 Found::Batch { header, crc } => {
                     let batch = self.options.records.then(|| walk.batch());
-                    let line = BatchLine::of(&shown_path, position, &header, crc.is_none(), batch);
+                    let line = BatchLine {
+                        only_in_journal: walk.is_in_journal(),
+                        ..BatchLine::of(&shown_path, position, &header, crc.is_none(), batch)
+                    };
                     self.all_good &= line.crc_fits && line.records_problem.is_none();
                     self.line(&line, BatchLine::text)?;
                 }
@@ -316,6 +347,7 @@ impl<'a> BatchLine<'a> {
             delete_horizon: header.delete_horizon().map(|horizon| horizon.0),
             crc: header.crc,
             crc_fits,
+            only_in_journal: false,
             records,
             records_problem,
         }
@@ -361,6 +393,9 @@ impl<'a> BatchLine<'a> {
                 "DOES NOT FIT"
             }
         );
+        if self.only_in_journal {
+            text += " (only in the journal)";
+        }
         for record in self.records.iter().flatten() {
             text += &record.text();
         }

@@ -5,6 +5,7 @@ use crate::io::file_error::FileError;
 use crate::storage::directory::partition_dir::PartitionDirName;
 use crate::storage::directory::partition_files::PartitionFiles;
 use crate::storage::journal::guard::META_PROPERTIES;
+use crate::storage::journal::stored::JournalError;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// What a path on the command line names.
@@ -20,6 +21,8 @@ pub(super) enum LogFiles {
 pub(super) enum LogFilesError {
     #[error(transparent)]
     File(#[from] FileError),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
     #[error(
         "{} is no .log, .index or .timeindex file of a segment, and no directory of a partition or of a broker's data",
         .0.display()

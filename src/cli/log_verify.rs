@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::storage::verify::{Problem, Verification, verify_partition, verify_segment};
 
 use super::log_files::{LogFiles, LogFilesError};
+use super::log_journal::LogJournal;
 
 /// What `corelog log verify` found, over everything that it was pointed at.
 #[derive(Debug, Default, Serialize)]
@@ -13,6 +14,8 @@ pub(super) struct VerifyReport {
     partitions: u64,
     segments: u64,
     batches: u64,
+    /// Of those, the batches that are only in the journal.
+    journal_batches: u64,
     records: u64,
     bytes: u64,
     problems: Vec<ReportedProblem>,
@@ -31,16 +34,28 @@ struct ReportedProblem {
 /// Verifies the partitions or the segment at `path`.
 pub(super) fn verify(path: &Path, records: bool) -> Result<VerifyReport, LogFilesError> {
     let mut report = VerifyReport::default();
-    match LogFiles::at(path)? {
+    let journal = match LogFiles::at(path)? {
         LogFiles::Partitions(dirs) => {
-            for dir in dirs {
-                report.add(verify_partition(&dir, records)?);
+            let journal = LogJournal::around(path)?;
+            for dir in journal.partitions(dirs)? {
+                report.add(verify_partition(&dir, journal.overlay(&dir)?, records)?);
             }
+            journal
         }
         LogFiles::Segment { dir, name } => {
-            report.add(verify_segment(&dir, name.base_offset, records)?);
+            let journal = LogJournal::around(&dir)?;
+            let overlay = journal.overlay(&dir)?;
+            report.add(verify_segment(&dir, name.base_offset, overlay, records)?);
+            journal
         }
-    }
+    };
+    let losses = journal.losses().map(|loss| ReportedProblem {
+        path: loss.path.display().to_string(),
+        position: 0,
+        offset: None,
+        problem: loss.damage.to_string(),
+    });
+    report.problems.extend(losses);
     Ok(report)
 }
 
@@ -67,6 +82,7 @@ impl VerifyReport {
             partitions,
             segments,
             batches,
+            journal_batches,
             records,
             bytes,
             problems,
@@ -77,6 +93,9 @@ impl VerifyReport {
             "{found} problems in {partitions} partitions, {segments} segments, {batches} batches, {records} records, {bytes} bytes"
         )
         .expect("a String takes every write");
+        if *journal_batches > 0 {
+            text += &format!("; {journal_batches} of the batches are only in the journal");
+        }
         text
     }
 
@@ -84,6 +103,7 @@ impl VerifyReport {
         self.partitions += 1;
         self.segments += found.segment_count;
         self.batches += found.batch_count;
+        self.journal_batches += found.journal_batch_count;
         self.records += found.record_count;
         self.bytes += found.bytes;
         self.problems

@@ -18,6 +18,7 @@ mod group;
 mod list_settings;
 mod log_dump;
 mod log_files;
+mod log_journal;
 mod log_verify;
 mod logging;
 pub mod preflight;

@@ -8,6 +8,7 @@ use super::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use super::directory::partition_files::PartitionFiles;
 use super::index::index_check::IndexCheck;
 use super::index::offset_index::IndexDamage;
+use super::journal::overlay::PartitionOverlay;
 use super::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs, LeaderEpochsDamage};
 use super::producers::producer_snapshot::{self, SnapshotDamage};
 use super::recovery::scan::{BadBatch, ScanStart};
@@ -21,6 +22,8 @@ use crate::io::file_error::FileError;
 pub struct Verification {
     pub segment_count: u64,
     pub batch_count: u64,
+    /// Of those, the batches that are only in the journal.
+    pub journal_batch_count: u64,
     pub record_count: u64,
     pub bytes: u64,
     pub problems: Vec<Problem>,
@@ -87,10 +90,14 @@ fn known_epoch(known: &Option<LeaderEpoch>) -> String {
     })
 }
 
-/// Reads a whole partition that no broker has open: every batch and its CRC, their order over all segments, leader epochs, both indexes
+/// Reads a whole partition, with the bytes that are only in the journal: every batch and its CRC, their order over all segments, leader epochs, both indexes
 /// of each segment, and the state files. With `records`, every record too.
-pub fn verify_partition(dir: &Path, records: bool) -> Result<Verification, FileError> {
-    let mut verifier = Verifier::new(dir, records)?;
+pub fn verify_partition(
+    dir: &Path,
+    overlay: PartitionOverlay,
+    records: bool,
+) -> Result<Verification, FileError> {
+    let mut verifier = Verifier::new(dir, overlay, records)?;
     let bases: Vec<Offset> = verifier.files.segments.keys().copied().collect();
     let mut log_end = None;
     for &base_offset in &bases {
@@ -111,9 +118,10 @@ pub fn verify_partition(dir: &Path, records: bool) -> Result<Verification, FileE
 pub fn verify_segment(
     dir: &Path,
     base_offset: Offset,
+    overlay: PartitionOverlay,
     records: bool,
 ) -> Result<Verification, FileError> {
-    let mut verifier = Verifier::new(dir, records)?;
+    let mut verifier = Verifier::new(dir, overlay, records)?;
     verifier.segment(base_offset)?;
     Ok(verifier.found)
 }
@@ -122,6 +130,7 @@ struct Verifier<'a> {
     dir: &'a Path,
     records: bool,
     files: PartitionFiles,
+    overlay: PartitionOverlay,
     point: Option<RecoveryPoint>,
     epochs: Option<LeaderEpochs>,
     /// Of the batch in front, over all segments.
@@ -132,11 +141,16 @@ struct Verifier<'a> {
 }
 
 impl<'a> Verifier<'a> {
-    fn new(dir: &'a Path, records: bool) -> Result<Self, FileError> {
+    fn new(dir: &'a Path, overlay: PartitionOverlay, records: bool) -> Result<Self, FileError> {
+        let mut files = PartitionFiles::list(dir)?;
+        for segment in overlay.segments() {
+            files.segments.entry(segment).or_default();
+        }
         let mut verifier = Self {
             dir,
             records,
-            files: PartitionFiles::list(dir)?,
+            files,
+            overlay,
             point: None,
             epochs: None,
             leader_epoch: LeaderEpoch::UNKNOWN,
@@ -190,7 +204,7 @@ impl<'a> Verifier<'a> {
             next_segment,
             saved.map(|point| point.index_lengths),
         )?;
-        let mut walk = SegmentWalk::open(&path)?;
+        let mut walk = SegmentWalk::open(&path, self.overlay.take(base_offset))?;
         self.is_cleaned = None;
         let mut end = (FilePosition::ZERO, base_offset);
         while let Some((position, found)) = walk.read_next()? {
@@ -210,6 +224,7 @@ impl<'a> Verifier<'a> {
                     let size_bytes = header.size_bytes() as u64;
                     end = (position.plus(size_bytes), header.next_offset());
                     self.found.batch_count += 1;
+                    self.found.journal_batch_count += u64::from(walk.is_in_journal());
                     self.found.record_count += u64::try_from(header.record_count).unwrap_or(0);
                     continue;
                 }

@@ -313,7 +313,7 @@ fn check_against(partition: &Partition, model: &Model, random: &mut StdRng) {
             );
         }
     });
-    let verification = verify_partition(partition.dir(), true).unwrap();
+    let verification = verify_partition(partition.dir(), Default::default(), true).unwrap();
     let problems: Vec<String> = verification
         .problems
         .iter()
@@ -450,7 +450,9 @@ fn a_producer_is_known_by_its_last_sequence_though_its_records_are_gone() {
         &mut swap_at_once,
     ))
     .unwrap();
-    let batches = verify_partition(partition.dir(), true).unwrap().batch_count;
+    let batches = verify_partition(partition.dir(), Default::default(), true)
+        .unwrap()
+        .batch_count;
     assert_eq!(batches, 1);
 }
 

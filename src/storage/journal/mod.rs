@@ -37,6 +37,7 @@
 pub mod block;
 pub mod guard;
 pub mod manifest;
+pub mod overlay;
 mod replay;
 pub mod ring;
 pub mod rings;

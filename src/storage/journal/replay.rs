@@ -4,7 +4,9 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use super::ring::RingId;
 use super::scan::InRing;
+use crate::io::fault_point;
 use crate::io::file_error::FileError;
 use crate::io::fs::File;
 use crate::model::limits::SCAN_BUFFER_BYTES;
@@ -32,12 +34,29 @@ impl JournaledBytes {
 #[derive(Debug)]
 pub struct PartitionEntries {
     pub ring: Arc<PathBuf>,
+    pub ring_id: RingId,
     pub entries: Vec<JournaledBytes>,
+}
+
+/// The entries that replay writes into one segment.
+pub struct SegmentEntries<'a> {
+    pub segment: Offset,
+    pub entries: &'a [JournaledBytes],
 }
 
 impl PartitionEntries {
     /// Returns the number of bytes written.
     pub fn replay(&self, dir: &Path) -> Result<u64, FileError> {
+        let mut written_bytes = 0;
+        for SegmentEntries { segment, entries } in self.plan(dir)? {
+            let name = SegmentFileName::new(segment, SegmentFileKind::Log);
+            written_bytes += self.write(&dir.join(name.to_string()), entries)?;
+        }
+        Ok(written_bytes)
+    }
+
+    /// Selects the entries that apply to the files in `dir`, and changes nothing.
+    pub fn plan(&self, dir: &Path) -> Result<Vec<SegmentEntries<'_>>, FileError> {
         let mut segments = PartitionFiles::list(dir)?.segments;
         let last_segment = segments.keys().next_back().copied();
         let from = match PartitionCheckpoint::read(dir)? {
@@ -54,7 +73,7 @@ impl PartitionEntries {
         let first = self
             .entries
             .partition_point(|entry| (entry.segment, entry.end()) <= from);
-        let mut written_bytes = 0;
+        let mut planned = Vec::new();
         for entries in self.entries[first..].chunk_by(|one, next| one.segment == next.segment) {
             let segment = entries[0].segment;
             // A power loss can only take the name of the newest segment, because a roll syncs the earlier names.
@@ -62,32 +81,32 @@ impl PartitionEntries {
                 Some(last) => segment > *last,
                 None => segment == from.0,
             };
-            let size_bytes = match segments.get(&segment) {
+            let mut size_bytes = match segments.get(&segment) {
                 Some(size_bytes) => *size_bytes,
                 None if may_create && entries[0].position == FilePosition::ZERO => 0,
                 None => continue,
             };
-            let name = SegmentFileName::new(segment, SegmentFileKind::Log);
-            written_bytes += self.write(&dir.join(name.to_string()), size_bytes, entries)?;
+            let leaves_no_hole = |entry: &&JournaledBytes| {
+                let fits = entry.position.0 <= size_bytes;
+                if fits {
+                    size_bytes = size_bytes.max(entry.end().0);
+                }
+                fits
+            };
+            let entries = &entries[..entries.iter().take_while(leaves_no_hole).count()];
+            planned.push(SegmentEntries { segment, entries });
             segments.insert(segment, size_bytes);
         }
-        Ok(written_bytes)
+        Ok(planned)
     }
 
-    /// Writes consecutive entries together. Stops at an entry that would leave a hole after the file's end.
-    fn write(
-        &self,
-        path: &Path,
-        mut size_bytes: u64,
-        mut entries: &[JournaledBytes],
-    ) -> Result<u64, FileError> {
+    /// Writes consecutive entries together.
+    fn write(&self, path: &Path, mut entries: &[JournaledBytes]) -> Result<u64, FileError> {
         let ring = File::open(&*self.ring).map_err(FileError::of("open", &self.ring))?;
-        let file = File::options().write(true).create(true).open(path);
+        let file = fault_point::growth(|| File::options().write(true).create(true).open(path));
         let file = file.map_err(FileError::of("open", path))?;
         let (mut buffer, mut written_bytes) = (Vec::new(), 0);
-        while let Some(start) = entries.first().map(|entry| entry.position)
-            && start.0 <= size_bytes
-        {
+        while let Some(start) = entries.first().map(|entry| entry.position) {
             buffer.clear();
             while let Some((entry, later)) = entries.split_first()
                 && entry.position == start.plus(buffer.len() as u64)
@@ -99,9 +118,8 @@ impl PartitionEntries {
                     .map_err(FileError::of("read", &self.ring))?;
                 entries = later;
             }
-            file.write_all_at(&buffer, start.0)
+            fault_point::write_all_at(&file, &buffer, start.0)
                 .map_err(FileError::of("write", path))?;
-            size_bytes = size_bytes.max(start.0 + buffer.len() as u64);
             written_bytes += buffer.len() as u64;
         }
         Ok(written_bytes)

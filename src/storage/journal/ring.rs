@@ -106,6 +106,7 @@ impl RingHeader {
             header.size_bytes >= RING_BYTES_MIN
                 && is_aligned(header.size_bytes)
                 && is_aligned(header.tail.passed_bytes)
+                && i64::try_from(header.tail.sequence.0).is_ok()
         };
         take().filter(is_usable).ok_or(SlotsError::Damaged)
     }

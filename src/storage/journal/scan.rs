@@ -42,6 +42,7 @@ pub enum RingDamage {
 /// Where the bytes of an append lie in their ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InRing {
+    pub block: BlockSequence,
     pub position: FilePosition,
     pub len_bytes: usize,
 }
@@ -85,6 +86,11 @@ pub fn scan(path: &Path, id: RingId, has_rebooted: bool) -> Result<ScannedRing, 
         entries: valid.flat_map(|(_, entries)| entries).collect(),
         damage: is_damaged.then_some(RingDamage::Hole(hole)),
     })
+}
+
+/// The oldest block that is not free, or `None` if the file is no longer that ring.
+pub fn tail(path: &Path, id: RingId) -> Result<Option<BlockSequence>, FileError> {
+    Ok(open(path, id)?.ok().map(|(_, header)| header.tail.sequence))
 }
 
 fn open(path: &Path, id: RingId) -> Result<Result<(File, RingHeader), RingDamage>, FileError> {
@@ -173,6 +179,7 @@ impl Found {
                 segment,
                 position,
                 bytes: InRing {
+                    block: block.head.sequence,
                     position: FilePosition(block_position + bytes.start_bytes as u64),
                     len_bytes: bytes.len_bytes,
                 },

@@ -30,7 +30,7 @@ pub enum JournalError {
 }
 
 /// A file that has lost acknowledged records.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JournalLoss {
     pub path: PathBuf,
     pub damage: RingDamage,
@@ -105,6 +105,7 @@ impl StoredJournal {
                         let found = partitions.entry(partition);
                         let found = found.or_insert_with(|| PartitionEntries {
                             ring: path.clone(),
+                            ring_id: manifest.ring_id(shard),
                             entries: Vec::new(),
                         });
                         found.entries.push(JournaledBytes {
@@ -150,8 +151,12 @@ impl StoredJournal {
 
     /// Writes the partition's entries into the segments in `dir`, and returns the number of bytes. They are not synced yet. Blocks.
     pub fn replay(&self, partition: TopicPartition, dir: &Path) -> Result<u64, FileError> {
-        let entries = self.waiting().get(&partition).cloned();
+        let entries = self.entries_of(partition);
         entries.map_or(Ok(0), |entries| entries.replay(dir))
+    }
+
+    pub(super) fn entries_of(&self, partition: TopicPartition) -> Option<Arc<PartitionEntries>> {
+        self.waiting().get(&partition).cloned()
     }
 
     /// At start, once the opened partitions are synced: durably voids the entries of all partitions but `unopened`. Blocks.

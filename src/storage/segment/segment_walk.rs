@@ -1,13 +1,13 @@
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use crate::io::fs::File;
 use crate::model::FilePosition;
 use crate::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
 use crate::record::RecordBatchHeader;
 use crate::record::header::CRC_COVERS_FROM;
 
 use crate::io::file_error::FileError;
+use crate::storage::journal::overlay::{OverlaidFile, SegmentOverlay};
 use crate::storage::recovery::scan::BadBatch;
 
 /// Reads a segment file for whoever looks into it: batch by batch, also past those that a scan would stop at, as long as their
@@ -15,7 +15,7 @@ use crate::storage::recovery::scan::BadBatch;
 #[derive(Debug)]
 pub struct SegmentWalk {
     path: PathBuf,
-    source: BufReader<File>,
+    source: BufReader<OverlaidFile>,
     size_bytes: u64,
     position: FilePosition,
     batch: Vec<u8>,
@@ -36,12 +36,9 @@ pub enum Found {
 }
 
 impl SegmentWalk {
-    pub fn open(path: &Path) -> Result<Self, FileError> {
-        let file = File::open(path).map_err(FileError::of("open", path))?;
-        let size_bytes = file
-            .metadata()
-            .map_err(FileError::of("look up", path))?
-            .size_bytes();
+    pub fn open(path: &Path, overlay: SegmentOverlay) -> Result<Self, FileError> {
+        let file = OverlaidFile::open(path, overlay)?;
+        let size_bytes = file.size_bytes();
         Ok(Self {
             path: path.to_owned(),
             source: BufReader::with_capacity(SCAN_BUFFER_BYTES, file),
@@ -58,6 +55,13 @@ impl SegmentWalk {
     /// The bytes of the batch that was found last.
     pub fn batch(&self) -> &[u8] {
         &self.batch
+    }
+
+    /// Whether all or part of the batch that was found last is only in the journal.
+    pub fn is_in_journal(&self) -> bool {
+        let end = self.position.0;
+        let file = self.source.get_ref();
+        file.needs_journal(end - self.batch.len() as u64..end)
     }
 
     /// What lies behind what was found last, and where; `None` at the end of the file or behind what is no batch.

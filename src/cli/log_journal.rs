@@ -1,0 +1,84 @@
+//! Finds the journal that belongs to a path on the command line.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use super::log_files::LogFilesError;
+use crate::io::file_error::FileError;
+use crate::model::TopicPartition;
+use crate::shard::placement;
+use crate::storage::directory::partition_dir::PartitionDirName;
+use crate::storage::directory::partition_metadata::PartitionMetadata;
+use crate::storage::journal::overlay::{JournalView, PartitionOverlay};
+use crate::storage::journal::stored::JournalLoss;
+
+pub(super) struct LogJournal {
+    view: JournalView,
+    /// If the path names one partition.
+    only: Option<(TopicPartition, PathBuf)>,
+}
+
+impl LogJournal {
+    /// `dir` is a data directory or a partition's directory. A partition outside a data directory has an empty journal.
+    pub(super) fn around(dir: &Path) -> Result<Self, LogFilesError> {
+        let named = named(dir)?;
+        let partition = partition_in(&named)?;
+        let data = named.parent().filter(|_| partition.is_some());
+        Ok(Self {
+            view: JournalView::read(data.unwrap_or(&named))?,
+            only: partition.map(|partition| (partition, dir.to_owned())),
+        })
+    }
+
+    /// The directories that were found, or the named partition if its only segment is in the journal.
+    pub(super) fn partitions(&self, found: Vec<PathBuf>) -> Result<Vec<PathBuf>, FileError> {
+        Ok(match &self.only {
+            Some((_, dir)) if found.is_empty() && self.overlay(dir)?.segments().count() > 0 => {
+                vec![dir.clone()]
+            }
+            _ => found,
+        })
+    }
+
+    pub(super) fn overlay(&self, dir: &Path) -> Result<PartitionOverlay, FileError> {
+        let dir = named(dir)?;
+        partition_in(&dir)?.map_or_else(
+            || Ok(PartitionOverlay::default()),
+            |partition| self.view.overlay(partition, &dir),
+        )
+    }
+
+    /// The losses that can affect what the path names.
+    pub(super) fn losses(&self) -> impl Iterator<Item = &JournalLoss> {
+        self.view.losses().iter().filter(|loss| {
+            self.only.as_ref().is_none_or(|(partition, _)| {
+                let is_owner = |(shard, count)| placement::owner_of(*partition, count) == shard;
+                self.view.may_cover(*partition) && loss.ring.is_none_or(is_owner)
+            })
+        })
+    }
+}
+
+/// A path that ends in the directory's name, also for `.` or the empty path. A partition's name may be a link, which is kept.
+fn named(dir: &Path) -> Result<PathBuf, FileError> {
+    let dir = Path::new(".").join(dir);
+    if name_of(&dir).is_some() {
+        return Ok(dir);
+    }
+    fs::canonicalize(&dir).map_err(FileError::of("look up", &dir))
+}
+
+fn name_of(dir: &Path) -> Option<PartitionDirName> {
+    PartitionDirName::parse(dir.file_name()?.to_str()?)
+}
+
+fn partition_in(dir: &Path) -> Result<Option<TopicPartition>, FileError> {
+    let Some(PartitionDirName { partition, .. }) = name_of(dir) else {
+        return Ok(None);
+    };
+    let metadata = PartitionMetadata::read(dir)?.ok();
+    Ok(metadata.map(|metadata| TopicPartition {
+        topic: metadata.topic_id,
+        partition,
+    }))
+}

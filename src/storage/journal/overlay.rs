@@ -1,0 +1,214 @@
+//! Shows a partition's segments as replay would leave them, without changing a file. The broker may be running.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read};
+use std::ops::Range;
+use std::path::Path;
+
+use super::replay::{PartitionEntries, SegmentEntries};
+use super::scan;
+use super::stored::{JournalError, JournalLoss, StoredJournal};
+use crate::io::file_error::FileError;
+use crate::io::fs::File;
+use crate::model::{FilePosition, Offset, TopicPartition};
+use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+
+/// The journal of a data directory, for tools.
+#[derive(Debug, Default)]
+pub struct JournalView {
+    journal: StoredJournal,
+    losses: Vec<JournalLoss>,
+}
+
+impl JournalView {
+    pub fn read(data: &Path) -> Result<Self, JournalError> {
+        let mut journal = StoredJournal::read(data)?;
+        let mut losses = journal.losses().to_vec();
+        // A scan that races with a running broker can miss a block. Damage is in the same place the second time.
+        if !losses.is_empty() {
+            journal = StoredJournal::read(data)?;
+            losses.retain(|loss| journal.losses().contains(loss));
+        }
+        Ok(Self { journal, losses })
+    }
+
+    pub fn losses(&self) -> &[JournalLoss] {
+        &self.losses
+    }
+
+    /// False if no loss can affect the partition.
+    pub fn may_cover(&self, partition: TopicPartition) -> bool {
+        self.journal.may_cover(partition)
+    }
+
+    /// The bytes that the segments in `dir` lack. Read the segments after this call.
+    pub fn overlay(
+        &self,
+        partition: TopicPartition,
+        dir: &Path,
+    ) -> Result<PartitionOverlay, FileError> {
+        let entries = self.journal.entries_of(partition);
+        entries.map_or_else(
+            || Ok(PartitionOverlay::default()),
+            |entries| PartitionOverlay::load(&entries, dir),
+        )
+    }
+}
+
+/// The bytes of one partition that are only in the journal. The broker's write-back memory bounds them, except after a power loss.
+#[derive(Debug, Default)]
+pub struct PartitionOverlay(BTreeMap<Offset, SegmentOverlay>);
+
+impl PartitionOverlay {
+    fn load(entries: &PartitionEntries, dir: &Path) -> Result<Self, FileError> {
+        let ring_path = &*entries.ring;
+        let ring = File::open(ring_path).map_err(FileError::of("open", ring_path))?;
+        let mut missing = Vec::new();
+        for SegmentEntries { segment, entries } in entries.plan(dir)? {
+            let path = dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string());
+            let file = open_if_present(&path)?;
+            for entry in entries {
+                let mut bytes = vec![0; entry.bytes.len_bytes];
+                ring.read_exact_at(&mut bytes, entry.bytes.position.0)
+                    .map_err(FileError::of("read", ring_path))?;
+                let same_bytes = file
+                    .as_ref()
+                    .map_or(Ok(0), |file| common_prefix(file, entry.position, &bytes))
+                    .map_err(FileError::of("read", &path))?;
+                if same_bytes < bytes.len() {
+                    missing.push((entry, same_bytes, bytes.split_off(same_bytes)));
+                }
+            }
+        }
+        // A running broker may have reused the space of a block since the scan. It has then written that block's bytes to their segments.
+        let tail = scan::tail(ring_path, entries.ring_id)?;
+        let mut overlay = Self::default();
+        for (entry, same_bytes, bytes) in missing {
+            if tail.is_some_and(|tail| tail <= entry.bytes.block) {
+                let segment = overlay.0.entry(entry.segment).or_default();
+                segment.add(entry.position.0 + same_bytes as u64, bytes);
+            }
+        }
+        Ok(overlay)
+    }
+
+    /// The base offsets of the segments that lack bytes. The last one may have no file.
+    pub fn segments(&self) -> impl Iterator<Item = Offset> {
+        self.0.keys().copied()
+    }
+
+    pub fn take(&mut self, segment: Offset) -> SegmentOverlay {
+        self.0.remove(&segment).unwrap_or_default()
+    }
+}
+
+/// Pieces of one segment, by position. They do not overlap.
+#[derive(Debug, Default)]
+pub struct SegmentOverlay(BTreeMap<u64, Vec<u8>>);
+
+impl SegmentOverlay {
+    /// Entries overlap only if the revoke entry between them is lost. As in replay, the later bytes count.
+    fn add(&mut self, start: u64, bytes: Vec<u8>) {
+        let end = start + bytes.len() as u64;
+        let covered: Vec<u64> = self.within(start..end).map(|piece| piece.0).collect();
+        for earlier_start in covered {
+            let mut earlier = self.0.remove(&earlier_start).unwrap_or_default();
+            if earlier_start + earlier.len() as u64 > end {
+                let after = earlier.split_off((end - earlier_start) as usize);
+                self.0.insert(end, after);
+            }
+            if earlier_start < start {
+                earlier.truncate((start - earlier_start) as usize);
+                self.0.insert(earlier_start, earlier);
+            }
+        }
+        self.0.insert(start, bytes);
+    }
+
+    fn end(&self) -> u64 {
+        let last = self.0.last_key_value();
+        last.map_or(0, |(start, bytes)| start + bytes.len() as u64)
+    }
+
+    fn within(&self, range: Range<u64>) -> impl Iterator<Item = (u64, &[u8])> {
+        let earlier = self.0.range(..range.end).rev();
+        earlier
+            .map(|(start, bytes)| (*start, &bytes[..]))
+            .take_while(move |(start, bytes)| start + bytes.len() as u64 > range.start)
+    }
+}
+
+/// Reads a segment file from its start, with the journal's bytes in their places.
+#[derive(Debug)]
+pub struct OverlaidFile {
+    /// `None` after its end.
+    file: Option<File>,
+    overlay: SegmentOverlay,
+    size_bytes: u64,
+    position: u64,
+}
+
+impl OverlaidFile {
+    pub fn open(path: &Path, overlay: SegmentOverlay) -> Result<Self, FileError> {
+        let file = if overlay.0.is_empty() {
+            Some(File::open(path).map_err(FileError::of("open", path))?)
+        } else {
+            open_if_present(path)?
+        };
+        let metadata = file.as_ref().map(File::metadata).transpose();
+        let metadata = metadata.map_err(FileError::of("look up", path))?;
+        let file_bytes = metadata.map_or(0, |metadata| metadata.size_bytes());
+        Ok(Self {
+            file,
+            size_bytes: file_bytes.max(overlay.end()),
+            overlay,
+            position: 0,
+        })
+    }
+
+    pub fn size_bytes(&self) -> u64 {
+        self.size_bytes
+    }
+
+    /// Whether a byte of the range is only in the journal.
+    pub fn needs_journal(&self, range: Range<u64>) -> bool {
+        self.overlay.within(range).next().is_some()
+    }
+}
+
+impl Read for OverlaidFile {
+    fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
+        let mut len_bytes = self.file.as_mut().map_or(Ok(0), |file| file.read(out))?;
+        if len_bytes == 0 && !out.is_empty() {
+            self.file = None;
+            let left_bytes = self.overlay.end().saturating_sub(self.position);
+            len_bytes = left_bytes.min(out.len() as u64) as usize;
+            out[..len_bytes].fill(0);
+        }
+        let (start, end) = (self.position, self.position + len_bytes as u64);
+        for (piece_start, piece) in self.overlay.within(start..end) {
+            let from = piece_start.max(start);
+            let count = (end.min(piece_start + piece.len() as u64) - from) as usize;
+            out[(from - start) as usize..][..count]
+                .copy_from_slice(&piece[(from - piece_start) as usize..][..count]);
+        }
+        self.position = end;
+        Ok(len_bytes)
+    }
+}
+
+fn open_if_present(path: &Path) -> Result<Option<File>, FileError> {
+    match File::open(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        opened => opened.map(Some).map_err(FileError::of("open", path)),
+    }
+}
+
+/// How many of the first `bytes` the file has at `position`.
+fn common_prefix(file: &File, position: FilePosition, bytes: &[u8]) -> io::Result<usize> {
+    let left_bytes = file.metadata()?.size_bytes().saturating_sub(position.0);
+    let mut stored = vec![0; left_bytes.min(bytes.len() as u64) as usize];
+    file.read_exact_at(&mut stored, position.0)?;
+    let pairs = stored.iter().zip(bytes);
+    Ok(pairs.take_while(|(stored, byte)| stored == byte).count())
+}

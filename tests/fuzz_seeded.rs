@@ -4,6 +4,8 @@
 
 #[path = "support/fuzzed.rs"]
 mod fuzzed;
+#[path = "support/fuzzed_journal.rs"]
+mod fuzzed_journal;
 #[path = "support/fuzzed_peer.rs"]
 mod fuzzed_peer;
 #[path = "support/peer_corpus.rs"]
@@ -206,6 +208,17 @@ fn state_files() {
         .flat_map(|file| [0, 1].map(|choice| [&[choice], &file[..]].concat()))
         .collect();
     fuzz("state files", |_| corpus.clone(), fuzzed::state_file);
+}
+
+#[test]
+fn journals() {
+    let parts = (0..).zip(fuzzed_journal::valid_parts());
+    let corpus = |_: &mut StdRng| {
+        parts
+            .map(|(choice, part)| [vec![choice], part].concat())
+            .collect()
+    };
+    fuzz("journals", corpus, fuzzed_journal::journal);
 }
 
 /// Breaks inputs of the corpus at random. A failure shows the input.

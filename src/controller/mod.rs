@@ -44,8 +44,8 @@ pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};
 pub use lease::Grant;
 pub use log::{
-    DataDirectoryError, Life, METADATA_DIRECTORY, MetadataLog, MetadataLogError,
-    Save, SaveFailure, write_meta_properties,
+    DataDirectoryError, Life, METADATA_DIRECTORY, MetadataLog, MetadataLogError, Save, SaveFailure,
+    write_meta_properties,
 };
 #[cfg(test)]
 pub(crate) use plan::LonePlanner;

@@ -262,6 +262,13 @@ impl<'a> Verifier<'a> {
             .epochs
             .as_ref()
             .map(|epochs| epochs.epoch_of(header.base_offset));
+        // A new epoch is stored with the next checkpoint, so a running or killed broker may not have stored it.
+        let latest = self.epochs.as_ref().and_then(LeaderEpochs::latest);
+        let is_not_stored_yet = latest.is_none_or(|latest| latest.epoch < found)
+            && self
+                .point
+                .is_some_and(|point| point.offset <= header.base_offset);
+        let known = known.filter(|_| !is_not_stored_yet);
         if found < last {
             faults.push(BadBatch::LeaderEpoch { last, found }.into());
         } else if let Some(known) = known.filter(|&known| known != Some(found)) {

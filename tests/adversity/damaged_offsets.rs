@@ -177,7 +177,7 @@ fn group_key() -> Vec<u8> {
 #[test]
 fn nonsense_in_valid_batches_of_commits_is_skipped_and_the_rest_loads() {
     let data = new_directory();
-    start_with_commits(data.path()).kill();
+    start_with_commits(data.path()).stop();
     let (path, bytes) = segment(data.path());
     let (last, header) = *batches(&bytes).last().unwrap();
     let first_bad = header.next_offset();

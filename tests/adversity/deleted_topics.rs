@@ -59,8 +59,9 @@ fn delete_and_die_before_the_rename(data: &Path, end: End) {
     create_topic(&mut client, "t", 1, &[]);
     create_topic(&mut client, "other", 1, &[]);
     for topic in ["t", "other"] {
-        for value in [b"first", b"other"] {
-            produce(&mut client, topic, batch_of(&[value])).unwrap();
+        // Large batches bypass the journal, so the directory of a killed broker has a record too.
+        for value in [[1; 100_000], [2; 100_000]] {
+            produce(&mut client, topic, batch_of(&[&value])).unwrap();
         }
     }
     match end {

@@ -23,6 +23,9 @@ def a_backlog_that_comes_in_parts_between_live_batches_is_the_leaders_log_byte_f
         while not refilled.done():
             live.confirm(1, "x")
         refilled.result()
+    # The end of a log may be only in the journal until a clean stop.
+    for node in (3, 1):
+        cluster.script("restart", node)
     for p0 in behind:
         leaders, followers = (p0.segments(node)[0].read_bytes().rstrip(b"\0") for node in (1, 3))
         assert leaders == followers and len(leaders) > 1 << 20, p0.topic

@@ -4,7 +4,7 @@ import contextlib
 import json
 import os
 import pathlib
-import struct
+import subprocess
 import sys
 import traceback
 from collections import namedtuple
@@ -67,8 +67,8 @@ class ClientSuite:
         if not data_dir:
             return
         with self.check(f"{codec}: stored with that codec"):
-            logs = pathlib.Path(data_dir).glob(f"{self.topic(codec)}-*/*.log")
-            found = {batch_codec for log in logs for batch_codec in codecs_of_batches(log.read_bytes())}
+            partitions = pathlib.Path(data_dir).glob(f"{self.topic(codec)}-*")
+            found = {batch_codec for partition in partitions for batch_codec in codecs_of_batches(partition)}
             # A batch that compression would only enlarge is sent without it.
             expect(found - {"none"}, {codec} - {"none"}, "codecs in the log")
 
@@ -110,12 +110,7 @@ def arguments():
     return sys.argv[1:]
 
 
-def codecs_of_batches(log):
-    """The codec of each record batch of a .log file, from the three low bits of its attributes."""
-    position = 0
-    while position + 61 <= len(log):
-        length, attributes = struct.unpack_from(">i", log, position + 8)[0], log[position + 22]
-        if length <= 0:
-            return  # space that is reserved and not yet written
-        yield CODECS[attributes & 7]
-        position += 12 + length
+def codecs_of_batches(partition):
+    """The codec of each record batch in a partition's directory, or in the journal."""
+    dump = subprocess.run([os.environ["CORELOG_BIN"], "log", "dump", "--json", partition], stdout=subprocess.PIPE, check=True).stdout
+    return [line["codec"] for line in map(json.loads, dump.splitlines()) if "codec" in line]

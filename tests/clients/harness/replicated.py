@@ -1,7 +1,9 @@
 """A replicated partition, spoken to in bytes: each request goes to the broker that the caller names, and is never sent again unasked."""
 
 import collections
+import json
 import struct
+import subprocess
 import time
 
 from .group_wire import FETCH, METADATA, PRODUCE, Wire, array, blob, int16, int32, int64, string
@@ -156,9 +158,15 @@ class Replicated:
     def segments(self, node):
         return sorted(self.directory(node).glob("*.log"))
 
-    def stored(self, node):
-        """Of a short log, from its files."""
-        try:
-            return [value for path in self.segments(node) for value in values_in(path.read_bytes())]
-        except FileNotFoundError:
+    def batches(self, node):
+        """As `corelog log dump` shows them, from the segments and the journal. Empty while a file is replaced."""
+        command = [self.cluster.binary, "log", "dump", "--json", "--records", self.directory(node)]
+        dump = subprocess.run(command, capture_output=True, text=True, timeout=60)
+        if dump.returncode == 1 and "No such file" in dump.stderr:
             return []
+        assert dump.returncode in (0, 3), dump.stderr
+        return [line for line in map(json.loads, dump.stdout.splitlines()) if "base_offset" in line]
+
+    def stored(self, node):
+        """The values of a short log."""
+        return [record["value"]["text"] for batch in self.batches(node) for record in batch["records"]]

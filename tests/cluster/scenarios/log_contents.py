@@ -25,17 +25,7 @@ def keyed(key: str, producer: int = -1, sequence: int = -1) -> bytes:
 
 def stored_batches(p0: Replicated, node: int) -> list[tuple[int, str, int]]:
     """Base offset, codec and producer id of each. Empty while the cleaner replaces a file."""
-    batches = []
-    try:
-        for content in map(pathlib.Path.read_bytes, p0.segments(node)):
-            at = 0
-            while len(content) >= at + 61 and (length := int.from_bytes(content[at + 8 : at + 12], "big")):
-                offset, producer = struct.unpack_from(">q", content, at)[0], struct.unpack_from(">q", content, at + 43)[0]
-                batches.append((offset, CODECS[content[at + 22] & 7], producer))
-                at += 12 + length
-    except FileNotFoundError:
-        return []
-    return batches
+    return [(batch["base_offset"], batch["codec"], batch["producer_id"]) for batch in p0.batches(node)]
 
 
 def offsets(p0: Replicated, node: int) -> list[int]:

@@ -63,7 +63,11 @@ mod tests {
         };
         assert!(allows(version_4, "compression.type", "producer"));
         assert!(allows(version_4, "retention.ms", "1"));
-        for (name, value) in [("compression.type", "zstd"), ("segment.jitter.ms", "1")] {
+        for (name, value) in [
+            ("compression.type", "zstd"),
+            ("segment.jitter.ms", "1"),
+            ("write.caching", "true"),
+        ] {
             assert!(!allows(version_4, name, value));
             assert!(allows(
                 Registration::new_incarnation(version_4),

@@ -82,6 +82,8 @@ pub(super) enum Command {
 #[derive(Debug, Subcommand)]
 pub(super) enum LogCommand {
     /// Print the batches of a segment, a partition or all partitions, or the entries of an index.
+    ///
+    /// Batches that are only in the journal are shown and marked.
     Dump {
         /// A .log, .index or .timeindex file, a partition's directory, or a broker's data directory.
         #[arg(value_name = "DIR|FILE")]
@@ -93,7 +95,7 @@ pub(super) enum LogCommand {
         #[arg(long)]
         records: bool,
     },
-    /// Check every CRC, the order of offsets and leader epochs, both indexes and the state files.
+    /// Check every CRC, the order of offsets and leader epochs, both indexes, the state files and the journal.
     ///
     /// After a crash, this may report an incomplete batch at the end of a log. The broker truncates it at its next start.
     Verify {

@@ -3,10 +3,11 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use crate::controller::META_PROPERTIES;
 use crate::io::file_error::FileError;
 use crate::storage::directory::partition_dir::PartitionDirName;
 use crate::storage::directory::partition_files::PartitionFiles;
+use crate::storage::journal::guard::META_PROPERTIES;
+use crate::storage::journal::stored::JournalError;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// What a path on the command line names.
@@ -22,6 +23,8 @@ pub(super) enum LogFiles {
 pub(super) enum LogFilesError {
     #[error(transparent)]
     File(#[from] FileError),
+    #[error(transparent)]
+    Journal(#[from] JournalError),
     #[error(
         "{} is not a .log, .index or .timeindex file, a partition directory or a data directory",
         .0.display()

@@ -22,6 +22,8 @@ const WINDOW_BYTES: u64 = 8 * CHUNK_BYTES_MAX as u64;
 pub enum RingDamage {
     #[error("the journal manifest is damaged")]
     Manifest,
+    #[error("the journal manifest is missing")]
+    ManifestMissing,
     #[error("the journal ring is missing")]
     Missing,
     #[error("the journal ring's header is damaged")]
@@ -40,6 +42,7 @@ pub enum RingDamage {
 /// Where the bytes of an append lie in their ring.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InRing {
+    pub block: BlockSequence,
     pub position: FilePosition,
     pub len_bytes: usize,
 }
@@ -83,6 +86,11 @@ pub fn scan(path: &Path, id: RingId, has_rebooted: bool) -> Result<ScannedRing, 
         entries: valid.flat_map(|(_, entries)| entries).collect(),
         damage: is_damaged.then_some(RingDamage::Hole(hole)),
     })
+}
+
+/// The oldest block that is not free, or `None` if the file is no longer that ring.
+pub fn tail(path: &Path, id: RingId) -> Result<Option<BlockSequence>, FileError> {
+    Ok(open(path, id)?.ok().map(|(_, header)| header.tail.sequence))
 }
 
 fn open(path: &Path, id: RingId) -> Result<Result<(File, RingHeader), RingDamage>, FileError> {
@@ -171,6 +179,7 @@ impl Found {
                 segment,
                 position,
                 bytes: InRing {
+                    block: block.head.sequence,
                     position: FilePosition(block_position + bytes.start_bytes as u64),
                     len_bytes: bytes.len_bytes,
                 },

@@ -102,7 +102,10 @@ impl VerifyReport {
         )
         .expect("writing to a String cannot fail");
         if *journal_batches > 0 {
-            text += &format!("; {} only in the journal", counted(journal_batches, "batch"));
+            text += &format!(
+                "; {} only in the journal",
+                counted(journal_batches, "batch")
+            );
         }
         text
     }

@@ -6,7 +6,7 @@ pub struct MemoryShare {
     pub read_blocks_bytes: usize,
     /// Free chunks that are kept; more goes back to the allocator.
     pub free_chunks_bytes: usize,
-    /// Acknowledged bytes that are not in their segments yet. Above half of it, the oldest are written. At the limit, acks wait.
+    /// Appended bytes that are not in their segments yet. Above half of it, the oldest are written. At the limit, acks wait.
     pub write_back_bytes: usize,
     /// Free receive buffers that are kept.
     pub free_buffers_bytes: usize,

@@ -104,6 +104,8 @@ pub struct Appender {
     /// Oldest first. The first `started_count` were returned by `next_write`.
     unwritten: VecDeque<Unwritten>,
     started_count: usize,
+    /// The memory of `unwritten`, in bytes.
+    unwritten_capacity: usize,
     /// The id of the first of `unwritten`.
     first_id: u64,
     end: Reach,
@@ -138,6 +140,7 @@ impl Appender {
             tail_page,
             unwritten: VecDeque::new(),
             started_count: 0,
+            unwritten_capacity: 0,
             first_id: 0,
             end: Reach {
                 bytes: 0,
@@ -390,6 +393,7 @@ impl Appender {
             let first = self.unwritten.pop_front()?;
             self.first_id += 1;
             self.started_count -= 1;
+            self.unwritten_capacity -= first.frozen.chunk.capacity();
             self.in_segment_bytes = first.end.bytes;
             end = Some(first.end);
             written(first.frozen);
@@ -434,6 +438,7 @@ impl Appender {
         assert!(end.bytes > self.frozen_bytes, "a chunk has no new bytes");
         self.frozen_bytes = end.bytes;
         self.last_chunk_len = chunk.len();
+        self.unwritten_capacity += chunk.capacity();
         let frozen = FrozenChunk {
             segment: self.end.mark.segment,
             position,
@@ -467,12 +472,9 @@ impl Appender {
         frozen.map(|it| it.frozen.share()).chain(open)
     }
 
-    /// The memory that waits for write-back. Chunks that acks wait for are not counted, since the limits on requests bound them.
+    /// The memory of the chunks that are not in their segments yet.
     pub fn held_bytes(&self) -> usize {
-        let frozen = self.unwritten.iter().rev();
-        let background = frozen.take_while(|it| it.end.bytes > self.awaited_bytes);
-        let frozen_bytes: usize = background.map(|it| it.frozen.chunk.capacity()).sum();
-        frozen_bytes + self.open.as_ref().map_or(0, |open| open.chunk.capacity())
+        self.unwritten_capacity + self.open.as_ref().map_or(0, |open| open.chunk.capacity())
     }
 
     /// For a log that has gone idle: its next chunk starts small.

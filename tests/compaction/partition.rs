@@ -372,7 +372,7 @@ impl OpenLog {
 
     pub async fn offset_of_time(&self, timestamp: i64) -> Option<TimestampedOffset> {
         let timestamp = TimestampMs(timestamp);
-        let views = self.log.plan_time_lookup(timestamp);
+        let views = self.log.plan_time_lookup(timestamp, self.log.end());
         let (start, end) = (self.log.start(), self.log.end().offset);
         find_by_time(
             views,

@@ -121,7 +121,7 @@ impl Lookups {
             let replica = partition.replica.borrow();
             let log = replica.log();
             (
-                log.plan_time_lookup(timestamp),
+                log.plan_time_lookup(timestamp, replica.confirmed_end()),
                 log.start(),
                 replica.high_watermark(),
             )
@@ -159,9 +159,8 @@ impl Lookups {
             let slot = self.slots.take().await;
             let (segments, start, below) = {
                 let replica = partition.replica.borrow();
-                let below = replica.high_watermark();
-                let log = replica.log();
-                (log.plan_newest(below, &misleading), log.start(), below)
+                let (log, end) = (replica.log(), replica.confirmed_end());
+                (log.plan_newest(end, &misleading), log.start(), end.offset)
             };
             let keys = segments.iter().filter_map(NewestOf::key).collect();
             let newest = newest_timestamp(

@@ -19,7 +19,7 @@ use crate::shard::write::queue::WriteQueue;
 use crate::shard::write::syncer::{FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX, Syncer};
 use crate::shard::write::write_back::WriteBack;
 use crate::storage::appender::Urgency;
-use crate::storage::journal::ring::{BlockSequence, Ring};
+use crate::storage::journal::ring::{Ring, RingProgress};
 
 /// After this time the ring's header reports the newest blocks as written. Until then, replay takes their loss for a torn tail.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,20 +50,20 @@ impl Reclaimer {
 
     /// Runs until the log directory goes offline.
     pub async fn run(self: Rc<Self>) {
-        let mut reported = BlockSequence::default();
-        while let Ok(end) = self.step(reported).await {
-            reported = end;
+        let mut reported = RingProgress::default();
+        while let Ok(progress) = self.step(reported).await {
+            reported = progress;
         }
         self.journal.give_up();
     }
 
-    /// Waits for a block from `reported` on, and stores a header. Returns the end of the blocks that the header reports.
-    async fn step(&self, reported: BlockSequence) -> Result<BlockSequence, PartitionError> {
+    /// Waits until more blocks are written or synced than `reported`, and stores a header. Returns what that header reports at least.
+    async fn step(&self, reported: RingProgress) -> Result<RingProgress, PartitionError> {
         let is_half_full = |ring: &Ring| ring.used_bytes() >= ring.size_bytes() / 2;
-        let has_news = |ring: &Ring| ring.progress().written_below > reported || is_half_full(ring);
+        let has_news = |ring: &Ring| ring.progress() != reported || is_half_full(ring);
         self.journal.until(has_news).await?;
         let filled = executor::timeout(HEADER_INTERVAL, self.journal.until(is_half_full)).await;
-        let end = self.journal.ring().progress().written_below;
+        let progress = self.journal.ring().progress();
         if filled.is_ok() {
             self.reclaim().await?;
         } else {
@@ -72,7 +72,7 @@ impl Reclaimer {
                 .store_header(self.journal.ring().tail())
                 .await?;
         }
-        Ok(end)
+        Ok(progress)
     }
 
     /// Empties the ring for a clean stop. The flusher must not use the journal any more.

@@ -173,7 +173,7 @@ impl Log {
                 key,
                 path: self.segment_path(key.segment),
                 floor: from.map_or(floor, |place| Floor::At(place.position)),
-                readable: self.readable(key.segment, size),
+                readable: self.readable(key.segment, size, self.durable()),
                 wanted,
             }),
         }
@@ -313,8 +313,9 @@ impl Log {
         }
     }
 
-    /// The segments, oldest first, that may hold a record with a timestamp of `timestamp` or later.
-    pub fn plan_time_lookup(&self, timestamp: TimestampMs) -> Vec<SegmentView> {
+    /// The segments, oldest first, that may hold a record with a timestamp of `timestamp` or later. They are read up to `end`, which must
+    /// be a batch boundary: a reader takes a partial batch for damage.
+    pub fn plan_time_lookup(&self, timestamp: TimestampMs, end: LogMark) -> Vec<SegmentView> {
         let sealed = self
             .sealed
             .iter()
@@ -324,7 +325,7 @@ impl Log {
                 key: segment.key(self.id),
                 path: segment.path().to_owned(),
                 floor: Floor::InIndexOf(segment.clone()),
-                readable: self.readable(segment.base_offset(), segment.size()),
+                readable: self.readable(segment.base_offset(), segment.size(), end),
             })
             .collect();
         if self.active.max_timestamp() >= timestamp {
@@ -334,16 +335,16 @@ impl Log {
                 key: self.active_key(),
                 path: self.active.path().to_owned(),
                 floor: Floor::At(indexes.offsets().lookup(offset).position),
-                readable: self.readable(self.active.base_offset(), self.active.size()),
+                readable: self.readable(self.active.base_offset(), self.active.size(), end),
             });
         }
         views
     }
 
-    /// What each segment says of the largest timestamp from the log's start on and below `below`. A segment that holds one of the
+    /// What each segment says of the largest timestamp from the log's start up to the batch boundary `end`. A segment that holds one of the
     /// `misleading` batches is looked at batch by batch, since its largest timestamp may be that one's.
-    pub fn plan_newest(&self, below: Offset, misleading: &[Offset]) -> Vec<NewestOf> {
-        let start = self.start;
+    pub fn plan_newest(&self, end: LogMark, misleading: &[Offset]) -> Vec<NewestOf> {
+        let (start, below) = (self.start, end.offset);
         let mut segments = Vec::new();
         for segment in self.sealed.iter() {
             let (base, next) = (segment.base_offset(), segment.next_offset());
@@ -359,7 +360,7 @@ impl Log {
                         key: segment.key(self.id),
                         path: segment.path().to_owned(),
                         floor: Floor::InIndexOf(segment.clone()),
-                        readable: self.readable(base, segment.size()),
+                        readable: self.readable(base, segment.size(), end),
                     },
                     from: base.max(start),
                     newest: TimestampMs::NONE,
@@ -388,7 +389,7 @@ impl Log {
                 key: self.active_key(),
                 path: self.active.path().to_owned(),
                 floor: Floor::At(floor),
-                readable: self.readable(base, self.active.size()),
+                readable: self.readable(base, self.active.size(), end),
             },
             from,
             newest,
@@ -430,9 +431,9 @@ impl Log {
         part_below(self.durable(), segment, size)
     }
 
-    fn readable(&self, segment: Offset, size: FilePosition) -> Readable {
-        let end = self.readable_end(segment, size);
-        let mut in_file = part_below(self.marks.in_segment(), segment, size);
+    fn readable(&self, segment: Offset, size: FilePosition, end: LogMark) -> Readable {
+        let end = part_below(end, segment, size);
+        let mut in_file = part_below(self.marks.in_segment(), segment, size).min(end);
         if Planted::EvictedBeforeSegment.is_here() {
             in_file = end;
         }

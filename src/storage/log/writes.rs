@@ -24,7 +24,7 @@ impl Log {
         self.appender.uncovered_bytes()
     }
 
-    /// The memory that waits for write-back.
+    /// The memory of the chunks that are not in their segments yet.
     pub fn held_bytes(&self) -> usize {
         self.appender.held_bytes()
     }

@@ -1,7 +1,10 @@
+use std::time::Duration;
+
+use crate::io::executor;
 use crate::io::simulation::DiskFaults;
 use crate::metrics::Counter;
-use crate::model::Offset;
 use crate::model::limits::PAGE_BYTES;
+use crate::model::{Offset, TimestampMs};
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::test_shard::TestShard;
@@ -163,5 +166,63 @@ fn flush_messages_overrides_write_caching() {
             let synced = partition.replica.borrow().log().marks().durable_synced();
             assert_eq!(synced.offset, Offset(4));
         }
+    });
+}
+
+#[test]
+fn write_caching_stops_acknowledging_at_the_memory_limit() {
+    TestShard::run(async |shard| {
+        let configs = [("write.caching", "true"), ("segment.bytes", "1073741824")];
+        let partition = shard.create("t", &configs).await;
+        // The segment's space is allocated ahead, so that only the writes stall.
+        let mut count = 0;
+        while partition.preallocated_bytes() < 20 << 20 {
+            shard.produce(&partition, 1_000_000).await.unwrap();
+            count += 1;
+        }
+        shard.pass(1).await;
+        shard.disk.set_faults(DiskFaults {
+            stalls: 1.0,
+            stall: Duration::from_secs(20),
+            ..DiskFaults::default()
+        });
+        let mut acknowledged = 0;
+        for _ in 0..18 {
+            let ack = shard.produce(&partition, 1_000_000);
+            if executor::timeout(Duration::from_millis(100), ack)
+                .await
+                .is_ok()
+            {
+                acknowledged += 1;
+            }
+        }
+        let limit_bytes = shard.parts.context.memory().write_back_bytes;
+        assert!((1..=limit_bytes / 1_000_000 + 1).contains(&acknowledged));
+        shard.disk.set_faults(DiskFaults::default());
+        assert_eq!(
+            shard.produce(&partition, 10).await.unwrap(),
+            Offset(count + 18)
+        );
+    });
+}
+
+#[test]
+fn a_lookup_by_time_does_not_read_a_batch_whose_last_page_is_not_durable() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        shard.produce(&partition, 100_000).await.unwrap();
+        let _ack = shard.produce(&partition, 10_000);
+        let views = {
+            // The whole pages complete, and the journal entry of the last page does not.
+            let mut replica = partition.replica.borrow_mut();
+            let (end, log) = (replica.confirmed_end(), replica.log_mut());
+            log.take_for_journal(8192).unwrap();
+            let write = log.next_write().unwrap();
+            log.on_written(write.id);
+            assert!(log.durable().position > end.position);
+            log.plan_time_lookup(TimestampMs(0), end)
+        };
+        let end = partition.replica.borrow().confirmed_end().position;
+        assert_eq!(views.last().unwrap().readable.end(), end);
     });
 }

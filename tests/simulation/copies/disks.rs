@@ -67,12 +67,14 @@ impl Disks {
                     it.header.base_offset >= state.log_start && it.header.base_offset.0 < now.0
                 });
                 if state.is_electable(node) && !may_lack(node) {
-                    let last = compare(world, load, topic, node, from).map_err(|offset| format!("an electable copy lacks a record: {topic:?} at {offset} on node {node}, {state:?}"))?;
+                    let compared = compare(world, load, topic, node, from);
+                    load.journals.borrow().check()?;
+                    let last = compared.map_err(|offset| format!("an electable copy lacks a record: {topic:?} at {offset} on node {node}, {state:?}"))?;
                     self.checked.extend(last.map(|it| (key, it)));
                 }
             }
         }
-        load.journals.borrow().check()
+        Ok(())
     }
 
     /// The next check reads all of every log.

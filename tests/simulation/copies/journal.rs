@@ -150,6 +150,7 @@ impl Journals {
             self.violation = Some(format!(
                 "valid journal entries overlap: {partition} on node {node}"
             ));
+            return &[];
         }
         entries
     }

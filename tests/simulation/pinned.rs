@@ -152,7 +152,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DirectoryNameUnsynced => (41, &[") is gone"]),
         Planted::CommitBeforeWrite => (3, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (0, WRONG_PRODUCER),
-        Planted::NameReusedEarly => (4, &["lost: value", "stop was not clean", "takes no value"]),
+        Planted::NameReusedEarly => (
+            134,
+            &["lost: value", "stop was not clean", "takes no value"],
+        ),
         Planted::UncreatedReplicaCountsAsLost => (0, &["an interrupted creation gets leaders"]),
         Planted::MetadataAfterDirectories => (0, &["names a replaced leader"]),
         Planted::MetadataBeforeElection => (0, &["without awaiting the election"]),

@@ -417,11 +417,14 @@ impl Scenario {
             self.ended(Ending::Stopped);
         } else {
             self.counts.caching_kills += u64::from(self.load.with(|ledger| ledger.is_caching()));
-            self.load.note_kill();
             self.ended(Ending::Killed { at });
         }
         // Answers that had left it still arrive.
         self.run_for(Duration::from_secs(1));
+        if !is_clean {
+            // Only now: the kill may have taken a record whose ack has just arrived.
+            self.load.note_kill();
+        }
         match end {
             End::PowerLoss | End::PowerLossAtOperation => self.lose_power_or_not(1.0),
             _ => {}

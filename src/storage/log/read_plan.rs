@@ -356,12 +356,12 @@ impl Log {
                 NewestOf::Whole(segment.max_timestamp())
             } else {
                 NewestOf::Part {
-                    view: SegmentView {
+                    view: Box::new(SegmentView {
                         key: segment.key(self.id),
                         path: segment.path().to_owned(),
                         floor: Floor::InIndexOf(segment.clone()),
                         readable: self.readable(base, segment.size(), end),
-                    },
+                    }),
                     from: base.max(start),
                     newest: TimestampMs::NONE,
                 }
@@ -385,12 +385,12 @@ impl Log {
             (from, floor, TimestampMs::NONE)
         };
         segments.push(NewestOf::Part {
-            view: SegmentView {
+            view: Box::new(SegmentView {
                 key: self.active_key(),
                 path: self.active.path().to_owned(),
                 floor: Floor::At(floor),
                 readable: self.readable(base, self.active.size(), end),
-            },
+            }),
             from,
             newest,
         });

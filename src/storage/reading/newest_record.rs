@@ -19,7 +19,7 @@ pub enum NewestOf {
     /// Part of it may not be shown, and its largest timestamp may be there: what may be is looked at from `from` on, beside which `newest` is
     /// known.
     Part {
-        view: SegmentView,
+        view: Box<SegmentView>,
         from: Offset,
         newest: TimestampMs,
     },
@@ -60,7 +60,7 @@ pub async fn newest_timestamp(
                     misleading,
                     bounds,
                 };
-                known.max(shown.newest_from(view, from, ahead).await?)
+                known.max(shown.newest_from(*view, from, ahead).await?)
             }
         };
         newest = newest.max(of_segment);

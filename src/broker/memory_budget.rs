@@ -231,7 +231,15 @@ impl MemoryBudget {
     pub fn told(&self) -> String {
         let parts = self.parts();
         let parts = parts.iter().map(|(name, bytes)| {
-            let name = name.replace('_', " ");
+            // The names are metric labels, which cannot change.
+            let name = match *name {
+                "copies" => "replication".to_owned(),
+                "replies" => "responses".to_owned(),
+                "touched_ahead" => "pre-faulted".to_owned(),
+                "inflating" => "decompression".to_owned(),
+                "write_back" => "write-back".to_owned(),
+                name => name.replace('_', " "),
+            };
             format!("{name} {}", bytes / MIB)
         });
         let parts: Vec<_> = parts.collect();

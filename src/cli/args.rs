@@ -21,7 +21,7 @@ const EXIT_CODES: &str = "Exit codes:
   2    invalid arguments, or an unknown or invalid config
   3    a check failed: preflight reported FAIL, or log verify found damage
   128+N  a second signal N ended the process immediately (SIGINT: 130, SIGTERM: 143)
-  134  the process panicked (SIGABRT); this is a bug, but acknowledged records are on disk
+  134  the process panicked (SIGABRT); this is a bug, and has the same effect on the data as kill -9
 
 Logs go to stderr. RUST_LOG sets the level, for example RUST_LOG=debug or RUST_LOG=corelog::storage=debug,info.";
 
@@ -46,7 +46,7 @@ pub(super) enum Command {
         #[arg(long)]
         json: bool,
     },
-    /// Dump or verify the log files of a stopped broker.
+    /// Dump or verify log files.
     Log {
         #[command(subcommand)]
         command: LogCommand,

@@ -368,12 +368,12 @@ impl<'a> BatchLine<'a> {
         } = self;
         let mut text = format!(
             "offsets {base_offset}..{last_offset} position {position} bytes {size_bytes} records {record_count} \
-             epoch {leader_epoch} codec {codec} {} {}",
+             leader-epoch {leader_epoch} codec {codec} {} {}",
             self.timestamp_type, self.max_timestamp
         );
         if self.producer_id >= 0 {
             text += &format!(
-                " producer {} epoch {} sequence {}",
+                " producer {} producer-epoch {} sequence {}",
                 self.producer_id, self.producer_epoch, self.base_sequence
             );
         }

@@ -243,8 +243,8 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Default for the topic config segment.index.bytes."),
     Setting::long("log.journal.bypass.bytes", "24576").at_least(8192).bytes().doc(
-        "A partition that has this many new bytes writes them to its segment instead of the journal. The broker lowers the value to \
-         half a journal block, which is at most 262144 bytes. Kafka has no such config.",
+        "A partition that has this many new bytes writes them to its segment instead of the journal. Values above 262144, or above \
+         1/16 of log.journal.bytes, are lowered to that limit. Kafka has no such config.",
     ),
     Setting::long("log.journal.bytes", "").unset().at_least(0).bytes().doc(
         "The size of each shard's journal, in which the small batches of all partitions share one disk write. Below 262144 the broker runs \

@@ -98,7 +98,7 @@ catalogue! {
         GroupMembers => ("group_members", "Members of consumer groups"),
         GroupBytes => ("group_bytes", "Approximate memory used by consumer groups, their members and committed offsets"),
         GroupPartitionsLoading => ("group_partitions_loading", "Partitions of __consumer_offsets whose groups are not loaded yet"),
-        TailCacheBytes => ("tail_cache_bytes", "Memory that caches the newest bytes in the segments"),
+        TailCacheBytes => ("tail_cache_bytes", "Memory used by the tail cache"),
         WriteBackBytes => ("write_back_bytes", "Memory that holds records which are not in their segments yet"),
         JournalSizeBytes => ("journal_size_bytes", "Size of this shard's journal; 0 if the shard runs without one"),
         JournalUsedBytes => ("journal_used_bytes", "Part of this shard's journal that is not free for reuse"),

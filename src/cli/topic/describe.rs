@@ -138,7 +138,7 @@ impl fmt::Display for Described {
             ("PARTITION", Align::Right),
             ("LEADER", Align::Right),
             ("REPLICAS", Align::Left),
-            ("IN SYNC", Align::Left),
+            ("ISR", Align::Left),
             ("START", Align::Right),
             ("END", Align::Right),
         ]);
@@ -189,9 +189,9 @@ mod tests {
         let expected = "\
 orders: 2 partitions, replication factor 2, id bx77_wAAQACAAAAAAAAAAQ
     retention.ms=1000
-PARTITION  LEADER  REPLICAS  IN SYNC  START    END
-        0       1  1,2       1            0  12345
-        1       -  1,2       1            -      -";
+PARTITION  LEADER  REPLICAS  ISR  START    END
+        0       1  1,2       1        0  12345
+        1       -  1,2       1        -      -";
         assert_eq!(described.to_string(), expected);
         let json = serde_json::to_value(&described).unwrap();
         assert_eq!(json["id"], "6f1efbff-0000-4000-8000-000000000001");

@@ -270,7 +270,8 @@ fn case_06_an_unusable_ring_is_a_loss_of_that_ring_only() {
         found_bytes: HEADER_BYTES,
         expected_bytes: RING_BYTES_MIN,
     };
-    let cases: [(RingDamage, fn(&Data, &Path)); 6] = [
+    type Harm = fn(&Data, &Path);
+    let cases: [(RingDamage, Harm); 6] = [
         (RingDamage::Missing, |_, ring| {
             fs::remove_file(ring).unwrap();
         }),

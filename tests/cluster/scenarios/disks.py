@@ -128,7 +128,10 @@ def brokers_on_one_disk_fill_it_with_records_and_stop_at_the_mark(binary, folder
         empty, total = disks[1].used_and_total_bytes()
         # Followers still write what their leaders accepted below the mark. With one small request in flight per broker that is under
         # 1 MB, whatever the timing. With kcat's defaults it can be more than the 9 MB that this disk has above the mark.
-        assert not send(cluster, "fills", DISK_BYTES // 2, "max.in.flight=1", "batch.size=100000", "message.timeout.ms=20000")
+        small_requests = "max.in.flight=1", "batch.size=100000"
+        # On a busy machine a send may also time out before the disk is full.
+        refusals = (not send(cluster, "fills", 8 * MIB, *small_requests) for _ in range(DISK_BYTES // (8 * MIB)))
+        assert any(is_refused and cluster.metric(1, "disk_guard_level") > 0 for is_refused in refusals)
         used, _ = disks[1].used_and_total_bytes()
         assert 0.93 < used / total < 0.99, f"{used} of {total} bytes are used"
         count = len(run("kcat", "-Cqe", "-b", cluster.bootstrap, "-t", "fills", "-f", "x"))

@@ -253,7 +253,7 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
         (
             "size of a partition",
             bytes(group.partition_bytes),
-            "a reassignment moves this much data".to_owned(),
+            "a rebuild copies this much data".to_owned(),
         ),
         (
             "if sized like a database",

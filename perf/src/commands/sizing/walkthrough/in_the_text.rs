@@ -190,7 +190,7 @@ pub fn lines(
             group.partition_bytes,
             "bytes",
         )
-        .remark("a reassignment moves this much data"),
+        .remark("a rebuild copies this much data"),
         Line::new(
             "messages written, each broker",
             format!("{} msg/s / {n} brokers", number(database.writes_per_s)),

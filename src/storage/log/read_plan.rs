@@ -432,7 +432,8 @@ impl Log {
     }
 
     fn readable(&self, segment: Offset, size: FilePosition, end: LogMark) -> Readable {
-        let end = part_below(end, segment, size);
+        // Compaction may have shortened the segment since `end` was taken.
+        let end = part_below(end, segment, size).min(size);
         let mut in_file = part_below(self.marks.in_segment(), segment, size).min(end);
         if Planted::EvictedBeforeSegment.is_here() {
             in_file = end;

@@ -432,8 +432,13 @@ impl Log {
     }
 
     fn readable(&self, segment: Offset, size: FilePosition, end: LogMark) -> Readable {
-        // Compaction may have shortened the segment since `end` was taken.
-        let end = part_below(end, segment, size).min(size);
+        // Compaction may have rewritten the segment since `end` was taken, but only if all of it lies below `end`.
+        let sealed = self.sealed.find(segment);
+        let end = if sealed.is_some_and(|sealed| sealed.next_offset() <= end.offset) {
+            size
+        } else {
+            part_below(end, segment, size).min(size)
+        };
         let mut in_file = part_below(self.marks.in_segment(), segment, size).min(end);
         if Planted::EvictedBeforeSegment.is_here() {
             in_file = end;

@@ -75,7 +75,7 @@ def run_suite(suite, broker, corpus_path, prefix, report):
     environment = {**os.environ, **{name: str(value) for name, value in suite.environment.items()}}
     if broker.data_dir:
         environment["CORELOG_DATA_DIR"] = str(broker.data_dir)
-        environment.setdefault("CORELOG_BIN", str(getattr(broker, "binary", CHECKOUT / "target/debug/corelog")))
+        environment.setdefault("CORELOG_BIN", os.path.abspath(getattr(broker, "binary", CHECKOUT / "target/debug/corelog")))
     command = [*map(str, suite.command), broker.bootstrap, str(corpus_path), prefix]
     stopwatch = Stopwatch()
     with tempfile.TemporaryFile() as errors:

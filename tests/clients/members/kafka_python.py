@@ -5,7 +5,7 @@ from kafka import ConsumerRebalanceListener, KafkaConsumer
 from kafka.coordinator.assignors.range import RangePartitionAssignor
 from kafka.coordinator.assignors.roundrobin import RoundRobinPartitionAssignor
 from kafka.coordinator.assignors.sticky.sticky_assignor import StickyPartitionAssignor
-from kafka.errors import KafkaError
+from kafka.errors import KafkaConnectionError, KafkaError
 
 from members.console import Console
 
@@ -69,7 +69,12 @@ def run(console):
     )
     consumer.subscribe(options["topics"], listener=Listener(console))
     while not console.leaves.is_set():
-        batches = consumer.poll(timeout_ms=POLL_MS)
+        try:
+            batches = consumer.poll(timeout_ms=POLL_MS)
+        except KafkaConnectionError:
+            # 3.0 can raise this while the broker is down, instead of retrying.
+            console.say("poll failed")
+            continue
         for batch in batches.values():
             for message in batch:
                 console.handled(message.topic, message.partition, message.offset, message.value)

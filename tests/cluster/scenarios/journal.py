@@ -176,8 +176,9 @@ def write_caching_costs_eligibility_after_a_kill_and_nothing_after_a_clean_stop(
         cache_a_record(cached)
         cached.confirm(1, "y")
         return_alone_after_all_were_killed(cluster)
-        for p0 in (plain, synced):
-            expect_served(p0, 1, "abc")
+        # The high watermark may not have been stored before the kill, and a lone replica cannot advance it.
+        until("the replicas without cached records lead", lambda: all(p0.state(1).leader == 1 for p0 in (plain, synced)))
+        assert plain.stored(1) == synced.stored(1) == list("abc")
         assert cached.state(1).leader == NO_LEADER, "a replica that lost cached records leads"
         return_the_others(cluster)
         cached.confirm(cached.await_isr(1, 2, 3), "z")

@@ -245,7 +245,7 @@ pub fn cpu_ns_per_gb(text: &str) -> Result<u64, QuantityError> {
     const CPU_NS_PER_GB_MAX: u64 = 1_000_000_000_000;
     let (number, unit) = split(text)?;
     let ns = match unit {
-        "s/GB" => positive(text, number, 1e9)?,
+        "s/GB" | "CPU-s/GB" => positive(text, number, 1e9)?,
         "ms/GB" => positive(text, number, 1e6)?,
         "" => {
             return Err(QuantityError::NoUnit {
@@ -402,6 +402,7 @@ mod tests {
         assert_eq!(bytes_per_s("10Gbit/s"), Ok(1_250_000_000));
         assert_eq!(percent("70%"), Ok(Percent { hundredths: 7_000 }));
         assert_eq!(cpu_ns_per_gb("1.5s/GB"), Ok(1_500_000_000));
+        assert_eq!(cpu_ns_per_gb("1.5 CPU-s/GB"), Ok(1_500_000_000));
         assert_eq!(bytes_with_unit("20TB"), Ok(Bytes(20_000_000_000_000)));
         assert_eq!(duration("7d"), Ok(Duration::from_secs(604_800)));
         assert_eq!(cpu_ns("1.5us"), Ok(1_500));

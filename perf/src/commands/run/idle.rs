@@ -1,4 +1,4 @@
-//! What is used while nobody asks for anything.
+//! What the brokers use outside a run's measured window: while they are idle, or across several runs.
 
 use std::thread::sleep;
 use std::time::{Duration, Instant};
@@ -21,12 +21,24 @@ pub fn idle(
     length: Duration,
     interrupt: &Interrupt,
 ) -> Result<(f64, CpuReport), ClientError> {
+    metered(arguments, bootstrap, || {
+        let began = Instant::now();
+        while began.elapsed() < length && !interrupt.is_asked() {
+            sleep(TICK.min(length.saturating_sub(began.elapsed())));
+        }
+        began.elapsed().as_secs_f64()
+    })
+}
+
+/// Watches the same brokers while `work` runs.
+pub fn metered<T>(
+    arguments: &RunArgs,
+    bootstrap: &str,
+    work: impl FnOnce() -> T,
+) -> Result<(T, CpuReport), ClientError> {
     let cluster = Cluster::connect(bootstrap)?;
     let brokers = Brokers::find(arguments, cluster.bootstrap(), &cluster.brokers()?);
-    let (before, began) = (Meter::read(&brokers), Instant::now());
-    while began.elapsed() < length && !interrupt.is_asked() {
-        sleep(TICK.min(length.saturating_sub(began.elapsed())));
-    }
-    let (after, seconds) = (Meter::read(&brokers), began.elapsed().as_secs_f64());
-    Ok((seconds, after.since(&before, 0)))
+    let before = Meter::read(&brokers);
+    let result = work();
+    Ok((result, Meter::read(&brokers).since(&before, 0)))
 }

@@ -22,7 +22,7 @@ mod seconds;
 mod step;
 mod topics;
 
-pub use self::idle::idle;
+pub use self::idle::{idle, metered};
 pub use self::topics::names as topic_names;
 
 pub use self::error::RunError;

@@ -24,6 +24,8 @@ pub struct Demand {
     pub cold_reader_groups: Sourced<u64>,
     /// Payload that a producer puts into one request.
     pub request_bytes: Sourced<u64>,
+    /// Size of a record batch as the broker receives it. None: batches are assumed to be large.
+    pub batch_bytes: Option<Sourced<u64>>,
     /// Payload of the busiest topic, on average.
     pub topic_ingest_bytes_per_s: Sourced<u64>,
     /// Payload that one consumer server processes.

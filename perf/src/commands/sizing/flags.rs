@@ -22,7 +22,8 @@ pub struct SizeArgs {
     #[command(flatten)]
     pub broker: BrokerArgs,
     /// Read measured inputs from a report, or from all reports in a directory; may be repeated. A `run` report supplies the disk
-    /// rate, cores, memory, c_lead and c_fetch. A `unit-costs` report supplies all CPU and partition costs. Flags override reports
+    /// rate, cores, memory, c_lead and c_fetch. A `unit-costs` report supplies all CPU and partition costs, and the write factor
+    /// for --batch-bytes. Flags override reports
     #[arg(long, value_name = "PATH", help_heading = "Broker")]
     pub from: Vec<PathBuf>,
     /// Highest acceptable utilization of each resource
@@ -66,6 +67,10 @@ pub struct DemandArgs {
     /// Size of a Produce request before compression; affects the CPU estimate only if c_request is set [default: 1MB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub request_size: Option<Bytes>,
+    /// Typical size of a record batch after compression, which can be far below batch.size. Small batches are written to disk twice.
+    /// Selects the write factor from the --from reports [default: large batches]
+    #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
+    pub batch_bytes: Option<Bytes>,
     /// Produce rate of the busiest topic [default: all of --ingest]
     #[arg(long, value_name = "RATE", value_parser = quantity::bytes_per_s, allow_hyphen_values = true)]
     pub topic_ingest: Option<u64>,
@@ -111,7 +116,7 @@ pub struct BrokerArgs {
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub partition_memory: Option<Bytes>,
 
-    /// Bytes that a replica writes to disk per produced byte, such as 1.02 [default: 1]
+    /// Bytes that a replica writes to disk per produced byte, such as 1.02; overrides --batch-bytes [default: 1]
     #[arg(long, value_name = "FACTOR", value_parser = quantity::factor, allow_hyphen_values = true)]
     pub write_factor: Option<f64>,
 
@@ -267,6 +272,9 @@ impl DemandArgs {
             reader_groups: readers,
             cold_reader_groups: cold_readers,
             request_bytes: Sourced::flag_or(self.request_size.map(|size| size.0), REQUEST_BYTES),
+            batch_bytes: self
+                .batch_bytes
+                .map(|size| Sourced::new(size.0, Source::Flag)),
             topic_ingest_bytes_per_s: topic_ingest,
             consumer_bytes_per_s: consumer,
             partitions,

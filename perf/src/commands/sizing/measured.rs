@@ -8,7 +8,9 @@ use super::notation;
 use super::run_report::{Machine, RunReport};
 use super::source::{Reports, Source, Sourced};
 use super::unit_cost_report::{self, Costs, Segment, UnitCostReport, segment_of};
-use crate::commands::unit_costs::CopyCost;
+use crate::commands::unit_costs::{CopyCost, WriteFactor};
+use crate::input::quantity::Bytes;
+use crate::output::plural::counted;
 use crate::results::report::{Schema, StoredError, StoredReport};
 
 /// What must be the same in all reports of one kind, or they did not measure the same thing.
@@ -74,10 +76,60 @@ pub struct Measured {
     pub remarks: Vec<String>,
 }
 
+const BATCH_SIZE_IGNORED: &str = "The estimate cannot account for the batch size, because no report has a write factor for it. Small batches \
+     are written about twice, so disk bandwidth may be underestimated. Pass a current unit-costs report with --from, or set --write-factor.";
+
+impl Measured {
+    pub fn without_reports(batch_bytes: Option<u64>) -> Self {
+        let mut measured = Self::default();
+        if let Some(batch_bytes) = batch_bytes {
+            measured.select_write_factor(&Reported::default(), batch_bytes);
+        }
+        measured
+    }
+
+    /// Takes the factor from the tables of `unit-costs` reports, or else from `run` reports. Without either, the factor is unchanged.
+    fn select_write_factor(&mut self, reports: &Reported, batch_bytes: u64) {
+        let row = |report: &UnitCostReport| WriteFactor::at(&report.write_factors, batch_bytes);
+        if let Some(first) = reports.units.iter().find_map(|(_, report)| row(report)) {
+            let what = format!(
+                "disk writes with batches of {} on {}",
+                Bytes(first.batch_bytes),
+                counted(first.partitions, "partition")
+            );
+            self.written_bytes_per_mb = median(&reports.units, &what, 1e6, |report| {
+                row(report).map(|row| row.written_per_byte)
+            });
+            let mut rows = reports
+                .units
+                .iter()
+                .flat_map(|(_, report)| &report.write_factors);
+            if rows.all(|row| row.batch_bytes > batch_bytes) {
+                self.remarks.push(format!(
+                    "The write factor may be too low: --batch-bytes is below the smallest measured batch size, {}.",
+                    Bytes(first.batch_bytes)
+                ));
+            }
+            return;
+        }
+        let what = "disk writes per replica in a run, plus an upper bound for the write-back after its end";
+        match median(&reports.runs, what, 1e6, |run| {
+            run.write_factor(batch_bytes)
+        }) {
+            Some(factor) => self.written_bytes_per_mb = Some(factor),
+            None => self.remarks.push(BATCH_SIZE_IGNORED.to_owned()),
+        }
+    }
+}
+
 /// Reads reports; of a directory all its `*.json` and the `report.json` of each folder in it.
 ///
-/// `request_bytes`: of the Produce requests to size for, on which some costs depend.
-pub fn read(paths: &[PathBuf], request_bytes: u64) -> Result<Measured, MeasuredError> {
+/// `request_bytes`: of the Produce requests to size for, on which some costs depend. `batch_bytes` selects the write factor.
+pub fn read(
+    paths: &[PathBuf],
+    request_bytes: u64,
+    batch_bytes: Option<u64>,
+) -> Result<Measured, MeasuredError> {
     let mut files = Vec::new();
     for path in paths {
         files.extend(report_files(path)?);
@@ -100,7 +152,11 @@ pub fn read(paths: &[PathBuf], request_bytes: u64) -> Result<Measured, MeasuredE
     if let (Some(run), Some(units)) = (&first_run, &first_units) {
         compare(run, units, &SAME_IN_BOTH)?;
     }
-    figures(paths, &reports, request_bytes)
+    let mut measured = figures(paths, &reports, request_bytes)?;
+    if let Some(batch_bytes) = batch_bytes {
+        measured.select_write_factor(&reports, batch_bytes);
+    }
+    Ok(measured)
 }
 
 /// The reports that were read, by their kind.

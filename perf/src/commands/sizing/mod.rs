@@ -62,6 +62,7 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
             paths => Some(measured::read(
                 paths,
                 walkthrough::demand(1).sized_request_bytes(),
+                None,
             )?),
         };
         let with_costs = measured.map(|measured| {
@@ -78,9 +79,15 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     }
     let demand = arguments.demand.demand()?;
     check_copies(&demand, arguments.broker.brokers)?;
+    // --write-factor overrides the factor that the batch size would select.
+    let batch_bytes = demand
+        .batch_bytes
+        .as_ref()
+        .filter(|_| arguments.broker.write_factor.is_none())
+        .map(|size| size.value);
     let measured = match arguments.from.as_slice() {
-        [] => measured::Measured::default(),
-        paths => measured::read(paths, demand.sized_request_bytes())?,
+        [] => measured::Measured::without_reports(batch_bytes),
+        paths => measured::read(paths, demand.sized_request_bytes(), batch_bytes)?,
     };
     let capacity = arguments.broker.capacity(&measured)?;
     Ok(Sizing::Estimate(Box::new(Estimate::of(

@@ -75,6 +75,14 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             bytes(demand.request_bytes.value as f64),
             &demand.request_bytes.source,
         ),
+        match &demand.batch_bytes {
+            Some(size) => row("batch size", bytes(size.value as f64), &size.source),
+            None => (
+                "batch size",
+                "large".to_owned(),
+                "assumed; set --batch-bytes for small batches".to_owned(),
+            ),
+        },
         row(
             "busiest topic",
             rate(demand.topic_ingest_bytes_per_s.value),

@@ -1,7 +1,12 @@
 //! A run's report as sizing reads it: the figures in it.
 
+use std::collections::BTreeMap;
+
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+
+/// Corelog writes a partition's journaled batches to its segment when this much has accumulated.
+const WRITE_BACK_BYTES_MAX: f64 = 512.0 * 1024.0;
 
 /// A report of schema version 1, as far as sizing reads it.
 #[derive(Deserialize)]
@@ -29,6 +34,10 @@ pub struct Machine {
 #[serde(rename_all = "camelCase")]
 struct Workload {
     replication_factor: u64,
+    topics: Option<u32>,
+    partitions_per_topic: Option<u32>,
+    #[serde(default)]
+    producer_config: BTreeMap<String, String>,
 }
 
 #[derive(Deserialize)]
@@ -57,10 +66,13 @@ struct Write {
 #[derive(Deserialize)]
 pub struct Step {
     pub acked_mb_per_s: f64,
+    seconds: Option<f64>,
     consumed_mb_per_s: f64,
     /// What these cost the broker is in its CPU and is not known apart.
     replay_mb_per_s: Option<f64>,
     backlog: Option<IgnoredAny>,
+    /// Of all replicas together, including journal writes.
+    write_amplification: Option<f64>,
     cpu: Cpu,
 }
 
@@ -106,6 +118,24 @@ impl RunReport {
         self.steps
             .iter()
             .max_by(|a, b| a.acked_mb_per_s.total_cmp(&b.acked_mb_per_s))
+    }
+
+    /// Bytes that one replica wrote per payload byte. None if the run's batches were compressed or larger than `batch_bytes`, or if
+    /// not all writes were visible: the factor would then be too low.
+    ///
+    /// A run counts journal writes but not the write-back after its end, so the most that can still be pending is added.
+    pub fn write_factor(&self, batch_bytes: u64) -> Option<f64> {
+        let config = &self.workload.producer_config;
+        let run_batch_bytes: u64 = config.get("batch.size")?.parse().ok()?;
+        if run_batch_bytes > batch_bytes || config.get("compression.type")? != "none" {
+            return None;
+        }
+        let (load, step) = (&self.workload, self.busiest_step()?);
+        let measured = step.write_amplification? / load.replication_factor as f64;
+        let partitions = f64::from(load.topics?) * f64::from(load.partitions_per_topic?);
+        let payload_bytes = step.acked_mb_per_s * 1e6 * step.seconds?;
+        let pending = (partitions * WRITE_BACK_BYTES_MAX / payload_bytes).min(1.0);
+        (measured >= 1.0).then_some(measured + pending)
     }
 
     /// CPU-s/GB of producing, at the highest rate of the run: a broker with little to do spends more on each GB.

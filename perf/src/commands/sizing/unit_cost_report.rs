@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::run_report::Provenance;
-use crate::commands::unit_costs::{self, CopyCost};
+use crate::commands::unit_costs::{self, CopyCost, WriteFactor};
 use crate::results::report::Schema;
 
 pub const SCHEMA: Schema = Schema {
@@ -19,6 +19,9 @@ pub struct UnitCostReport {
     pub partitions: Partitions,
     reads: Vec<Read>,
     replication: Option<Replication>,
+    /// Absent in older reports.
+    #[serde(default)]
+    pub write_factors: Vec<WriteFactor>,
 }
 
 #[derive(Deserialize)]

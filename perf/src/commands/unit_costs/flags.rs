@@ -27,7 +27,7 @@ pub struct UnitCostsArgs {
     /// 50MB/s, or half of the maximum if that is less]
     #[arg(long, value_parser = quantity::bytes_per_s)]
     pub rate: Option<u64>,
-    /// Measurement time of each run and each idle period
+    /// Measurement time of each run and each idle period; the six runs for the write factor take half as long
     #[arg(long, default_value = "5s", value_parser = quantity::duration)]
     pub duration: Duration,
     /// How long to write at the maximum rate before the cold read; the log should outgrow the broker's cache and the page cache
@@ -37,7 +37,7 @@ pub struct UnitCostsArgs {
     /// Unmeasured load before each measurement
     #[arg(long, default_value = "1s", value_parser = quantity::duration)]
     pub warmup: Duration,
-    /// Partitions of the topic under load
+    /// Partitions of the topic under load; the runs for the write factor use at least 100
     #[arg(long, default_value_t = 16, value_parser = value_parser!(u32).range(1..=10_000))]
     pub partitions: u32,
     /// Temporary partitions for measuring the cost of an idle partition. Their memory shows only on a freshly started broker,

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use super::copies::Copies;
 use super::cost::{Check, Costs, Load, Segment};
+use super::disk_writes::DiskWrites;
 use super::error::UnitCostsError;
 use super::fit::{Fit, Point, fit};
 use super::flags::UnitCostsArgs;
@@ -13,7 +14,8 @@ use super::report::{
     Absent, AtLargeBatches, Fits, PartitionCosts, ReadCost, ReadFrom, ReplicationCosts, SCHEMA,
     SCHEMA_VERSION, UnitCostsReport,
 };
-use super::stretch::{self, Shape, Stretch};
+use super::stretch::{self, Measures, Shape, Stretch};
+use super::write_factor::WriteFactor;
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
 use crate::results::report::{ReadKind, ReadReport, Report};
@@ -47,7 +49,7 @@ const CPU_SEEN_S_MIN: f64 = 0.01;
 /// Others that used more of the machine may have changed the costs.
 const OTHERS_NOTED: f64 = 0.1;
 
-/// Runs everything: about sixteen times the duration, and a second or two more for each of nine runs; on a cluster ten runs more.
+/// Runs everything: about nineteen times the duration, and a second or two more for each of fifteen runs; on a cluster ten runs more.
 pub fn measure(
     flags: &UnitCostsArgs,
     interrupt: &Interrupt,
@@ -74,6 +76,7 @@ pub fn measure(
         topic: None,
         reads_back: false,
         copies: 1,
+        measures: Measures::Cpu,
     };
     let run = |shape: &Shape| {
         quiet.wait()?;
@@ -120,6 +123,14 @@ pub fn measure(
         .transpose()?
         .unzip();
     stretches.extend(more.into_iter().flatten());
+    let disk_writes = DiskWrites {
+        flags,
+        interrupt,
+        quiet: &quiet,
+        rate_bytes_per_s: rate,
+    };
+    let (write_factors, more) = disk_writes.measure()?;
+    stretches.extend(more);
     quiet.wait()?;
     Ok(whole(
         flags,
@@ -131,6 +142,7 @@ pub fn measure(
             reads,
             partitions,
             replication,
+            write_factors,
             stretches,
         },
         last,
@@ -152,6 +164,7 @@ fn probe(flags: &UnitCostsArgs) -> Shape {
         topic: None,
         reads_back: false,
         copies: 1,
+        measures: Measures::Cpu,
     }
 }
 
@@ -199,6 +212,7 @@ struct Parts {
     reads: Vec<ReadCost>,
     partitions: PartitionCosts,
     replication: Option<ReplicationCosts>,
+    write_factors: Vec<WriteFactor>,
     stretches: Vec<Stretch>,
 }
 
@@ -307,6 +321,14 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
             reason: "needs three brokers on this machine, and no --broker-pid".to_owned(),
         })
         .collect();
+    if parts.write_factors.is_empty() {
+        absent.push(Absent {
+            cost: "write factor",
+            reason: "fewer disk writes were visible than bytes produced; needs read access to /proc/PID/io of all brokers, \
+                     and logs on a disk"
+                .to_owned(),
+        });
+    }
     let mut remarks = Vec::new();
     match parts.reads.iter().find(|read| read.what == ReadFrom::Start) {
         None => absent.push(Absent {
@@ -363,6 +385,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         reads: parts.reads,
         partitions: parts.partitions,
         replication: parts.replication,
+        write_factors: parts.write_factors,
         absent,
         fits: parts.fits,
         check: parts.check,

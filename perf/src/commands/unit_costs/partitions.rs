@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::error::UnitCostsError;
 use super::flags::UnitCostsArgs;
 use super::report::{IdleWindow, PartitionCosts};
-use super::stretch::{self, Shape, Stretch, run_arguments};
+use super::stretch::{self, Measures, Shape, Stretch, run_arguments};
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
@@ -41,6 +41,7 @@ impl Partitions<'_> {
             topic: Some(topic.clone()),
             reads_back: false,
             copies: 1,
+            measures: Measures::Cpu,
         };
         let arguments = run_arguments(self.flags, &written)?;
         let before = self.window("idle broker", &arguments, self.flags.duration)?;

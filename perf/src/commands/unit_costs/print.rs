@@ -119,6 +119,17 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
             of_partitions("written to"),
         ),
     ]);
+    rows.extend(report.write_factors.iter().map(|row| {
+        (
+            "write factor",
+            format!("{:.3} B/B", row.written_per_byte),
+            format!(
+                "with batches of {} on {}",
+                Bytes(row.batch_bytes),
+                counted(row.partitions, "partition")
+            ),
+        )
+    }));
     rows.extend(copy_rows(report));
     rows.extend(report.absent.iter().map(|absent| {
         (

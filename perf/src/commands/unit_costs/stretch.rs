@@ -18,6 +18,18 @@ const LINGER_MS: u64 = 10_000;
 /// A paced load below this share of its rate was more than the broker takes.
 const RATE_MET: f64 = 0.97;
 
+/// One such record with its framing fits a batch of 1 KiB.
+const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
+
+/// What a run is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Measures {
+    /// Each request carries one batch, and the run must reach its rate.
+    Cpu,
+    /// A request may carry batches for several partitions. The whole run counts, at whatever rate it reaches, so it has no warm-up.
+    DiskWrites,
+}
+
 /// What is asked of a run.
 #[derive(Clone, Debug)]
 pub struct Shape {
@@ -32,6 +44,7 @@ pub struct Shape {
     pub topic: Option<String>,
     pub reads_back: bool,
     pub copies: u16,
+    pub measures: Measures,
 }
 
 /// What one run told. The figures are the broker's, over the measured window.
@@ -80,9 +93,17 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     }
     flag("rate", rate);
     flag("duration", format!("{}ms", shape.duration.as_millis()));
-    flag("warmup", format!("{}ms", flags.warmup.as_millis()));
     flag("batch-bytes", shape.batch_bytes.to_string());
-    flag("request-bytes", shape.batch_bytes.to_string());
+    match shape.measures {
+        Measures::Cpu => {
+            flag("warmup", format!("{}ms", flags.warmup.as_millis()));
+            flag("request-bytes", shape.batch_bytes.to_string());
+        }
+        Measures::DiskWrites => {
+            flag("warmup", "0s".to_owned());
+            flag("message-size", DISK_WRITES_MESSAGE_BYTES.to_string());
+        }
+    }
     flag("linger-ms", LINGER_MS.to_string());
     flag("partitions", shape.partitions.to_string());
     flag("consumers", u32::from(shape.has_consumer).to_string());
@@ -158,6 +179,7 @@ fn stretch(shape: &Shape, report: &Report) -> Result<Stretch, UnitCostsError> {
         .first()
         .ok_or_else(|| not_valid("no load was measured".to_owned()))?;
     if let Some(offered) = step.offered_mb_per_s
+        && shape.measures == Measures::Cpu
         && step.acked_mb_per_s < RATE_MET * offered
     {
         return Err(UnitCostsError::RateMissed {
@@ -209,6 +231,7 @@ mod tests {
             topic: None,
             reads_back: false,
             copies: 1,
+            measures: Measures::Cpu,
         }
     }
 
@@ -222,6 +245,19 @@ mod tests {
             (32_768, 32_768, 1)
         );
         assert!(plan.linger.as_millis() > 1_000);
+    }
+
+    #[test]
+    fn a_run_for_disk_writes_has_no_warm_up_and_fits_a_record_into_1_kib() {
+        let shape = Shape {
+            batch_bytes: 1_024,
+            measures: Measures::DiskWrites,
+            ..shape()
+        };
+        let plan = run_arguments(&flags(&[]), &shape).unwrap().plan().unwrap();
+        assert!(plan.warmup.is_zero());
+        assert!(plan.message_bytes + 100 < plan.batch_bytes_max);
+        assert!(plan.request_bytes_max > 100 * plan.batch_bytes_max);
     }
 
     #[test]

@@ -78,6 +78,14 @@ impl Ratio {
 }
 
 impl Ratio {
+    /// The unit for text and HTML. JSON keeps its released spelling.
+    pub fn shown_unit(&self) -> &'static str {
+        match self.unit {
+            "s/GB" => "CPU-s/GB",
+            unit => unit,
+        }
+    }
+
     /// How many times the baseline, and the baseline in words; None where it was not measured.
     pub fn against(&self) -> Option<(f64, String)> {
         let (ratio, baseline) = self.ratio.zip(self.baseline)?;
@@ -85,7 +93,7 @@ impl Ratio {
             "{} ({} {})",
             self.baseline_name,
             number(baseline),
-            self.unit
+            self.shown_unit()
         );
         Some((ratio, against))
     }
@@ -349,6 +357,13 @@ impl Headline {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cpu_cost_is_cpu_s_per_gb_in_text_and_s_per_gb_in_json() {
+        let ratio = Ratio::new("produce", BROKER_CPU, 2.0, "s/GB", "loopback", Some(1.0));
+        assert!(ratio.against().unwrap().1.ends_with(" CPU-s/GB)"));
+        assert_eq!(serde_json::to_value(&ratio).unwrap()["unit"], "s/GB");
+    }
 
     #[test]
     fn each_figure_stands_once_with_all_its_baselines_below_it() {

@@ -135,6 +135,20 @@ pub struct Durability {
     pub synced_before_ack: Option<bool>,
 }
 
+impl Durability {
+    pub fn shown_acks(&self) -> String {
+        shown_config("acks", &self.acks.to_string()).to_owned()
+    }
+}
+
+/// A config's value for text and HTML, which say `acks=all` where JSON has -1.
+pub fn shown_config<'a>(name: &str, value: &'a str) -> &'a str {
+    match (name, value) {
+        ("acks", "-1") => "all",
+        _ => value,
+    }
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Loop {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use super::groups::assignment;
-use super::{WorkloadReport, number};
+use super::{WorkloadReport, number, shown_config};
 
 /// Everything that was in force, wherever it came from.
 pub fn write(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
@@ -74,7 +74,7 @@ fn payload(stored: &str) -> String {
 fn list(settings: &BTreeMap<String, String>) -> String {
     let settings: Vec<_> = settings
         .iter()
-        .map(|(name, value)| format!("{name}={value}"))
+        .map(|(name, value)| format!("{name}={}", shown_config(name, value)))
         .collect();
     settings.join(" ")
 }

@@ -130,7 +130,7 @@ fn write_load(out: &mut String, load: &WorkloadReport) -> std::fmt::Result {
         load.message_size,
         configured(load, "batch.size"),
         configured(load, "linger.ms"),
-        load.durability.acks,
+        load.durability.shown_acks(),
         load.producers_per_topic,
         plural(load.producers_per_topic),
         load.subscriptions_per_topic,
@@ -175,7 +175,7 @@ fn write_figures(out: &mut String, report: &Report, columns: Columns) -> std::fm
             rows.push(vec![stretch.to_owned()]);
         }
         let value = match &figure {
-            Some(_) => format!("{} {}", number(ratio.value), ratio.unit),
+            Some(_) => format!("{} {}", number(ratio.value), ratio.shown_unit()),
             None => String::new(),
         };
         let (factor, against) = match ratio.against() {

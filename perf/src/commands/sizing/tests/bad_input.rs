@@ -40,14 +40,15 @@ fn zero_negative_and_unitless_values_are_refused_with_their_flag() {
         "--c-fetch-request",
         "--c-partition",
         "--request-size",
+        "--batch-bytes",
         "--headroom",
     ];
     let zero_of = |flag: &str| match flag {
         "--headroom" => "0%",
         "--c-request" | "--c-fetch-request" | "--c-partition" => "0us",
         flag if flag.starts_with("--c-") => "0s/GB",
-        "--request-size" | "--message-size" | "--segment-bytes" | "--disk-space" | "--memory"
-        | "--partition-memory" => "0MB",
+        "--request-size" | "--batch-bytes" | "--message-size" | "--segment-bytes"
+        | "--disk-space" | "--memory" | "--partition-memory" => "0MB",
         _ => "0MB/s",
     };
     for flag in with_units {

@@ -1,6 +1,7 @@
 //! The numbers that sizing must give, and the input that it must refuse.
 
 mod bad_input;
+mod batch_size;
 mod load;
 mod pages;
 mod reports;

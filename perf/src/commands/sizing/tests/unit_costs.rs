@@ -12,7 +12,7 @@ use super::{estimate, sized, walkthrough};
 const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];
 
 /// What sizing reads of a report.
-fn report() -> Value {
+pub fn report() -> Value {
     json!({
         "schema": "corelog-perf-unit-costs", "schema_version": 1, "complete": true, "valid": true, "reason": null,
         "provenance": {"machine": {"cores": 4, "memory_bytes": 8_000_000_000u64}},

@@ -89,6 +89,7 @@ pub fn demand(day_s: u64) -> Demand {
         reader_groups: Sourced::text(1),
         cold_reader_groups: Sourced::text(0),
         request_bytes: Sourced::new(REQUEST_BYTES, Source::Default),
+        batch_bytes: None,
         topic_ingest_bytes_per_s: Sourced::text(TOPIC_BYTES_PER_S),
         consumer_bytes_per_s: Sourced::text(CONSUMER_BYTES_PER_S),
         partitions: Sourced::text(TOPIC_BYTES_PER_S.div_ceil(CONSUMER_BYTES_PER_S)),

@@ -40,6 +40,24 @@ mod tests {
     use crate::results::report::sample;
 
     #[test]
+    fn text_and_page_say_acks_all_and_cpu_s_per_gb() {
+        let (mut report, histograms) = sample::report();
+        report.workload.durability.acks = -1;
+        let config = &mut report.workload.producer_config;
+        config.insert("acks".to_owned(), "-1".to_owned());
+        let text =
+            crate::results::report::text(&report, crate::output::columns::Columns::OF_A_FILE);
+        for output in [text, html(&report, &histograms)] {
+            assert!(output.contains("acks=all"), "{output}");
+            for old in ["acks=-1", ">-1<", " s/GB"] {
+                assert!(!output.contains(old), "{old}: {output}");
+            }
+        }
+        let json = serde_json::to_value(&report).unwrap();
+        assert_eq!(json["workload"]["durability"]["acks"], -1);
+    }
+
+    #[test]
     fn a_page_is_whole_and_asks_the_network_for_nothing() {
         let (report, histograms) = sample::report();
         let page = html(&report, &histograms);

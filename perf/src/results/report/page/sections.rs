@@ -14,7 +14,8 @@ use crate::results::report::groups;
 use crate::results::report::headline::HeadlineRow;
 use crate::results::report::limit::Limit;
 use crate::results::report::{
-    AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, TryReport, number, text,
+    AuditOutcome, BaselineLines, Loop, RawHistogram, Report, StepReport, TryReport, number,
+    shown_config, text,
 };
 
 /// The quantiles of the latency curve: as fine as the nines need, up to one in a million.
@@ -86,7 +87,7 @@ pub fn summary(report: &Report) -> Markup {
         p class="soft" {
             "Broker " (report.provenance.broker.bootstrap) ", "
             (counted(report.workload.partitions_per_topic, "partition")) ", " (report.workload.message_size) "-byte records, acks="
-            (report.workload.durability.acks) ", "
+            (report.workload.durability.shown_acks()) ", "
             @match report.workload.durability.synced_before_ack {
                 Some(true) => "synced (fdatasync) before the ack",
                 Some(false) => "not synced before the ack",
@@ -108,7 +109,7 @@ pub fn figures(report: &Report) -> Markup {
                 @let against = ratio.against();
                 tr {
                     td class="inner" { @if let Some(figure) = &figure { (figure.trim_start()) } }
-                    td class="number" { @if figure.is_some() { (number(ratio.value)) " " (ratio.unit) } }
+                    td class="number" { @if figure.is_some() { (number(ratio.value)) " " (ratio.shown_unit()) } }
                     td class="number" { @if let Some((factor, _)) = &against { (number(*factor)) } }
                     td class="soft" { @if let Some((_, against)) = against { (against) } }
                 }
@@ -381,7 +382,7 @@ pub fn settings(report: &Report) -> Markup {
             @if let Some(process) = &provenance.broker.process {
                 (row("broker process", &format!("{}, cores {}", process.argv.join(" "), process.cores)))
             }
-            @for (name, value) in &load.producer_config { (row(name, value)) }
+            @for (name, value) in &load.producer_config { (row(name, shown_config(name, value))) }
             @for (name, value) in &load.topic_config { (row(&format!("topic: {name}"), value)) }
         } }
         @for (title, settings) in [("Broker configs", &provenance.broker.settings), ("Topic configs", &provenance.broker.topic_settings)] {

@@ -1,0 +1,148 @@
+//! The write factor for `--batch-bytes`: which factor is used, what it affects, and what the output says about it.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use super::super::constraint::Resource;
+use super::super::estimate::Estimate;
+use super::super::source::Source;
+use super::super::{Sizing, page};
+use super::{estimate, parse};
+use crate::output::columns::Columns;
+
+const LOAD: [&str; 4] = ["--ingest", "1GB/s", "--disk-space", "350TB"];
+
+fn with_table() -> Value {
+    let mut report = super::unit_costs::report();
+    let row = |batch_bytes: u64, factor: f64| json!({"batch_bytes": batch_bytes, "written_per_byte": factor, "partitions": 100, "produced_mb_per_s": 50.0});
+    report["write_factors"] = json!([row(1_024, 2.5), row(16_384, 2.125), row(131_072, 1.0625)]);
+    report
+}
+
+/// A run with batches of up to 16 KiB and replication factor 3, in which each partition received 4 MiB.
+fn run(write_amplification: f64) -> Value {
+    let mut report = super::reports::report();
+    report["workload"]["replicationFactor"] = json!(3);
+    report["workload"]["producerConfig"] =
+        json!({"batch.size": "16384", "compression.type": "none"});
+    report["workload"]["topics"] = json!(3);
+    report["workload"]["partitionsPerTopic"] = json!(100);
+    report["steps"][0]["seconds"] = json!(4.194_304);
+    report["steps"][0]["write_amplification"] = json!(write_amplification);
+    report
+}
+
+fn from(report: &Value, flags: &[&str]) -> Estimate {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("report.json");
+    fs::write(&path, report.to_string()).unwrap();
+    estimate(&[&LOAD, &["--from", path.to_str().unwrap()][..], flags].concat())
+}
+
+fn factor(estimate: &Estimate) -> f64 {
+    estimate.broker.written_bytes_per_mb.value as f64 / 1e6
+}
+
+fn remarks_on(estimate: &Estimate, words: &str) -> bool {
+    estimate.remarks.iter().any(|remark| remark.contains(words))
+}
+
+#[test]
+fn the_batch_size_changes_disk_bandwidth_and_no_other_resource() {
+    let small = from(&with_table(), &["--batch-bytes", "16KiB"]);
+    let plain = from(&with_table(), &[]);
+    for (small, plain) in small.constraints.iter().zip(&plain.constraints) {
+        let needs = (small.cluster_needs, plain.cluster_needs);
+        match small.resource {
+            Resource::DiskBandwidth => assert_eq!(needs, (6.375e9, 3e9)),
+            other => assert_eq!(needs.0, needs.1, "{other:?}"),
+        }
+    }
+    assert_eq!((small.brokers.at_full, plain.brokers.at_full), (13, 6));
+}
+
+#[test]
+fn text_page_and_json_name_the_factor_and_the_measured_batch_size() {
+    let estimate = from(&with_table(), &["--batch-bytes", "20KB"]);
+    let json = serde_json::to_value(&estimate).unwrap();
+    assert_eq!(json["demand"]["batch_bytes"]["value"], 20_000);
+    let written = &json["broker"]["written_bytes_per_mb"];
+    assert_eq!(written["value"], 2_125_000);
+    assert_eq!(written["source"], "report");
+    let html = page::estimate(&estimate);
+    let text = Sizing::Estimate(Box::new(estimate)).text(Columns::OF_A_FILE);
+    let text = text.split_whitespace().collect::<Vec<_>>().join(" ");
+    let origin = "batches of 16 KiB on 100 partitions";
+    assert!(written["what"].as_str().unwrap().contains(origin));
+    for output in [text, html] {
+        for words in ["20 KB", "2.125", origin] {
+            assert!(output.contains(words), "{words}: {output}");
+        }
+    }
+}
+
+#[test]
+fn batches_smaller_than_all_measured_ones_get_a_warning() {
+    let tiny = from(&with_table(), &["--batch-bytes", "200B"]);
+    assert_eq!(factor(&tiny), 2.5);
+    assert!(remarks_on(&tiny, "smallest measured batch size"));
+    let measured = from(&with_table(), &["--batch-bytes", "1KiB"]);
+    assert!(!remarks_on(&measured, "write factor"));
+}
+
+#[test]
+fn without_a_table_the_output_says_that_the_batch_size_is_not_accounted_for() {
+    let flags = ["--batch-bytes", "4KiB"];
+    let old_report = super::unit_costs::report();
+    for unaccounted in [
+        from(&old_report, &flags),
+        estimate(&[&LOAD[..], &flags].concat()),
+    ] {
+        assert_eq!(factor(&unaccounted), 1.0);
+        assert!(remarks_on(
+            &unaccounted,
+            "cannot account for the batch size"
+        ));
+    }
+    assert!(!remarks_on(&from(&old_report, &[]), "batch size"));
+}
+
+#[test]
+fn the_write_factor_flag_overrides_the_batch_size() {
+    for report in [with_table(), super::unit_costs::report()] {
+        let estimate = from(&report, &["--batch-bytes", "200B", "--write-factor", "1.5"]);
+        assert_eq!(factor(&estimate), 1.5);
+        assert_eq!(estimate.broker.written_bytes_per_mb.source, Source::Flag);
+        assert!(!remarks_on(&estimate, "batch size"));
+    }
+}
+
+#[test]
+fn a_run_supplies_the_factor_per_replica_only_for_batches_at_least_as_large_as_its_own() {
+    let same = from(&run(6.0), &["--batch-bytes", "16KiB"]);
+    assert_eq!(factor(&same), 2.125);
+    assert_eq!(factor(&from(&run(6.0), &[])), 1.0);
+    let mut compressed = run(6.0);
+    compressed["workload"]["producerConfig"]["compression.type"] = json!("lz4");
+    for (report, size) in [
+        (run(6.0), "4KiB"),
+        (compressed, "16KiB"),
+        (run(0.0), "16KiB"),
+    ] {
+        let estimate = from(&report, &["--batch-bytes", size]);
+        assert!(remarks_on(&estimate, "cannot account for the batch size"));
+    }
+}
+
+#[test]
+fn a_run_too_short_for_any_write_back_counts_each_byte_once_more() {
+    let mut short = run(3.375);
+    short["steps"][0]["seconds"] = json!(0.1);
+    assert_eq!(factor(&from(&short, &["--batch-bytes", "16KiB"])), 2.125);
+}
+
+#[test]
+fn the_reference_estimate_has_no_batch_size() {
+    assert!(parse(&["--reference", "--batch-bytes", "16KiB"]).is_err());
+}

@@ -1,0 +1,216 @@
+//! Measures the write factor for several batch sizes.
+//!
+//! Journaled batches reach their segments long after their acks, so the disk writes during a short run miss most of the write-back.
+//! Each run therefore ends with a flush: every partition gets a batch that is large enough to bypass the journal. A segment is written
+//! in order, so the broker acknowledges that batch only after the write-back of all earlier ones. The flush's payload is subtracted.
+//! Its framing and padding are not, which makes the factor slightly too high.
+
+use std::time::Duration;
+
+use super::error::UnitCostsError;
+use super::flags::UnitCostsArgs;
+use super::quiet::Quiet;
+use super::stretch::{self, Measures, Shape, Stretch, run_arguments};
+use super::write_factor::WriteFactor;
+use crate::commands::run;
+use crate::input::interrupt::Interrupt;
+use crate::input::quantity::Bytes;
+use crate::kafka::client::cluster::{Cluster, Settings, Topic};
+use crate::results::report::Report;
+
+const BATCH_BYTES: [u64; 6] = [1_024, 4_096, 16_384, 32_768, 131_072, 1_000_000];
+
+/// With few partitions, consecutive small batches of one partition add up and bypass the journal.
+const PARTITIONS_MIN: u32 = 100;
+
+const FLUSH_BATCH_BYTES_MIN: u64 = 65_536;
+/// Fits the default `message.max.bytes`, and exceeds the 512 KiB at which a partition is written back in any case.
+const FLUSH_BATCH_BYTES_MAX: u64 = 1_000_000;
+const FLUSH_DURATION_MIN: Duration = Duration::from_millis(200);
+/// A flush can miss a partition whose leader is slower than the others.
+const FLUSH_ATTEMPTS_MAX: usize = 5;
+
+pub struct DiskWrites<'a> {
+    pub flags: &'a UnitCostsArgs,
+    pub interrupt: &'a Interrupt,
+    pub quiet: &'a Quiet<'a>,
+    pub rate_bytes_per_s: u64,
+}
+
+impl DiskWrites<'_> {
+    /// The table from small batches to large ones, and its runs. The table is empty if the brokers' disk writes are not visible.
+    pub fn measure(&self) -> Result<(Vec<WriteFactor>, Vec<Stretch>), UnitCostsError> {
+        let name = format!("corelog-perf-writes-{:08x}", rand::random::<u32>());
+        let cluster = Cluster::connect(&self.flags.bootstrap)?;
+        self.quiet.wait()?;
+        cluster.create_topic(&name, self.partitions(), 1, &[])?;
+        let measured = self.with_topic(&cluster, &name);
+        let deleted = cluster.delete_topic(&name);
+        let (table, stretches) = measured?;
+        deleted?;
+        Ok((if_complete(table), stretches))
+    }
+
+    fn partitions(&self) -> u32 {
+        self.flags.partitions.max(PARTITIONS_MIN)
+    }
+
+    fn with_topic(
+        &self,
+        cluster: &Cluster,
+        name: &str,
+    ) -> Result<(Vec<WriteFactor>, Vec<Stretch>), UnitCostsError> {
+        let topic = cluster.await_topic(name, self.partitions())?;
+        let brokers = cluster.brokers()?;
+        let settings = brokers
+            .first()
+            .and_then(|(id, _)| cluster.broker_settings(*id).ok());
+        let flush = self.flush_shape(name, flush_batch_bytes(&settings.unwrap_or_default()));
+        // The first write to a partition creates its files, which is not part of the factor.
+        self.flush(cluster, &topic, &flush)?;
+        let (mut table, mut stretches) = (Vec::new(), Vec::new());
+        for batch_bytes in BATCH_BYTES {
+            let shape = Shape {
+                name: format!("write factor: batches of {}", Bytes(batch_bytes)),
+                rate_bytes_per_s: Some(self.rate_bytes_per_s),
+                duration: (self.flags.duration / 2).max(FLUSH_DURATION_MIN),
+                batch_bytes,
+                ..flush.clone()
+            };
+            let arguments = run_arguments(self.flags, &shape)?;
+            let (ran, used) = run::metered(&arguments, &self.flags.bootstrap, || {
+                let (stretch, report) = stretch::run(self.flags, &shape, self.interrupt)?;
+                let flush_bytes = self.flush(cluster, &topic, &flush)?;
+                Ok::<_, UnitCostsError>((stretch, acked_bytes(&report), flush_bytes))
+            })?;
+            let (stretch, payload_bytes, flush_bytes) = ran?;
+            let written_bytes = used.broker.and_then(|broker| broker.disk_written_bytes);
+            table.push(WriteFactor {
+                batch_bytes,
+                written_per_byte: factor(written_bytes.unwrap_or(0), flush_bytes, payload_bytes),
+                partitions: shape.partitions,
+                produced_mb_per_s: stretch.produced_mb_per_s,
+            });
+            stretches.push(stretch);
+        }
+        Ok((table, stretches))
+    }
+
+    /// One batch for each partition, and one more because the last batch of a run may not be full.
+    fn flush_shape(&self, topic: &str, batch_bytes: u64) -> Shape {
+        let bytes = (u64::from(self.partitions() + 1) * batch_bytes) as f64;
+        let duration =
+            Duration::from_secs_f64(bytes / self.rate_bytes_per_s as f64).max(FLUSH_DURATION_MIN);
+        Shape {
+            name: "write factor: flushing".to_owned(),
+            rate_bytes_per_s: Some((bytes / duration.as_secs_f64()) as u64),
+            duration,
+            batch_bytes,
+            has_consumer: false,
+            partitions: self.partitions(),
+            topic: Some(topic.to_owned()),
+            reads_back: false,
+            copies: 1,
+            measures: Measures::DiskWrites,
+        }
+    }
+
+    /// Returns the payload bytes that the flush produced.
+    fn flush(
+        &self,
+        cluster: &Cluster,
+        topic: &Topic,
+        shape: &Shape,
+    ) -> Result<u64, UnitCostsError> {
+        let before = cluster.end_offsets(topic)?;
+        let mut payload_bytes = 0;
+        for _ in 0..FLUSH_ATTEMPTS_MAX {
+            let (_, report) = stretch::run(self.flags, shape, self.interrupt)?;
+            payload_bytes += acked_bytes(&report);
+            let records_min = shape.batch_bytes / 2 / report.workload.message_size as u64;
+            let after = cluster.end_offsets(topic)?;
+            let mut added = after.iter().zip(&before).map(|(end, start)| end - start);
+            if added.all(|records| records >= records_min as i64) {
+                return Ok(payload_bytes);
+            }
+        }
+        Err(UnitCostsError::NotValid {
+            name: shape.name.clone(),
+            reason: "some partitions received no batch; lower --rate".to_owned(),
+        })
+    }
+}
+
+/// Of the whole run, including the acks that arrived after its measured window.
+fn acked_bytes(report: &Report) -> u64 {
+    report.audit.records_acked * report.workload.message_size as u64
+}
+
+fn flush_batch_bytes(broker: &Settings) -> u64 {
+    let bypass_bytes = broker
+        .get("log.journal.bypass.bytes")
+        .and_then(|value| value.as_ref()?.parse::<u64>().ok());
+    bypass_bytes
+        .unwrap_or(0)
+        .saturating_mul(2)
+        .clamp(FLUSH_BATCH_BYTES_MIN, FLUSH_BATCH_BYTES_MAX)
+}
+
+fn factor(written_bytes: u64, flush_bytes: u64, payload_bytes: u64) -> f64 {
+    match payload_bytes {
+        0 => 0.0,
+        _ => written_bytes.saturating_sub(flush_bytes) as f64 / payload_bytes as f64,
+    }
+}
+
+/// A broker writes each byte at least once. A factor below 1 means that writes were missed, and then no row can be trusted.
+fn if_complete(mut table: Vec<WriteFactor>) -> Vec<WriteFactor> {
+    if table.iter().any(|row| row.written_per_byte < 1.0) {
+        table.clear();
+    }
+    table
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn write_back_that_the_flush_causes_counts_but_its_payload_does_not() {
+        let (journal, write_back, flush) = (1_100, 1_000, 300);
+        assert_eq!(factor(journal + write_back + flush, flush, 1_000), 2.1);
+        assert_eq!(factor(0, flush, 1_000), 0.0);
+        assert_eq!(factor(flush, 0, 0), 0.0);
+    }
+
+    #[test]
+    fn the_flush_bypasses_the_journal_of_the_measured_broker() {
+        let with = |value: &str| {
+            let setting = (
+                "log.journal.bypass.bytes".to_owned(),
+                Some(value.to_owned()),
+            );
+            flush_batch_bytes(&Settings::from([setting]))
+        };
+        assert_eq!(
+            ["24576", "100000", "999999999"].map(with),
+            [65_536, 200_000, 1_000_000]
+        );
+        assert_eq!(flush_batch_bytes(&Settings::new()), 65_536);
+    }
+
+    #[test]
+    fn a_factor_below_one_discards_the_table() {
+        let table = |factors: [f64; 2]| {
+            let rows = factors.map(|written_per_byte| WriteFactor {
+                batch_bytes: 1_024,
+                written_per_byte,
+                partitions: 100,
+                produced_mb_per_s: 50.0,
+            });
+            if_complete(rows.into())
+        };
+        assert_eq!(table([2.1, 1.02]).len(), 2);
+        assert!(table([1.05, 0.51]).is_empty());
+    }
+}

@@ -8,6 +8,7 @@ use super::check::{parse_boolean, parse_double, parse_int, parse_long};
 use super::cluster::{ClusterConfig, ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;
 use super::cores::Cores;
+use super::disk_rates::DiskRates;
 use super::error::ConfigError;
 use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs};
@@ -46,7 +47,6 @@ pub struct BrokerConfig {
     pub auto_create_topics: bool,
     pub cleaner_backoff_ms: u64,
     pub cleaner_dedupe_buffer_bytes: usize,
-    pub cleaner_io_bytes_per_second: f64,
     pub cluster: ClusterConfig,
     pub connections_max: u32,
     pub connections_max_idle_ms: u64,
@@ -57,6 +57,7 @@ pub struct BrokerConfig {
     pub cores_pinned: bool,
     pub replication: ReplicationConfig,
     pub delete_topics: bool,
+    pub disk_rates: DiskRates,
     pub fetch_max_bytes: usize,
     pub groups: GroupConfig,
     /// For clients: at least one on a broker, none on a node that is only a controller.
@@ -174,8 +175,6 @@ impl BrokerConfig {
             auto_create_topics: values.parsed("auto.create.topics.enable", parse_boolean)?,
             cleaner_backoff_ms: values.number("log.cleaner.backoff.ms")?,
             cleaner_dedupe_buffer_bytes: values.number("log.cleaner.dedupe.buffer.size")?,
-            cleaner_io_bytes_per_second: values
-                .parsed("log.cleaner.io.max.bytes.per.second", parse_double)?,
             cluster,
             connections_max: values.number("max.connections")?,
             connections_max_idle_ms: u64::try_from(
@@ -196,9 +195,18 @@ impl BrokerConfig {
                 rebalance_interval_s: values
                     .parsed("auto.leader.rebalance.enable", parse_boolean)?
                     .then_some(values.number("leader.imbalance.check.interval.seconds")?),
-                scrub_bytes_per_second: values.number("replica.scrub.bytes.per.second")?,
             },
             delete_topics: values.parsed("delete.topic.enable", parse_boolean)?,
+            disk_rates: DiskRates {
+                catch_up_busy: values
+                    .parsed("replica.catchup.busy.bytes.per.second", parse_double)?,
+                compaction_max: values
+                    .parsed("log.cleaner.io.max.bytes.per.second", parse_double)?,
+                compaction_busy: values
+                    .parsed("log.cleaner.io.busy.bytes.per.second", parse_double)?,
+                scrubbing: values.parsed("replica.scrub.bytes.per.second", parse_double)?,
+                deletion: values.parsed("log.delete.bytes.per.second", parse_double)?,
+            },
             fetch_max_bytes: values.number("fetch.max.bytes")?,
             groups: GroupConfig {
                 initial_rebalance_delay_ms: values.number("group.initial.rebalance.delay.ms")?,

@@ -169,6 +169,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("Default for the topic config delete.retention.ms."),
+    Setting::long("log.cleaner.io.busy.bytes.per.second", "33554432").at_least(1048576).bytes().online().doc(
+        "Bytes per second that compaction reads and writes while clients are active, over all shards. Each byte appended to a compacted \
+         topic allows three more. Kafka has no such config.",
+    ),
     Setting::double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308")
         .check(Check::Form(check_rate))
         .online()
@@ -191,6 +195,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .check(Check::ElementsOf(&["compact", "delete"]))
         .online()
         .doc("Default for the topic config cleanup.policy."),
+    Setting::long("log.delete.bytes.per.second", "419430400").at_least(1048576).bytes().online().doc(
+        "Bytes per second at which deleted files are freed, over all shards. Each appended byte allows one more. The limit does not apply \
+         above log.dirs.high.watermark. Kafka has no such config.",
+    ),
     Setting::list("log.dir", "./corelog-data")
         .high()
         .check(Check::Form(check_directory))
@@ -449,6 +457,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Time for which a partition remembers an idempotent producer, counted from the \
              timestamp of the producer's last batch."),
+    Setting::long("replica.catchup.busy.bytes.per.second", "9223372036854775807").at_least(10000000).bytes().online().doc(
+        "Bytes per second that this broker writes for catch-up while clients are active, over all shards. On a throttled volume, set it to \
+         80 % of the bandwidth that clients leave. Catch-up exceeds it if it would not gain on the leader. Kafka has no such config.",
+    ),
     Setting::long("replica.high.watermark.checkpoint.interval.ms", "5000")
         .high()
         .at_least(0)

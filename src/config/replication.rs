@@ -11,8 +11,6 @@ pub struct ReplicationConfig {
     pub lag_time_max_ms: u64,
     /// `None`: `auto.leader.rebalance.enable` is off.
     pub rebalance_interval_s: Option<u64>,
-    /// Of all shards together.
-    pub scrub_bytes_per_second: u64,
 }
 
 impl ReplicationConfig {

@@ -18,10 +18,12 @@ pub enum Reached {
     EntriesHeld,
     /// Bytes counted as durable in memory.
     WriteCached,
+    /// Background work waited for its configured rate.
+    BackgroundWorkWaited,
 }
 
 impl Reached {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
@@ -31,6 +33,7 @@ impl Reached {
         Self::ReplayedWithOtherShardCount,
         Self::EntriesHeld,
         Self::WriteCached,
+        Self::BackgroundWorkWaited,
     ];
 
     #[inline(always)]

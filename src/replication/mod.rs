@@ -6,7 +6,6 @@
 //! Runs on: the leader's shard and the follower's shard. No function here waits.
 //! After a crash: no state survives, and followers subscribe again.
 
-pub mod disk_pace;
 pub mod divergence;
 pub mod gapless;
 pub mod probes;

@@ -17,6 +17,7 @@ use crate::partition::followers::Followers;
 use crate::record::InflateBounds;
 use crate::shard::attention::Attention;
 use crate::shard::cache_budget::CacheBudget;
+use crate::shard::disk_scheduler::DiskScheduler;
 use crate::shard::lease::ShardLease;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
@@ -65,7 +66,7 @@ pub struct ShardContext {
     pool: ChunkPool,
     files: OpenFiles,
     ahead: ReadAhead,
-    served_count: Cell<u64>,
+    disk: DiskScheduler,
     is_stopping: Cell<bool>,
 }
 
@@ -88,6 +89,11 @@ impl ShardContext {
             new_roles: Attention::default(),
             reviews: Attention::default(),
             retention_clock: RefCell::default(),
+            disk: DiskScheduler::new(
+                clock.clone(),
+                setup.log_dir.clone(),
+                setup.config.disk_rates,
+            ),
             log_dir: setup.log_dir,
             config: RefCell::new(setup.config),
             image: RefCell::new(setup.image),
@@ -98,7 +104,6 @@ impl ShardContext {
                 metrics.clone(),
                 clock.clone(),
             ),
-            served_count: Cell::new(0),
             is_stopping: Cell::new(false),
             clock,
             metrics,
@@ -137,6 +142,7 @@ impl ShardContext {
     }
 
     pub(super) fn set_config(&self, config: Arc<BrokerConfig>) {
+        self.disk.set_rates(config.disk_rates);
         *self.config.borrow_mut() = config;
     }
 
@@ -241,13 +247,8 @@ impl ShardContext {
         self.is_stopping.set(true);
     }
 
-    /// How much clients have asked this shard for since its start, also by way of a leader; it stands still while none is served.
-    pub(super) fn served_count(&self) -> u64 {
-        self.served_count.get()
-    }
-
-    pub(super) fn count_served(&self) {
-        self.served_count.set(self.served_count.get() + 1);
+    pub(super) fn disk(&self) -> &DiskScheduler {
+        &self.disk
     }
 
     /// The time by which ages are judged; see [`RetentionClock`].

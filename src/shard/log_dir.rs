@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use crate::shard::disk_guard::{DiskGuard, Room};
+use crate::shard::paid_until::PaidUntil;
 use crate::shard::shared_high_watermarks::SharedHighWatermarks;
 use crate::storage::journal::stored::StoredJournal;
 
@@ -22,6 +23,7 @@ struct Inner {
     guard: DiskGuard,
     high_watermarks: SharedHighWatermarks,
     journal: StoredJournal,
+    paid_until: PaidUntil,
 }
 
 impl LogDir {
@@ -37,6 +39,7 @@ impl LogDir {
                 guard: DiskGuard::default(),
                 high_watermarks: SharedHighWatermarks::default(),
                 journal,
+                paid_until: PaidUntil::default(),
             }),
         }
     }
@@ -72,6 +75,10 @@ impl LogDir {
 
     pub fn high_watermarks(&self) -> &SharedHighWatermarks {
         &self.inner.high_watermarks
+    }
+
+    pub(super) fn paid_until(&self) -> &PaidUntil {
+        &self.inner.paid_until
     }
 
     /// The first failure counts; it alone is logged.

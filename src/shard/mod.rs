@@ -3,7 +3,7 @@
 //! Owns: its partitions with their open files, chunks and reads, the group coordinators, and the tasks that write, sync and clean up logs.
 //! Must never know: API versions, Kafka error codes, sockets.
 //! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, the cache budget,
-//! the counters of long polls and the high watermark file.
+//! the rates of background work, the counters of long polls and the high watermark file.
 //! After a crash: the partition directories and the journal remain. Records that were only in memory had not been acknowledged, except
 //! with `write.caching`.
 //!
@@ -19,6 +19,7 @@ pub mod command;
 pub mod context;
 mod copies;
 pub mod disk_guard;
+mod disk_scheduler;
 mod groups;
 mod growth_budget;
 mod hosted;
@@ -29,6 +30,7 @@ pub mod log_dir;
 pub mod long_poll;
 pub mod memory_share;
 pub mod open_ring;
+mod paid_until;
 mod parts;
 pub mod placement;
 mod read;

@@ -127,7 +127,7 @@ impl Shard {
     fn execute(&self, command: Command) {
         let parts = &self.parts;
         if let Command::Append(..) | Command::Read(..) | Command::Groups(..) = command {
-            parts.context.count_served();
+            parts.context.disk().on_served();
         }
         match command {
             Command::Append(request, reply) => parts.intake.append(request, reply),

@@ -69,9 +69,20 @@ impl Setup {
         let bypass_bytes = one_of(&[8 << 10, 8 << 10, 32 << 10, 1 << 20]);
         let write_back_bytes = one_of(&[64 << 10, 256 << 10, MEMORY.write_back_bytes]);
         let tail_cache_bytes = one_of(&[32 << 10, 256 << 10, 2 << 20, 2 << 20]);
+        let background_rate = if bypass_bytes == 8 << 10 {
+            1 << 20
+        } else {
+            1 << 30
+        };
         let journal = [
             ("log.journal.bytes", ring_bytes),
             ("log.journal.bypass.bytes", bypass_bytes),
+            ("log.cleaner.io.busy.bytes.per.second", background_rate),
+            ("log.delete.bytes.per.second", background_rate),
+            (
+                "replica.catchup.busy.bytes.per.second",
+                background_rate.max(10_000_000),
+            ),
         ];
         let journal = journal.map(|(name, bytes)| (name.to_owned(), bytes.to_string()));
         Self {

@@ -60,6 +60,10 @@ impl Counts {
             ("bypass of the journal", reached(Reached::JournalBypassed)),
             ("replay of the journal", reached(Reached::JournalReplayed)),
             ("cached write", reached(Reached::WriteCached)),
+            (
+                "wait of background work",
+                reached(Reached::BackgroundWorkWaited),
+            ),
         ];
         let of_cluster = [
             ("admin step", self.admin),

@@ -108,7 +108,7 @@ impl Feed {
             behind: Attention::default(),
             deferred: RefCell::default(),
             owes_pulse: Cell::new(false),
-            served_count: Cell::new(context.served_count()),
+            served_count: Cell::new(context.disk().served_count()),
             follower_had_clients: Cell::new(false),
             is_over: Cell::new(false),
             heard_at: Cell::new(None),
@@ -544,7 +544,7 @@ impl Feed {
         if self.pulse_count.get() == SILENT_PULSE_COUNT {
             self.set_silent(true);
         }
-        let served_count = self.context.served_count();
+        let served_count = self.context.disk().served_count();
         let had_clients = self.served_count.replace(served_count) != served_count;
         self.window
             .end_period(self.follower_had_clients.take() || had_clients);

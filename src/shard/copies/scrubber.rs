@@ -14,6 +14,7 @@ use crate::model::{Offset, TopicPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::copies::backlog;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::paid_until::Background;
 use crate::storage::log::LogId;
 
 /// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.
@@ -58,10 +59,9 @@ impl Scrubber {
 
     /// Reads one block of each log in round-robin order, so that small logs do not wait for large logs.
     pub async fn run(mut self) {
-        let bytes_per_second = self.context.config().replication.scrub_bytes_per_second as f64
-            / f64::from(self.context.router().shard_count());
+        let is_enabled = self.context.config().disk_rates.scrubbing > 0.0;
         let mut put_off_count = 0;
-        while bytes_per_second > 0.0
+        while is_enabled
             && !self.context.is_stopping()
             && let Some(mut unread) = self.logs.pop_front()
         {
@@ -72,7 +72,10 @@ impl Scrubber {
             match read_bytes {
                 Some(bytes) => {
                     put_off_count = 0;
-                    executor::sleep(Duration::from_secs_f64(bytes as f64 / bytes_per_second)).await;
+                    self.context
+                        .disk()
+                        .pace(Background::Scrubbing, bytes as u64)
+                        .await;
                 }
                 None if put_off_count < self.logs.len() => {
                     put_off_count += 1;

@@ -193,17 +193,17 @@ impl Source {
     }
 
     async fn send(self: Rc<Self>, mut outflow: Outflow) -> UntilEnd {
-        let mut served_count = self.context.served_count();
+        let mut served_count = self.context.disk().served_count();
         while !self.members.borrow().is_empty() {
             let news = std::iter::from_fn(|| self.due.take()).filter_map(|id| self.news_of(id));
             let mut report = Report {
                 window_bytes: self.window_bytes.get() as u32,
-                has_clients: served_count != self.context.served_count(),
+                has_clients: served_count != self.context.disk().served_count(),
                 receipt_count: self.owed_receipt_count.take(),
                 items: news.take(ITEMS_PER_MESSAGE_MAX).collect(),
             };
             if self.owes_pulse.take() || report.receipt_count > 0 || !report.items.is_empty() {
-                served_count = self.context.served_count();
+                served_count = self.context.disk().served_count();
                 let (guard, now) = (
                     self.context.log_dir().guard(),
                     self.context.clock().monotonic(),
@@ -318,7 +318,7 @@ impl Source {
                         }
                         self.with(ticket, |it| {
                             if size_bytes > 0 && it.received.offset > high_watermark {
-                                self.context.count_served();
+                                self.context.disk().on_served();
                             }
                             it.partition
                                 .replica

@@ -107,10 +107,10 @@ impl TopicDeleter {
         for path in &paths {
             self.remover.forget(path);
         }
-        let log_dir = self.context.log_dir().clone();
+        let context = self.context.clone();
         executor::spawn_background(async move {
             for path in set_aside {
-                slow_removal::remove_directory(path, &log_dir).await;
+                slow_removal::remove_directory(path, &context).await;
             }
         })
         .detach();

@@ -1,4 +1,4 @@
-//! Schedules log compaction: chooses which log to compact next, and throttles the work. A shard compacts one log at a time, in the
+//! Schedules log compaction: chooses which log to compact next. A shard compacts one log at a time, in the
 //! background task queue.
 
 use std::cell::{Cell, RefCell};
@@ -16,13 +16,13 @@ use crate::model::{Offset, TimestampMs};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::paid_until::Background;
 use crate::shard::upkeep::swapper::Swapper;
 use crate::shard::write::checkpointer::Checkpointer;
 use crate::shard::write::preparer::Preparer;
 use crate::storage::cleaner::checkpoint;
 use crate::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use crate::storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
-use crate::storage::cleaner::pace::{Pace, Spent};
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::cleaner::segment_source::SegmentSource;
 use crate::storage::log::LogId;
@@ -50,7 +50,6 @@ pub struct Cleaner {
     swapper: Rc<Swapper>,
     /// Of the logs that were compacted ones at the last look.
     states: RefCell<FxHashMap<LogId, Rc<CleanerState>>>,
-    pace: RefCell<Pace>,
 }
 
 impl Cleaner {
@@ -68,7 +67,6 @@ impl Cleaner {
             preparer: preparer.clone(),
             swapper: swapper.clone(),
             states: RefCell::default(),
-            pace: RefCell::new(Pace::starting(context.clock().monotonic())),
         })
     }
 
@@ -85,8 +83,6 @@ impl Cleaner {
 
     /// Completes when no log needs cleaning.
     async fn round(&self) {
-        let clock = self.context.clock();
-        self.pace.borrow_mut().begin_round(clock.monotonic());
         let mut has_cleaned = true;
         while std::mem::take(&mut has_cleaned) {
             for partition in self.due_logs().await {
@@ -100,7 +96,6 @@ impl Cleaner {
                 }
             }
         }
-        self.pace.borrow_mut().end_round(clock.monotonic());
     }
 
     /// The logs that need cleaning, the dirtiest first.
@@ -337,32 +332,21 @@ impl Cleaner {
         }
     }
 
-    /// Counts what a cleaning did, keeps it waiting, and ends it where it may not go on.
+    /// Counts a piece of compaction work, waits for the disk scheduler, and fails if the compaction may not continue.
     async fn supervise(
         &self,
         partition: &HostedPartition,
-
         work: Work,
     ) -> Result<(), CleaningError> {
         let metrics = self.context.metrics();
         metrics.count(Counter::CleanerReadBytes, work.read_bytes);
         metrics.count(Counter::CleanerWriteBytes, work.written_bytes);
         metrics.count(Counter::CleanerRecordsRemoved, work.removed_records);
-        let limit = self.context.config().cleaner_io_bytes_per_second;
-        let spent = Spent {
-            bytes: work.read_bytes + work.written_bytes,
-            limit_bytes_per_second: limit / f64::from(self.context.router().shard_count()),
-            served_count: self.context.served_count(),
-        };
-        let wait = self
-            .pace
-            .borrow_mut()
-            .spend(spent, self.context.clock().monotonic());
-        if wait >= Duration::from_millis(1) {
-            executor::sleep(wait).await;
-        } else {
-            executor::yield_if_needed().await;
-        }
+        let size_bytes = work.read_bytes + work.written_bytes;
+        self.context
+            .disk()
+            .pace(Background::Compaction, size_bytes)
+            .await;
         self.swapper.check_may_clean(partition)
     }
 

@@ -55,7 +55,7 @@ impl Remover {
         if due.is_empty() {
             return;
         }
-        let log_dir = self.context.log_dir().clone();
+        let context = self.context.clone();
         executor::spawn_background(async move {
             for DeletedSegment {
                 directory,
@@ -63,8 +63,7 @@ impl Remover {
             } in due
             {
                 let path = partition_files::deleted_log_path(&directory, base_offset);
-                let is_space_short = || log_dir.room() != Room::Free;
-                if let Err(error) = slow_removal::shrink(path, is_space_short).await {
+                if let Err(error) = slow_removal::shrink(path, &context).await {
                     tracing::warn!(%error, "cannot truncate a deleted segment's file");
                 }
                 let removed =

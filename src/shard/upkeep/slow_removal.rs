@@ -4,56 +4,53 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use crate::io::fs::File;
-use crate::io::{blocking, executor, fs};
+use crate::io::{blocking, fs};
+use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
-use crate::shard::log_dir::LogDir;
+use crate::shard::paid_until::Background;
 
-/// By how much a file that is removed is cut at a time, and how long the disk then rests: 200 MB/s for each file.
+/// How much of a file one truncation frees.
 const REMOVAL_STEP_BYTES: u64 = 1024 * 1024;
-const REMOVAL_STEP_MS: u64 = 5;
 
-/// Cuts a file that is about to be removed, until little is left of it. Whoever still reads it finds its end, and looks for the records
-/// elsewhere. Completes without having done anything where the file is small, missing, or has another name too, and early where
-/// space is short: then the rest is to go at once.
-pub(super) async fn shrink(path: PathBuf, is_space_short: impl Fn() -> bool) -> io::Result<()> {
-    while !is_space_short() {
+/// Truncates a file that is about to be removed, until little is left of it. A reader then finds the file's end, and looks for the records
+/// elsewhere. Does nothing if the file is small, missing or has a second name. Stops when space is short, so that the rest goes at once.
+pub(super) async fn shrink(path: PathBuf, context: &ShardContext) -> io::Result<()> {
+    while context.log_dir().room() == Room::Free {
         let file = path.clone();
         let left_bytes = blocking::run(move || cut(&file)).await?;
         if left_bytes == 0 {
             return Ok(());
         }
-        executor::sleep(Duration::from_millis(REMOVAL_STEP_MS)).await;
+        context
+            .disk()
+            .pace(Background::Deletion, REMOVAL_STEP_BYTES)
+            .await;
     }
     Ok(())
 }
 
 /// The same for each file of a directory that is about to be removed.
-pub(super) async fn shrink_all(
-    directory: PathBuf,
-    is_space_short: impl Fn() -> bool,
-) -> io::Result<()> {
+async fn shrink_all(directory: PathBuf, context: &ShardContext) -> io::Result<()> {
     let list = move || -> io::Result<Vec<PathBuf>> {
         let entries = fs::read_dir(&directory)?;
         entries.map(|entry| Ok(entry?.path())).collect()
     };
     for path in blocking::run(list).await? {
-        shrink(path, &is_space_short).await?;
+        shrink(path, context).await?;
     }
     Ok(())
 }
 
 /// Removes a directory that is no partition's any more, with all that is in it. What cannot be removed stays until the next start.
-pub async fn remove_directory(path: PathBuf, log_dir: &LogDir) {
-    if log_dir.failure().is_some() {
+pub async fn remove_directory(path: PathBuf, context: &ShardContext) {
+    if context.log_dir().failure().is_some() {
         // Its new name may not be synced. Back under its old name and without its id, it would pass for the next topic's.
         return;
     }
     let shown = path.display().to_string();
-    let is_space_short = || log_dir.room() != Room::Free;
-    if let Err(error) = shrink_all(path.clone(), is_space_short).await {
+    if let Err(error) = shrink_all(path.clone(), context).await {
         tracing::warn!(path = shown, %error, "cannot truncate a deleted partition's files");
     }
     if let Err(error) = blocking::run(move || fs::remove_dir_all(&path)).await {
@@ -81,35 +78,52 @@ fn cut(path: &Path) -> io::Result<u64> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::test_shard::TestShard;
 
-    fn file(path: &Path, bytes: u64) {
-        std::fs::File::create(path).unwrap().set_len(bytes).unwrap();
+    fn file(shard: &TestShard, name: &str, bytes: u64) -> PathBuf {
+        let path = shard
+            .parts
+            .context
+            .log_dir()
+            .path()
+            .join("deleted")
+            .join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        File::create(&path).unwrap().set_len(bytes).unwrap();
+        path
     }
 
     fn size(path: &Path) -> u64 {
-        std::fs::metadata(path).unwrap().len()
+        fs::metadata(path).unwrap().size_bytes()
     }
 
     #[test]
-    fn a_large_file_is_cut_until_one_step_is_left() {
-        let dir = tempfile::tempdir().unwrap();
-        let (large, small) = (dir.path().join("large"), dir.path().join("small"));
-        file(&large, 3 * REMOVAL_STEP_BYTES + 5);
-        file(&small, REMOVAL_STEP_BYTES);
-        executor::block_on(shrink_all(dir.path().to_owned(), || true)).unwrap();
-        assert_eq!(size(&large), 3 * REMOVAL_STEP_BYTES + 5, "space is short");
-        executor::block_on(shrink_all(dir.path().to_owned(), || false)).unwrap();
-        assert_eq!((size(&large), size(&small)), (5, REMOVAL_STEP_BYTES));
-        executor::block_on(shrink(dir.path().join("missing"), || false)).unwrap();
+    fn a_large_file_is_truncated_until_one_step_is_left_unless_space_is_short() {
+        TestShard::run(async |shard| {
+            let context = &shard.parts.context;
+            let large = file(&shard, "large", 3 * REMOVAL_STEP_BYTES + 5);
+            let small = file(&shard, "small", REMOVAL_STEP_BYTES);
+            let dir = large.parent().unwrap();
+            context.log_dir().set_room(Room::Reserve);
+            shrink(large.clone(), context).await.unwrap();
+            assert_eq!(size(&large), 3 * REMOVAL_STEP_BYTES + 5);
+            context.log_dir().set_room(Room::Free);
+            shrink_all(dir.to_owned(), context).await.unwrap();
+            assert_eq!((size(&large), size(&small)), (5, REMOVAL_STEP_BYTES));
+            shrink(dir.join("missing"), context).await.unwrap();
+        });
     }
 
     #[test]
     fn a_file_with_another_name_is_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         let (kept, deleted) = (dir.path().join("0.log"), dir.path().join("0.log.deleted"));
-        file(&kept, 3 * REMOVAL_STEP_BYTES);
+        File::create(&kept)
+            .unwrap()
+            .set_len(3 * REMOVAL_STEP_BYTES)
+            .unwrap();
         std::fs::hard_link(&kept, &deleted).unwrap();
-        executor::block_on(shrink(deleted, || false)).unwrap();
+        assert_eq!(cut(&deleted).unwrap(), 0);
         assert_eq!(size(&kept), 3 * REMOVAL_STEP_BYTES);
     }
 }

@@ -81,7 +81,7 @@ impl Strays {
             for path in due {
                 let (stray, image) = (path.clone(), image.clone());
                 match blocking::run(move || is_of_no_topic(&stray, &image)).await {
-                    Ok(true) => slow_removal::remove_directory(path, strays.context.log_dir()).await,
+                    Ok(true) => slow_removal::remove_directory(path, &strays.context).await,
                     Ok(false) => {
                         tracing::warn!(path = %path.display(), "keeping a stray directory: it may hold records of an existing topic");
                     }

@@ -205,7 +205,9 @@ impl Flusher {
     }
 
     fn start_background_writes(self: &Rc<Self>) {
-        while let Some(next) = self.write_back.next() {
+        while self.context.disk().admits_write_back()
+            && let Some(next) = self.write_back.next()
+        {
             let partition = match next {
                 Next::Ready(partition) => partition,
                 Next::Oldest(partition) => {
@@ -228,13 +230,13 @@ impl Flusher {
         let write = write.expect("the log has announced a write");
         let size_bytes = write.chunk.padded_len();
         if urgency == Urgency::Background {
-            self.write_back.on_started(size_bytes);
+            self.context.disk().on_write_back_started(size_bytes);
         }
         let (flusher, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
             flusher.segments.perform(&partition, write).await;
             if urgency == Urgency::Background {
-                flusher.write_back.on_completed(size_bytes);
+                flusher.context.disk().on_write_back_completed(size_bytes);
             }
             flusher.queue.add(&partition);
         })

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
+use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metrics::{Counter, Stage};
@@ -159,10 +160,10 @@ impl Intake {
                 return Err(run);
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
+            let size_bytes = run.headers.iter().map(|header| header.size_bytes()).sum();
             let mut replica = partition.replica.borrow_mut();
             replica.append_copied(run, wall, now.as_ns())?;
-            partition.last_append.set(now);
-            self.flusher.mark_dirty(partition);
+            self.on_appended(partition, size_bytes, now);
             Ok(())
         });
     }
@@ -290,12 +291,18 @@ impl Intake {
         if let Some(growth) = growth {
             release_when_written(growth, partition.clone(), confirm_at);
         }
-        partition.last_append.set(now);
-        self.flusher.mark_dirty(partition);
+        self.on_appended(partition, batch.header().size_bytes(), now);
         if let Some(token) = ready {
             self.replies.acknowledge(partition, token);
         }
         true
+    }
+
+    fn on_appended(&self, partition: &Rc<HostedPartition>, size_bytes: usize, now: Monotonic) {
+        partition.last_append.set(now);
+        let is_compacted = partition.config.get().cleanup_policy.compact;
+        self.context.disk().on_appended(size_bytes, is_compacted);
+        self.flusher.mark_dirty(partition);
     }
 
     /// A successor may have the batches that seem to be missing here, and producers treat a gap in their sequence as fatal.

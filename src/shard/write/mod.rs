@@ -10,7 +10,7 @@
 //!   queue           the partitions that the flusher has to visit
 //!   journal         writes, syncs and frees the shard's ring
 //!   segment_writer  writes a chunk to its segment
-//!   write_back      limits the memory and the disk time of bytes that are acknowledged but not in their segments
+//!   write_back      limits the memory of bytes that are acknowledged but not in their segments
 //!   caching         decides whether a partition may acknowledge from memory
 //!   syncer          calls fdatasync, as flush.messages and flush.ms require
 //!   sealer          truncates a full segment to its exact length and writes its indexes

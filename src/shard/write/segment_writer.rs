@@ -1,6 +1,5 @@
 //! Writes chunks to their segments, and handles the completions.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,20 +10,15 @@ use crate::io::os_error::Shortage;
 use crate::io::planted::Planted;
 use crate::metrics::Counter;
 use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
-use crate::replication::disk_pace::DiskPace;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
-use crate::shard::slots::{Slot, Slots};
 use crate::shard::write::activity::Activity;
 use crate::shard::write::sealer::Sealer;
 use crate::shard::write::syncer::Syncer;
 use crate::storage::appender::TailWrite;
 use crate::storage::log::SegmentKey;
-
-/// Paced catch-up writes of one shard in flight. The others wait here and not in the device, where a producer's write would queue after them.
-const MAKING_WAY_WRITES_MAX: usize = 2;
 
 pub struct SegmentWriter {
     context: Rc<ShardContext>,
@@ -33,8 +27,6 @@ pub struct SegmentWriter {
     syncer: Rc<Syncer>,
     sealer: Rc<Sealer>,
     activity: Rc<Activity>,
-    making_way: Slots,
-    pace: RefCell<DiskPace>,
 }
 
 impl SegmentWriter {
@@ -53,8 +45,6 @@ impl SegmentWriter {
             syncer: syncer.clone(),
             sealer: sealer.clone(),
             activity: activity.clone(),
-            making_way: Slots::new(MAKING_WAY_WRITES_MAX),
-            pace: RefCell::default(),
         })
     }
 
@@ -64,7 +54,7 @@ impl SegmentWriter {
         // The page that two runs share delays no other write.
         let makes_way = partition.makes_way.get() && size_bytes > PAGE_BYTES;
         let slot = if makes_way {
-            Some(self.make_way(size_bytes).await)
+            Some(self.context.disk().admit_catch_up(size_bytes).await)
         } else {
             None
         };
@@ -74,9 +64,6 @@ impl SegmentWriter {
         let now = self.context.clock().monotonic();
         if let Err(error) = written {
             return self.replies.fail(partition, &error);
-        }
-        if makes_way {
-            self.pace.borrow_mut().on_written(size_bytes, started, now);
         }
         self.context
             .metrics()
@@ -90,19 +77,6 @@ impl SegmentWriter {
         self.syncer.on_written(partition, size_bytes, now);
         self.sealer.seal_written(partition);
         self.syncer.sync_ahead(now, makes_way);
-    }
-
-    /// Completes when a write of a backlog may begin.
-    async fn make_way(&self, size_bytes: usize) -> Slot {
-        let slot = self.making_way.take().await;
-        let wait = self
-            .pace
-            .borrow_mut()
-            .admit(size_bytes, self.context.clock().monotonic());
-        if !wait.is_zero() {
-            executor::sleep(wait).await;
-        }
-        slot
     }
 
     /// Writes, and as long as the system is short of something for it tries again: the batches have their offsets already, and the same

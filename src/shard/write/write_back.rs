@@ -1,6 +1,4 @@
-//! Limits the memory and the disk time of write-back: the segment writes of bytes that are already acknowledged.
-//!
-//! Few such writes are in flight at a time. The others wait here and not in the device, where a journal write would queue after them.
+//! Limits the memory of write-back, and orders its writes. Write-back is the segment writes of bytes that are already acknowledged.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -9,14 +7,9 @@ use crate::io::reached::Reached;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
 
-/// Background writes of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
-const IN_FLIGHT_BYTES_MAX: usize = 1024 * 1024;
-const WRITE_COST_BYTES_MIN: usize = 64 * 1024;
-
 pub struct WriteBack {
     held_bytes_max: usize,
     held_bytes: Cell<usize>,
-    in_flight_bytes: Cell<usize>,
     /// In the order in which they began to hold memory.
     gathering: PartitionList,
     backlog: PartitionList,
@@ -38,7 +31,6 @@ impl WriteBack {
         Rc::new(Self {
             held_bytes_max,
             held_bytes: Cell::new(0),
-            in_flight_bytes: Cell::new(0),
             gathering: PartitionList::new(|places| &places.gathering),
             backlog: PartitionList::new(|places| &places.backlogged),
             journaled: PartitionList::new(|places| &places.journaled),
@@ -77,26 +69,13 @@ impl WriteBack {
         self.backlog.add(partition);
     }
 
-    /// `None` if the disk has enough to do, or if nothing needs to be written yet.
+    /// `None` if nothing needs to be written yet.
     pub fn next(&self) -> Option<Next> {
-        if self.in_flight_bytes.get() >= IN_FLIGHT_BYTES_MAX {
-            return None;
-        }
         if let Some(partition) = self.backlog.pop() {
             return Some(Next::Ready(partition));
         }
         let is_short = self.held_bytes() > self.held_bytes_max / 2;
         is_short.then(|| self.gathering.pop().map(Next::Oldest))?
-    }
-
-    pub fn on_started(&self, size_bytes: usize) {
-        self.in_flight_bytes
-            .update(|bytes| bytes + size_bytes.max(WRITE_COST_BYTES_MIN));
-    }
-
-    pub fn on_completed(&self, size_bytes: usize) {
-        self.in_flight_bytes
-            .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
     }
 
     /// The partition has an entry in the journal's newest block.

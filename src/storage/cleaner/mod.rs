@@ -29,7 +29,6 @@ pub mod cleaned_file;
 pub mod cleaning;
 pub mod dirtiness;
 pub mod offset_map;
-pub mod pace;
 pub mod segment_group;
 pub mod segment_source;
 pub mod swap;

@@ -1,0 +1,269 @@
+//! Decides when a shard's background work may use the disk. Client I/O never waits here.
+//!
+//! ```text
+//! work          in flight per shard   rate of the whole broker
+//! write-back    1 MiB                 none
+//! catch-up      2 writes              replica.catchup.busy.bytes.per.second
+//! compaction    1 operation           log.cleaner.io.max.bytes.per.second; beside clients also log.cleaner.io.busy.bytes.per.second
+//! scrubbing     1 read                replica.scrub.bytes.per.second
+//! deletion      1 step per removal    log.delete.bytes.per.second
+//! ```
+//!
+//! The excess waits here and not in the device, where a journal write would queue after it. Appends earn extra compaction and deletion,
+//! so neither falls behind the producers. Nothing here measures the disk's speed.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use crate::config::DiskRates;
+use crate::io::clock::{Clock, Monotonic};
+use crate::io::executor;
+use crate::io::reached::Reached;
+use crate::shard::log_dir::LogDir;
+use crate::shard::paid_until::Background;
+use crate::shard::slots::{Slot, Slots};
+
+/// Write-back of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
+const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
+const WRITE_COST_BYTES_MIN: usize = 64 * 1024;
+
+/// Catch-up writes of one shard in flight, while catch-up yields to clients.
+const CATCH_UP_WRITES_MAX: usize = 2;
+
+/// A shard counts as busy for this long after a client's request.
+const BUSY_FOR: Duration = Duration::from_millis(250);
+
+/// Compaction reads a new byte twice and writes it at most once.
+const COMPACTION_BYTES_PER_APPENDED_BYTE: u64 = 3;
+
+/// Earned bytes beyond this are dropped, so that work does not start with a burst.
+const EARNED_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// A shorter wait is added to the next one.
+const WAIT_MIN: Duration = Duration::from_millis(1);
+
+/// One piece of work costs at most this, so that a raised rate or a stop takes effect soon.
+const COST_SECONDS_MAX: f64 = 60.0;
+
+pub struct DiskScheduler {
+    clock: Clock,
+    log_dir: LogDir,
+    rates: Cell<DiskRates>,
+    write_back_bytes: Cell<usize>,
+    catch_up_writes: Slots,
+    earned_compaction_bytes: Cell<u64>,
+    earned_deletion_bytes: Cell<u64>,
+    served_count: Cell<u64>,
+    /// The last `served_count` that `is_busy` saw, and when it first saw it.
+    last_served: Cell<Option<(u64, Monotonic)>>,
+}
+
+impl DiskScheduler {
+    pub fn new(clock: Clock, log_dir: LogDir, rates: DiskRates) -> Self {
+        Self {
+            clock,
+            log_dir,
+            rates: Cell::new(rates),
+            write_back_bytes: Cell::new(0),
+            catch_up_writes: Slots::new(CATCH_UP_WRITES_MAX),
+            earned_compaction_bytes: Cell::new(0),
+            earned_deletion_bytes: Cell::new(0),
+            served_count: Cell::new(0),
+            last_served: Cell::new(None),
+        }
+    }
+
+    pub fn set_rates(&self, rates: DiskRates) {
+        self.rates.set(rates);
+    }
+
+    /// The requests of clients since the start, including live batches that a leader has passed on.
+    pub fn served_count(&self) -> u64 {
+        self.served_count.get()
+    }
+
+    pub fn on_served(&self) {
+        self.served_count.update(|count| count + 1);
+    }
+
+    pub fn on_appended(&self, size_bytes: usize, is_compacted: bool) {
+        let earn = |earned: &Cell<u64>, bytes: u64| {
+            earned.update(|before| (before + bytes).min(EARNED_BYTES_MAX));
+        };
+        earn(&self.earned_deletion_bytes, size_bytes as u64);
+        if is_compacted {
+            let bytes = COMPACTION_BYTES_PER_APPENDED_BYTE * size_bytes as u64;
+            earn(&self.earned_compaction_bytes, bytes);
+        }
+    }
+
+    pub fn admits_write_back(&self) -> bool {
+        self.write_back_bytes.get() < WRITE_BACK_BYTES_MAX
+    }
+
+    pub fn on_write_back_started(&self, size_bytes: usize) {
+        self.write_back_bytes
+            .update(|bytes| bytes + size_bytes.max(WRITE_COST_BYTES_MIN));
+    }
+
+    pub fn on_write_back_completed(&self, size_bytes: usize) {
+        self.write_back_bytes
+            .update(|bytes| bytes - size_bytes.max(WRITE_COST_BYTES_MIN));
+    }
+
+    /// Completes when a catch-up write that yields to clients may start. The write holds the slot until it completes.
+    pub async fn admit_catch_up(&self, size_bytes: usize) -> Slot {
+        let slot = self.catch_up_writes.take().await;
+        self.pace(Background::CatchUp, size_bytes as u64).await;
+        slot
+    }
+
+    /// Counts `size_bytes` of `work`, and completes when that work may continue.
+    pub async fn pace(&self, work: Background, size_bytes: u64) {
+        let wait = self.charge(work, size_bytes);
+        if wait >= WAIT_MIN {
+            Reached::BackgroundWorkWaited.count();
+            executor::sleep(wait).await;
+        } else {
+            executor::yield_if_needed().await;
+        }
+    }
+
+    /// Counts `size_bytes` of `work`, and returns how long that work must wait.
+    fn charge(&self, work: Background, size_bytes: u64) -> Duration {
+        let (rates, now) = (self.rates.get(), self.clock.monotonic());
+        let seconds = |bytes: u64, bytes_per_second: f64| bytes as f64 / bytes_per_second.max(1.0);
+        let unearned = |earned: &Cell<u64>| {
+            size_bytes.saturating_sub(earned.replace(earned.get().saturating_sub(size_bytes)))
+        };
+        let cost_seconds = match work {
+            Background::CatchUp => seconds(size_bytes, rates.catch_up_busy),
+            Background::Compaction if self.is_busy(now) => {
+                let unearned_bytes = unearned(&self.earned_compaction_bytes);
+                seconds(unearned_bytes, rates.compaction_busy)
+                    .max(seconds(size_bytes, rates.compaction_max))
+            }
+            Background::Compaction => seconds(size_bytes, rates.compaction_max),
+            Background::Scrubbing => seconds(size_bytes, rates.scrubbing),
+            Background::Deletion => seconds(unearned(&self.earned_deletion_bytes), rates.deletion),
+        };
+        let cost = Duration::from_secs_f64(cost_seconds.min(COST_SECONDS_MAX));
+        // Free work does not wait for the debt of other shards.
+        if cost.is_zero() {
+            return cost;
+        }
+        self.log_dir.paid_until().add(work, cost, now)
+    }
+
+    fn is_busy(&self, now: Monotonic) -> bool {
+        let seen_count = self.last_served.get().map_or(0, |(count, _)| count);
+        if seen_count != self.served_count() {
+            self.last_served.set(Some((self.served_count(), now)));
+        }
+        let last_served = self.last_served.get();
+        last_served.is_some_and(|(_, at)| now.since(at) < BUSY_FOR)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::TimestampMs;
+
+    const MB: u64 = 1_000_000;
+
+    const RATES: DiskRates = DiskRates {
+        catch_up_busy: 100e6,
+        compaction_max: f64::MAX,
+        compaction_busy: 10e6,
+        scrubbing: 20e6,
+        deletion: 50e6,
+    };
+
+    fn scheduler(rates: DiskRates) -> DiskScheduler {
+        let clock = Clock::manual(TimestampMs(0));
+        clock.advance(Duration::from_secs(1));
+        DiskScheduler::new(clock, LogDir::new("unused".into()), rates)
+    }
+
+    /// The simulated time that 100 pieces of 1 MB take, rounded up to 10 ms. `before` runs before each piece.
+    fn ms_for_100_mb(disk: &DiskScheduler, work: Background, before: impl Fn()) -> u128 {
+        let started = disk.clock.monotonic();
+        for _ in 0..100 {
+            before();
+            disk.clock.advance(disk.charge(work, MB));
+        }
+        let took = disk.clock.monotonic().since(started);
+        took.as_millis().next_multiple_of(10)
+    }
+
+    #[test]
+    fn each_kind_of_work_runs_at_its_own_rate() {
+        let disk = scheduler(RATES);
+        assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, || ()), 1_000);
+        assert_eq!(ms_for_100_mb(&disk, Background::Scrubbing, || ()), 5_000);
+        assert_eq!(ms_for_100_mb(&disk, Background::Deletion, || ()), 2_000);
+    }
+
+    #[test]
+    fn shards_share_a_rate_and_a_pause_saves_nothing_up() {
+        let disk = scheduler(RATES);
+        let other = DiskScheduler::new(disk.clock.clone(), disk.log_dir.clone(), RATES);
+        disk.clock.advance(Duration::from_secs(3_600));
+        let beside = || {
+            other.charge(Background::CatchUp, MB);
+        };
+        assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, beside), 2_000);
+    }
+
+    #[test]
+    fn compaction_slows_down_only_while_clients_are_served() {
+        let disk = scheduler(RATES);
+        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
+        let serve = || disk.on_served();
+        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, serve), 10_000);
+        disk.clock.advance(BUSY_FOR);
+        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
+    }
+
+    #[test]
+    fn appends_earn_deletion_and_appends_to_compacted_logs_earn_compaction() {
+        let disk = &scheduler(RATES);
+        let append = |is_compacted| {
+            move || {
+                disk.on_served();
+                disk.on_appended(250_000, is_compacted);
+            }
+        };
+        let deletion_ms = ms_for_100_mb(disk, Background::Deletion, append(false));
+        assert_eq!(deletion_ms, 1_500);
+        let compaction_ms = |before| ms_for_100_mb(disk, Background::Compaction, before);
+        assert_eq!(compaction_ms(append(false)), 10_000);
+        assert_eq!(compaction_ms(append(true)), 2_500);
+    }
+
+    #[test]
+    fn earned_bytes_never_lift_compaction_above_its_maximum() {
+        let disk = scheduler(DiskRates {
+            compaction_max: 25e6,
+            ..RATES
+        });
+        let append = || {
+            disk.on_served();
+            disk.on_appended(MB as usize, true);
+        };
+        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, append), 4_000);
+    }
+
+    #[test]
+    fn small_writes_fill_the_write_back_limit_like_larger_ones() {
+        let disk = scheduler(RATES);
+        for _ in 0..WRITE_BACK_BYTES_MAX / WRITE_COST_BYTES_MIN {
+            assert!(disk.admits_write_back());
+            disk.on_write_back_started(4_096);
+        }
+        assert!(!disk.admits_write_back());
+        disk.on_write_back_completed(4_096);
+        assert!(disk.admits_write_back());
+    }
+}

@@ -1,4 +1,4 @@
-# The cases of scripts/versus-kafka. Each is a command line of corelog-perf run; both brokers get the same.
+# The cases of scripts/versus-kafka. Each is a command line of corelog-perf run; both brokers get the same, and Corelog also gets run_b.
 cases:
   - name: produce-1p
     what: 1 partition, 1 MB batches, maximum rate; then repeated reads of the newest 64 MB, and a read from the earliest offset.
@@ -17,6 +17,15 @@ cases:
   - name: keyed-zipf
     what: 100 partitions, 10,000 keys with a zipf distribution (0.99), batches of up to 16 KiB, linger 5 ms.
     run: 1-topic-100-partitions-1kb --rate max --keys zipf --batch-bytes 16KiB --linger-ms 5 --duration 8s --warmup 2s --consumers 0 --read-duration 0s
+  - name: produce-100p-cached
+    what: As produce-100p, but Corelog has write.caching=true, so both brokers acknowledge from memory.
+    run: 1-topic-100-partitions-1kb --rate max --batch-bytes 16KiB --duration 15s --warmup 8s --consumers 0 --read-duration 0s --audit watermark
+    run_b: --topic-config write.caching=true
+  - name: keyed-zipf-cached
+    what: As keyed-zipf, but Corelog has write.caching=true.
+    run: 1-topic-100-partitions-1kb --rate max --keys zipf --batch-bytes 16KiB --linger-ms 5 --duration 15s --warmup 8s --consumers 0
+      --read-duration 0s --audit watermark
+    run_b: --topic-config write.caching=true
   - name: tail
     what: 16 partitions at 50 MB/s with a consumer that keeps up, 64 KiB batches, linger 1 ms.
     run: 1-topic-16-partitions-1kb --rate 50MB/s --batch-bytes 64KiB --linger-ms 1 --consumers 1 --duration 10s --warmup 2s --read-duration 0s

@@ -47,6 +47,8 @@ pub struct Case {
     what: String,
     /// What follows `corelog-perf run`.
     flags: Vec<String>,
+    /// Added for cluster B alone, such as a topic config that A does not have.
+    flags_of_b: Vec<String>,
 }
 
 impl Case {
@@ -77,6 +79,7 @@ impl Case {
             name,
             what: what.to_owned(),
             flags,
+            flags_of_b: Vec::new(),
         };
         case.arguments(&[])?
             .plan()
@@ -85,6 +88,21 @@ impl Case {
                 source,
             })?;
         Ok(case)
+    }
+
+    fn with_flags_of_b(self, flags_of_b: Vec<String>) -> Result<Self, SeriesError> {
+        let case = Self { flags_of_b, ..self };
+        Self::for_clusters(&case.name, &case.what, case.of_b().flags)?;
+        Ok(case)
+    }
+
+    /// The case as cluster B runs it.
+    pub fn of_b(&self) -> Self {
+        Self {
+            flags: [&self.flags[..], &self.flags_of_b].concat(),
+            flags_of_b: Vec::new(),
+            ..self.clone()
+        }
     }
 
     pub fn name(&self) -> &str {
@@ -177,6 +195,9 @@ struct SetCase {
     what: String,
     /// As on a command line, quotes included.
     run: String,
+    /// More flags for cluster B.
+    #[serde(default)]
+    run_b: String,
 }
 
 /// The cases of a file in its order, those that `wanted` names, or all where it names none; each with `more` flags, which go
@@ -212,13 +233,15 @@ pub fn read_set(path: &Path, wanted: &[String], more: &[String]) -> Result<Vec<C
         .into_iter()
         .filter(|case| wanted.is_empty() || wanted.contains(&case.name))
         .map(|case| {
-            let flags = shlex::split(&case.run).ok_or_else(|| SeriesError::Quotes {
-                case: case.name.clone(),
-                run: case.run.clone(),
-            })?;
-            let mut flags = without_overridden(flags, more);
+            let split = |run: &String| {
+                shlex::split(run).ok_or_else(|| SeriesError::Quotes {
+                    case: case.name.clone(),
+                    run: run.clone(),
+                })
+            };
+            let mut flags = without_overridden(split(&case.run)?, more);
             flags.extend(more.iter().cloned());
-            Case::for_clusters(&case.name, &case.what, flags)
+            Case::for_clusters(&case.name, &case.what, flags)?.with_flags_of_b(split(&case.run_b)?)
         })
         .collect()
 }
@@ -258,6 +281,16 @@ mod tests {
         let expected = "1-topic-1-partition-1kb --rate max --duration 1s --producers=2";
         assert_eq!(cases[0].flags().join(" "), expected);
         assert_eq!(cases[0].what(), "the first");
+    }
+
+    #[test]
+    fn only_cluster_b_gets_the_flags_of_run_b() {
+        let with = |flags: &str| TWO.replace("what: the first", &format!("run_b: {flags}"));
+        let cases = set(&with("--topic-config a=b"), &["one"], &[]).expect("a set");
+        let configs = |case: &Case| case.plan().expect("a plan").topic_settings;
+        assert!(configs(&cases[0]).is_empty());
+        assert_eq!(configs(&cases[0].of_b()).len(), 1);
+        assert!(set(&with("--no-such-flag"), &[], &[]).is_err());
     }
 
     #[test]

@@ -245,7 +245,8 @@ impl Series {
         let mut reports = vec![Vec::new(); self.contenders.len()];
         let mut failures = Vec::new();
         let mut warm_ups = Vec::new();
-        for contender in &self.contenders {
+        let cases = [case.clone(), case.of_b()];
+        for (contender, case) in self.contenders.iter().zip(&cases) {
             let warmed = self.warm_up.map(|limits| {
                 self.warm(case, contender, limits, interrupt)
                     .unwrap_or_else(|failure| WarmUpReport::failed(failure.to_string()))
@@ -259,7 +260,8 @@ impl Series {
         }
         let mut audit_failed = false;
         for run in 1..=self.runs {
-            for (contender, reports) in self.contenders.iter().zip(&mut reports) {
+            for ((contender, case), reports) in self.contenders.iter().zip(&cases).zip(&mut reports)
+            {
                 if interrupt.is_asked() {
                     break;
                 }

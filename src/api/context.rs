@@ -1,5 +1,6 @@
 //! The context that every handler receives, with access to the connection's shard and to the controller.
 
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
@@ -23,6 +24,8 @@ pub struct ApiContext {
     pub listener: Rc<str>,
     /// The client's address.
     pub client_host: IpAddr,
+    /// The connection's fetches have reached the end of their logs, so the next one will probably have to wait.
+    pub is_tailing: Rc<Cell<bool>>,
 }
 
 impl ApiContext {

@@ -25,7 +25,7 @@ use crate::model::{LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicP
 use crate::protocol::fetch_response::{self, FetchResponse, FetchedPartition, FetchedTopic};
 use crate::protocol::response;
 use crate::shard::command::{
-    AwaitItem, Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
+    Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
 };
 use crate::shard::long_poll::LongPoll;
 
@@ -39,6 +39,9 @@ const READ_PIECES_MAX: usize = 16 * 1024;
 /// What a fetch response may take besides `max_bytes` of records: clients (librdkafka) leave so much room for everything else in it. What
 /// the heads of many partitions take beyond it is taken off the records.
 const FETCH_OVERHEAD_BYTES: usize = 512;
+
+/// A connection counts as tailing from a fetch that had to wait until a response with this many bytes of records.
+const TAILING_RESPONSE_BYTES_MAX: usize = 512 * 1024;
 
 /// Session epochs that ask for a full fetch, whatever the session id: 0 also asks for a new session, -1 for none.
 const FULL_FETCH_EPOCHS: [i32; 2] = [0, -1];
@@ -101,7 +104,9 @@ pub fn dispatch(
     let mut fetch = Fetch::new(context.clone(), id, request, held);
     // There is room, since the request was let in.
     let _has_room = fetch.take_room();
-    let first_round = fetch.ask(fetch.enough_bytes());
+    // A first read would probably find nothing, and it would wake every owner and then this shard.
+    let waits_first = context.is_tailing.get() && fetch.min_bytes == 1 && !fetch.asked.is_empty();
+    let first_round = (!waits_first).then(|| fetch.ask(fetch.enough_bytes()));
     Box::pin(fetch.complete(first_round))
 }
 
@@ -239,9 +244,17 @@ impl Fetch {
         })
     }
 
-    async fn complete(mut self, first_round: Round) -> Result<Reply, response::ResponseError> {
-        let mut answers = first_round.await;
+    async fn complete(
+        mut self,
+        first_round: Option<Round>,
+    ) -> Result<Reply, response::ResponseError> {
+        let has_asked = first_round.is_some();
+        let mut answers = match first_round {
+            Some(round) => round.await,
+            None => Vec::new(),
+        };
         if !self.is_enough(&answers) {
+            self.context.is_tailing.set(true);
             // It was only counted what there is: while it waits it holds nothing.
             self.held.settle(0);
             if !self.context.shard.is_stopping() {
@@ -249,6 +262,11 @@ impl Fetch {
             }
             // Others take no replies: this client may ask again, and then waits for room with everybody else.
             if !self.take_room() {
+                if !has_asked {
+                    self.max_bytes = 0;
+                    self.context.shard.router().ready().await;
+                    answers = self.ask(u64::MAX).await;
+                }
                 return self.respond(answers);
             }
             self.context.shard.router().ready().await;
@@ -287,17 +305,12 @@ impl Fetch {
         let waiting_since = shard.clock().monotonic();
         let (reply, told) = shard.router().open_call();
         let poll = Arc::new(LongPoll::new(self.enough_bytes(), reply));
-        let mut owners: Vec<(ShardId, Vec<AwaitItem>)> = Vec::new();
+        let mut owners: Vec<(ShardId, Vec<ReadItem>)> = Vec::new();
         for item in &self.asked {
             let owner = shard.router().owner_of(item.partition);
-            let awaited = AwaitItem {
-                partition: item.partition,
-                offset: item.offset,
-                max_bytes: item.max_bytes,
-            };
             match owners.iter_mut().find(|(shard, _)| *shard == owner) {
-                Some((_, items)) => items.push(awaited),
-                None => owners.push((owner, vec![awaited])),
+                Some((_, items)) => items.push(*item),
+                None => owners.push((owner, vec![*item])),
             }
         }
         let told = async {
@@ -363,6 +376,14 @@ impl Fetch {
             mut held,
             ..
         } = self;
+        let sizes = answers
+            .iter()
+            .flatten()
+            .flatten()
+            .map(|it| it.records_bytes);
+        if sizes.sum::<usize>() >= TAILING_RESPONSE_BYTES_MAX {
+            context.is_tailing.set(false);
+        }
         let records_bytes = memory_bytes(&answers);
         let mut answers = answers.into_iter();
         let (mut codes, mut hints) = (Vec::new(), LeaderHints::new(&context));

@@ -117,6 +117,7 @@ pub async fn run(seat: ShardSeat) {
 
     for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
         let context = ApiContext {
+            is_tailing: Rc::default(),
             shard: shard.clone(),
             controller: controller.clone(),
             cluster: seat.cluster.clone(),

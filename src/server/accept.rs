@@ -182,6 +182,7 @@ impl State {
             );
             let state = self.clone();
             let context = ApiContext {
+                is_tailing: Rc::default(),
                 client_host: peer.ip().to_canonical(),
                 ..context.clone()
             };

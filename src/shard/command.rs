@@ -38,7 +38,7 @@ pub enum Message {
 pub enum Command {
     Append(AppendRequest, ReplyTo<Vec<AppendReply>>),
     Read(ReadRequest, ReplyTo<Vec<ReadReply>>),
-    AwaitData(Vec<AwaitItem>, Weak<LongPoll>),
+    AwaitData(Vec<ReadItem>, Weak<LongPoll>),
     ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
     EpochEnds(Vec<EpochEndItem>, ReplyTo<Vec<EpochEndReply>>),
     DeleteRecords(
@@ -211,15 +211,6 @@ pub struct Unread {
 }
 
 pub type ReadReply = Result<ReadDone, PartitionError>;
-
-/// A partition that a long poll waits for.
-#[derive(Clone, Copy, Debug)]
-pub struct AwaitItem {
-    pub partition: TopicPartition,
-    pub offset: Offset,
-    /// More of it does not count.
-    pub max_bytes: usize,
-}
 
 #[derive(Clone, Copy, Debug)]
 pub struct ListOffsetsItem {

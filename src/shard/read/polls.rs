@@ -5,12 +5,13 @@ use std::sync::Weak;
 
 use crate::io::executor;
 use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::shard::command::AwaitItem;
+use crate::shard::command::{PartitionError, ReadItem};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::long_poll::{DataWaiter, LongPoll};
 use crate::shard::read::count::counted_bytes;
+use crate::shard::read::position::check_position;
 
 /// Partitions of one request that are looked at before others may run, where the request is not a read.
 const READ_ITEMS_PER_SLICE: usize = 1024;
@@ -34,8 +35,8 @@ impl Polls {
         })
     }
 
-    /// Tells `poll` once all its owners together have counted enough, or if one of its partitions cannot be read from any more.
-    pub fn await_data(self: &Rc<Self>, items: Vec<AwaitItem>, poll: Weak<LongPoll>) {
+    /// Tells `poll` once all its owners together have counted enough, or when a read of one of its partitions would fail or diverge.
+    pub fn await_data(self: &Rc<Self>, items: Vec<ReadItem>, poll: Weak<LongPoll>) {
         let waiter = DataWaiter::of(poll);
         if items.len() <= READ_ITEMS_PER_SLICE {
             self.count_and_wait(&items, &waiter);
@@ -51,8 +52,7 @@ impl Polls {
         .detach();
     }
 
-    fn count_and_wait(&self, items: &[AwaitItem], waiter: &DataWaiter) {
-        let now = self.context.clock().monotonic();
+    fn count_and_wait(&self, items: &[ReadItem], waiter: &DataWaiter) {
         for item in items {
             if waiter.is_over() {
                 return;
@@ -61,15 +61,14 @@ impl Polls {
                 self.replies.wake(waiter);
                 return;
             };
+            let position = check_position(&partition, item, &self.context);
             let mut replica = partition.replica.borrow_mut();
-            let is_readable =
-                (replica.log().start()..=replica.log().end().offset).contains(&item.offset);
-            let bytes = if replica.can_answer_fetch(item.offset, now) {
-                counted_bytes(replica.ahead(item.offset), item.max_bytes)
-            } else {
-                0
+            let bytes = match position {
+                Ok(None) => counted_bytes(replica.ahead(item.offset), item.max_bytes),
+                Err(PartitionError::OffsetNotAvailable) => 0,
+                Ok(Some(_)) | Err(_) => return self.replies.wake(waiter),
             };
-            if !is_readable || bytes > 0 && waiter.count(bytes) {
+            if bytes > 0 && waiter.count(bytes) {
                 self.replies.wake(waiter);
                 return;
             }
@@ -85,10 +84,45 @@ impl Polls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
+    use crate::model::{LeaderEpoch, Offset, TopicPartition};
     use crate::shard::call::ReplyTo;
     use crate::shard::test_shard::TestShard;
     use std::sync::Arc;
+
+    fn from_start(partition: TopicPartition) -> ReadItem {
+        ReadItem {
+            partition,
+            offset: Offset(0),
+            max_bytes: 1 << 20,
+            current_epoch: LeaderEpoch::UNKNOWN,
+            last_fetched_epoch: LeaderEpoch::UNKNOWN,
+        }
+    }
+
+    #[test]
+    fn a_poll_is_woken_at_once_if_its_read_would_fail() {
+        TestShard::run(async |shard| {
+            let good = from_start(shard.create("t", &[]).await.partition);
+            let is_woken = |item| {
+                let (reply, woken) = ReplyTo::outside();
+                let poll = Arc::new(LongPoll::new(1, reply));
+                let polls = &shard.parts.polls;
+                polls.await_data(vec![item], Arc::downgrade(&poll));
+                woken.is_ready()
+            };
+            let (offset, epoch) = (Offset(1), LeaderEpoch(9));
+            assert!(!is_woken(good));
+            assert!(is_woken(ReadItem { offset, ..good }));
+            assert!(is_woken(ReadItem {
+                current_epoch: epoch,
+                ..good
+            }));
+            assert!(is_woken(ReadItem {
+                last_fetched_epoch: epoch,
+                ..good
+            }));
+        });
+    }
 
     #[test]
     fn a_poll_is_woken_by_its_last_missing_byte_or_by_the_end_of_the_role() {
@@ -98,11 +132,7 @@ mod tests {
                 [1_000, 100_000].map(|missing_bytes| {
                     let (reply, woken) = ReplyTo::outside();
                     let poll = Arc::new(LongPoll::new(missing_bytes, reply));
-                    let item = AwaitItem {
-                        partition: partition.partition,
-                        offset: Offset(0),
-                        max_bytes: 1 << 20,
-                    };
+                    let item = from_start(partition.partition);
                     shard
                         .parts
                         .polls

@@ -18,7 +18,7 @@ cases:
     what: 100 partitions, 10,000 keys with a zipf distribution (0.99), batches of up to 16 KiB, linger 5 ms.
     run: 1-topic-100-partitions-1kb --rate max --keys zipf --batch-bytes 16KiB --linger-ms 5 --duration 8s --warmup 2s --consumers 0 --read-duration 0s
   - name: produce-100p-cached
-    what: As produce-100p, but Corelog has write.caching=true, so both brokers acknowledge from memory.
+    what: As produce-100p, but Corelog has write.caching=true, so it acknowledges from memory as Kafka does.
     run: 1-topic-100-partitions-1kb --rate max --batch-bytes 16KiB --duration 15s --warmup 8s --consumers 0 --read-duration 0s --audit watermark
     run_b: --topic-config write.caching=true
   - name: keyed-zipf-cached

@@ -262,6 +262,8 @@ impl Fetch {
             }
             // Others take no replies: this client may ask again, and then waits for room with everybody else.
             if !self.take_room() {
+                // The next fetch reads first, with the room for which it was admitted.
+                self.context.is_tailing.set(false);
                 if !has_asked {
                     self.max_bytes = 0;
                     self.context.shard.router().ready().await;

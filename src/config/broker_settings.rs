@@ -171,7 +171,7 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .doc("Default for the topic config delete.retention.ms."),
     Setting::long("log.cleaner.io.busy.bytes.per.second", "33554432").at_least(1048576).bytes().online().doc(
         "Bytes per second that compaction reads and writes while clients are active, over all shards. Each byte appended to a compacted \
-         topic allows three more. Kafka has no such config.",
+         topic allows three more. A shard that has been compacting for a minute ignores this limit until it is done. Kafka has no such config.",
     ),
     Setting::double("log.cleaner.io.max.bytes.per.second", "1.7976931348623157E308")
         .check(Check::Form(check_rate))

@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The excess waits here and not in the device, where a journal write would queue after it. Appends earn extra compaction and deletion,
-//! so neither falls behind the producers. Nothing here measures the disk's speed.
+//! so that both speed up with the producers. Nothing here measures the disk's speed.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -143,7 +143,9 @@ impl DiskScheduler {
                 seconds(unearned_bytes, rates.compaction_busy)
                     .max(seconds(size_bytes, rates.compaction_max))
             }
-            Background::Compaction => seconds(size_bytes, rates.compaction_max),
+            Background::Compaction | Background::OverdueCompaction => {
+                seconds(size_bytes, rates.compaction_max)
+            }
             Background::Scrubbing => seconds(size_bytes, rates.scrubbing),
             Background::Deletion => seconds(unearned(&self.earned_deletion_bytes), rates.deletion),
         };
@@ -222,6 +224,10 @@ mod tests {
         assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
         let serve = || disk.on_served();
         assert_eq!(ms_for_100_mb(&disk, Background::Compaction, serve), 10_000);
+        assert_eq!(
+            ms_for_100_mb(&disk, Background::OverdueCompaction, serve),
+            0
+        );
         disk.clock.advance(BUSY_FOR);
         assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
     }

@@ -13,6 +13,8 @@ const UNUSED_MAX: Duration = Duration::from_millis(5);
 pub enum Background {
     CatchUp,
     Compaction,
+    /// Compaction that no longer slows down for clients.
+    OverdueCompaction,
     Scrubbing,
     Deletion,
 }
@@ -25,7 +27,12 @@ impl PaidUntil {
     /// Adds `cost`, and returns the time from `now` until it is paid.
     pub fn add(&self, work: Background, cost: Duration, now: Monotonic) -> Duration {
         let mut times = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let until = &mut times[work as usize];
+        let until = &mut times[match work {
+            Background::CatchUp => 0,
+            Background::Compaction | Background::OverdueCompaction => 1,
+            Background::Scrubbing => 2,
+            Background::Deletion => 3,
+        }];
         *until = *until + now.since(*until).saturating_sub(UNUSED_MAX) + cost;
         until.since(now)
     }

@@ -31,6 +31,9 @@ use crate::storage::segment::sealed_segment::SealedSegment;
 /// How long a log is left alone whose compaction failed.
 const CLEANING_RETRY_MS: u64 = 10_000;
 
+/// A round that lasts longer is not keeping up, for example because each pass rewrites a large log. It stops slowing down for clients.
+const ROUND_OVERDUE_AFTER: Duration = Duration::from_secs(60);
+
 /// What the cleaner knows of a partition.
 #[derive(Default)]
 struct CleanerState {
@@ -50,6 +53,7 @@ pub struct Cleaner {
     swapper: Rc<Swapper>,
     /// Of the logs that were compacted ones at the last look.
     states: RefCell<FxHashMap<LogId, Rc<CleanerState>>>,
+    round_started: Cell<Monotonic>,
 }
 
 impl Cleaner {
@@ -67,6 +71,7 @@ impl Cleaner {
             preparer: preparer.clone(),
             swapper: swapper.clone(),
             states: RefCell::default(),
+            round_started: Cell::default(),
         })
     }
 
@@ -83,6 +88,7 @@ impl Cleaner {
 
     /// Completes when no log needs cleaning.
     async fn round(&self) {
+        self.round_started.set(self.context.clock().monotonic());
         let mut has_cleaned = true;
         while std::mem::take(&mut has_cleaned) {
             for partition in self.due_logs().await {
@@ -343,10 +349,13 @@ impl Cleaner {
         metrics.count(Counter::CleanerWriteBytes, work.written_bytes);
         metrics.count(Counter::CleanerRecordsRemoved, work.removed_records);
         let size_bytes = work.read_bytes + work.written_bytes;
-        self.context
-            .disk()
-            .pace(Background::Compaction, size_bytes)
-            .await;
+        let now = self.context.clock().monotonic();
+        let kind = if now.since(self.round_started.get()) < ROUND_OVERDUE_AFTER {
+            Background::Compaction
+        } else {
+            Background::OverdueCompaction
+        };
+        self.context.disk().pace(kind, size_bytes).await;
         self.swapper.check_may_clean(partition)
     }
 

@@ -14,19 +14,28 @@ use crate::shard::paid_until::Background;
 /// How much of a file one truncation frees.
 const REMOVAL_STEP_BYTES: u64 = 1024 * 1024;
 
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Step {
+    Truncated {
+        freed_bytes: u64,
+    },
+    /// The file's removal frees the rest.
+    Last {
+        freed_bytes: u64,
+    },
+}
+
 /// Truncates a file that is about to be removed, until little is left of it. A reader then finds the file's end, and looks for the records
 /// elsewhere. Does nothing if the file is small, missing or has a second name. Stops when space is short, so that the rest goes at once.
 pub(super) async fn shrink(path: PathBuf, context: &ShardContext) -> io::Result<()> {
     while context.log_dir().room() == Room::Free {
         let file = path.clone();
-        let left_bytes = blocking::run(move || cut(&file)).await?;
-        if left_bytes == 0 {
-            return Ok(());
+        let step = blocking::run(move || cut(&file)).await?;
+        let (Step::Truncated { freed_bytes } | Step::Last { freed_bytes }) = step;
+        context.disk().pace(Background::Deletion, freed_bytes).await;
+        if matches!(step, Step::Last { .. }) {
+            break;
         }
-        context
-            .disk()
-            .pace(Background::Deletion, REMOVAL_STEP_BYTES)
-            .await;
     }
     Ok(())
 }
@@ -58,21 +67,23 @@ pub async fn remove_directory(path: PathBuf, context: &ShardContext) {
     }
 }
 
-/// One step; the bytes that are left, or 0 where no further step is worth it.
-fn cut(path: &Path) -> io::Result<u64> {
+fn cut(path: &Path) -> io::Result<Step> {
+    let nothing = Step::Last { freed_bytes: 0 };
     let file = match File::options().write(true).open(path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(nothing),
         opened => opened?,
     };
     let metadata = file.metadata()?;
-    // Another name means another owner, who has use for the bytes.
-    let is_own = metadata.is_file() && metadata.link_count() == 1;
-    if !is_own || metadata.size_bytes() <= REMOVAL_STEP_BYTES {
-        return Ok(0);
+    // The file's other name still needs the bytes.
+    if !metadata.is_file() || metadata.link_count() != 1 {
+        return Ok(nothing);
     }
-    let left_bytes = metadata.size_bytes() - REMOVAL_STEP_BYTES;
-    file.set_len(left_bytes)?;
-    Ok(left_bytes)
+    let freed_bytes = metadata.size_bytes().min(REMOVAL_STEP_BYTES);
+    if freed_bytes == metadata.size_bytes() {
+        return Ok(Step::Last { freed_bytes });
+    }
+    file.set_len(metadata.size_bytes() - freed_bytes)?;
+    Ok(Step::Truncated { freed_bytes })
 }
 
 #[cfg(test)]
@@ -123,7 +134,7 @@ mod tests {
             .set_len(3 * REMOVAL_STEP_BYTES)
             .unwrap();
         std::fs::hard_link(&kept, &deleted).unwrap();
-        assert_eq!(cut(&deleted).unwrap(), 0);
+        assert_eq!(cut(&deleted).unwrap(), Step::Last { freed_bytes: 0 });
         assert_eq!(size(&kept), 3 * REMOVAL_STEP_BYTES);
     }
 }

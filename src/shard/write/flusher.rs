@@ -234,7 +234,7 @@ impl Flusher {
         }
         let (flusher, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
-            flusher.segments.perform(&partition, write).await;
+            flusher.segments.perform(&partition, write, urgency).await;
             if urgency == Urgency::Background {
                 flusher.context.disk().on_write_back_completed(size_bytes);
             }

@@ -17,7 +17,7 @@ use crate::shard::hosted::replies::Replies;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::sealer::Sealer;
 use crate::shard::write::syncer::Syncer;
-use crate::storage::appender::TailWrite;
+use crate::storage::appender::{TailWrite, Urgency};
 use crate::storage::log::SegmentKey;
 
 pub struct SegmentWriter {
@@ -49,10 +49,16 @@ impl SegmentWriter {
     }
 
     /// Completes when the chunk is written and the log knows it, or when the write has failed.
-    pub async fn perform(&self, partition: &Rc<HostedPartition>, write: TailWrite) {
+    pub async fn perform(
+        &self,
+        partition: &Rc<HostedPartition>,
+        write: TailWrite,
+        urgency: Urgency,
+    ) {
         let size_bytes = write.chunk.padded_len();
-        // The page that two runs share delays no other write.
-        let makes_way = partition.makes_way.get() && size_bytes > PAGE_BYTES;
+        // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.
+        let makes_way =
+            partition.makes_way.get() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
         let slot = if makes_way {
             Some(self.context.disk().admit_catch_up(size_bytes).await)
         } else {

@@ -8,6 +8,8 @@ use crate::model::{Offset, TimestampMs};
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::test_shard::TestShard;
+use crate::shard::write::caching::Caching;
+use crate::shard::write::queue::WriteQueue;
 
 #[test]
 fn the_batches_of_one_turn_share_a_write() {
@@ -147,6 +149,19 @@ fn write_caching_acknowledges_without_a_write_and_writes_within_flush_ms() {
             shard.pass(1).await;
             assert_eq!(in_segment(&partition), expected);
         }
+    });
+}
+
+#[test]
+fn write_caching_does_not_apply_to_paced_catch_up() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[("write.caching", "true")]).await;
+        shard.produce(&partition, 10).await.unwrap();
+        shard.pass(1).await;
+        let caching = Caching::new(&shard.parts.context, &WriteQueue::new());
+        assert!(caching.applies_to(&partition));
+        partition.makes_way.set(true);
+        assert!(!caching.applies_to(&partition));
     });
 }
 

@@ -15,6 +15,9 @@ use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPart
 use crate::shard::log_dir::LogDir;
 use crate::storage::recovery::recover::Recovered;
 
+/// Recovery mostly waits for the disk, so even a small machine uses this many threads.
+const THREADS_MIN: usize = 8;
+
 /// Where progress is shown.
 pub trait Progress: Sync {
     /// One more of `all_count` partitions was dealt with; `None` if it could not be opened.
@@ -65,7 +68,7 @@ impl RecoveredAll {
     }
 }
 
-/// Recovers the directories of all partitions that `image` gives this broker, on `thread_count` threads. Blocks; the log directory is
+/// Recovers the directories of all partitions that `image` gives this broker, on at least `thread_count` threads. Blocks; the log directory is
 /// then to be synced. A full disk keeps a partition waiting.
 /// Any other error ends it: a broker that cannot read a partition does not start.
 pub fn recover_all(
@@ -90,7 +93,7 @@ pub fn recover_all(
         .collect();
     let all_count = to_open.len();
     let done_count = AtomicUsize::new(0);
-    let opened = parallel::for_all(to_open, thread_count, |to_open| {
+    let opened = parallel::for_all(to_open, thread_count.max(THREADS_MIN), |to_open| {
         let mut found = RecoveredAll::default();
         let recovered = open(log_dir, config, &to_open, &mut found)?;
         let done = done_count.fetch_add(1, Ordering::Relaxed) + 1;

@@ -195,6 +195,29 @@ fn a_new_partition_is_empty_and_needs_no_file() {
 }
 
 #[test]
+fn a_log_that_never_had_a_checkpoint_is_recovered_without_writing_files() {
+    let random = &mut StdRng::seed_from_u64(1);
+    let young = std::iter::repeat_with(|| {
+        let mut writer = Writer::new(random);
+        writer.append_some(random);
+        writer
+    });
+    let is_young = |it: &Writer| it.segments.len() == 1 && it.active().base_offset == Offset::ZERO;
+    let writer = young.take(100).find(is_young).unwrap();
+    for file in std::fs::read_dir(writer.dir()).unwrap() {
+        std::fs::remove_file(file.unwrap().path()).unwrap();
+    }
+    writer.write_all();
+    for _start in 0..2 {
+        let recovered = recover(writer.dir(), partition(), &RULES).unwrap();
+        assert_eq!(recovered.log_end_offset, writer.log_end_offset());
+        assert_eq!(recovered.recovery_point.offset, Offset::ZERO);
+        assert!(recovered.is_unsynced && !recovered.leader_epochs.entries().is_empty());
+        assert_eq!(std::fs::read_dir(writer.dir()).unwrap().count(), 1);
+    }
+}
+
+#[test]
 fn another_partitions_directory_is_refused() {
     let random = &mut StdRng::seed_from_u64(1);
     let mut writer = Writer::new(random);

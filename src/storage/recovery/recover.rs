@@ -157,7 +157,14 @@ impl Recovery<'_> {
             Cut::report_all(&self.cuts, point.as_ref());
             point = None;
         }
-        self.settle_epochs(epochs_before, log_start_offset, &mut replay)?;
+        // A young log has no checkpoint yet. Writing one here would cost several syncs, for each of perhaps thousands of partitions.
+        let is_young = checkpoint == Err(CheckpointDamage::Missing)
+            && epochs_before.is_none()
+            && replay.last_segment == Offset::ZERO
+            && self.cuts.is_empty();
+        if !is_young {
+            self.settle_epochs(epochs_before, log_start_offset, &mut replay)?;
+        }
         let first_segment = sealed
             .first()
             .map_or(replay.last_segment, |it| it.base_offset);
@@ -174,7 +181,8 @@ impl Recovery<'_> {
                     replay.end.next_offset > point.offset || replay.last_segment > point.segment;
                 point
             }
-            None if is_new => {
+            None if is_new || is_young => {
+                is_unsynced = !is_new;
                 RecoveryPoint::segment_start(replay.last_segment, LeaderEpoch::UNKNOWN)
             }
             None => {

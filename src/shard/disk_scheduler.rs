@@ -223,11 +223,11 @@ mod tests {
         let disk = scheduler(RATES);
         assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
         let serve = || disk.on_served();
-        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, serve), 10_000);
         assert_eq!(
             ms_for_100_mb(&disk, Background::OverdueCompaction, serve),
             0
         );
+        assert_eq!(ms_for_100_mb(&disk, Background::Compaction, serve), 10_000);
         disk.clock.advance(BUSY_FOR);
         assert_eq!(ms_for_100_mb(&disk, Background::Compaction, || ()), 0);
     }

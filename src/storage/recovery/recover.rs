@@ -173,7 +173,7 @@ impl Recovery<'_> {
             .filter(|it| it.offset > first_segment)
             .unwrap_or(LogMark::segment_start(first_segment))
             .at_most(replay.point_at_end().mark());
-        let mut is_unsynced = false;
+        let is_unsynced;
         let recovery_point = match point {
             Some(point) => {
                 // A process that was killed leaves bytes and names that no power cut has spared yet, and nobody but this start knows of them.

@@ -73,6 +73,17 @@ impl File {
         }
     }
 
+    /// Asks the kernel to drop the file's clean pages from the page cache. It is only a hint, so an error is ignored.
+    pub fn drop_cached_pages(&self) {
+        match &self.0 {
+            Handle::Real(file) => {
+                let _hint = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+            }
+            #[cfg(feature = "simulation")]
+            Handle::Simulated(_) => {}
+        }
+    }
+
     /// Returns when content and length survive a power cut. After an error it is not to be asked again.
     pub fn sync_all(&self) -> io::Result<()> {
         match &self.0 {

@@ -203,6 +203,12 @@ impl PartitionToOpen {
         let active = &recovered.active;
         let active_times =
             SegmentTimes::read(&active_path(&directory, &recovered), active.size_bytes)?;
+        if recovered.bytes_scanned > 0
+            && let Ok(file) = fs::File::open(active_path(&directory, &recovered))
+        {
+            // The shards never read the page cache. The next partition's scan reuses these pages, which is cheaper than touching new ones.
+            file.drop_cached_pages();
+        }
         Ok(RecoveredPartition {
             partition: *partition,
             topic: topic.name.clone(),

@@ -1,4 +1,4 @@
-//! Where in the log a replay begins, as people write it: `earliest`, an offset, a time, or how long ago.
+//! Where in the log a replay begins, as people write it: `earliest`, an offset, a time, how long ago, or `spread`.
 
 use std::fmt;
 use std::str::FromStr;
@@ -11,7 +11,7 @@ use crate::input::quantity;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "'{text}' is not a log position; use earliest, an offset such as 1000, a time such as 2026-11-30T08:00:00Z, or an age such as -10m{}",
+    "'{text}' is not a log position; use earliest, an offset such as 1000, a time such as 2026-11-30T08:00:00Z, an age such as -10m, or spread{}",
     reason.as_ref().map(|reason| format!(" ({reason})")).unwrap_or_default()
 )]
 pub struct ReplayFromError {
@@ -30,6 +30,8 @@ pub enum ReplayFrom {
     Time(Timestamp),
     /// The same, counted from when a pass begins.
     Ago(Duration),
+    /// Each consumer has its own start; the starts divide the partition evenly.
+    Spread,
 }
 
 impl FromStr for ReplayFrom {
@@ -42,6 +44,9 @@ impl FromStr for ReplayFrom {
         };
         if text == "earliest" {
             return Ok(Self::Earliest);
+        }
+        if text == "spread" {
+            return Ok(Self::Spread);
         }
         if let Some(ago) = text.strip_prefix('-') {
             return quantity::duration(ago)
@@ -66,6 +71,7 @@ impl fmt::Display for ReplayFrom {
             Self::Offset(offset) => write!(f, "offset {offset}"),
             Self::Time(time) => write!(f, "{time}"),
             Self::Ago(ago) => write!(f, "{} s ago", ago.as_secs_f64()),
+            Self::Spread => f.write_str("spread positions"),
         }
     }
 }
@@ -86,6 +92,7 @@ pub mod as_written {
     pub fn serialize<S: Serializer>(from: &ReplayFrom, serializer: S) -> Result<S::Ok, S::Error> {
         match from {
             ReplayFrom::Earliest => serializer.serialize_str("earliest"),
+            ReplayFrom::Spread => serializer.serialize_str("spread"),
             ReplayFrom::Offset(offset) => serializer.collect_str(offset),
             ReplayFrom::Time(time) => serializer.collect_str(time),
             ReplayFrom::Ago(ago) => {
@@ -107,7 +114,13 @@ mod tests {
 
     #[test]
     fn a_place_as_written_is_read_as_the_same_place() {
-        for text in ["earliest", "1000", "-90500ms", "2025-11-30T12:00:00Z"] {
+        for text in [
+            "earliest",
+            "spread",
+            "1000",
+            "-90500ms",
+            "2025-11-30T12:00:00Z",
+        ] {
             let from: ReplayFrom = text.parse().expect("a place");
             let mut written = Vec::new();
             as_written::serialize(&from, &mut serde_json::Serializer::new(&mut written))

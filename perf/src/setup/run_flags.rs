@@ -152,8 +152,8 @@ pub struct RunArgs {
     /// Additional consumers per topic; during the load, each repeatedly reads the whole topic from --replay-from to the end
     #[arg(help_heading = CONSUMERS, long, value_name = "COUNT", default_value_t = 0)]
     pub replay_consumers: u32,
-    /// Where replay consumers start: earliest, an offset, a time such as 2026-11-30T08:00:00Z, or an age such as -10m [default:
-    /// earliest]
+    /// Where replay consumers start: earliest, an offset, a time such as 2026-11-30T08:00:00Z, an age such as -10m, or spread (evenly
+    /// spaced over the log, a different position for each consumer) [default: earliest]
     #[arg(help_heading = CONSUMERS, long, value_name = "POSITION", allow_hyphen_values = true)]
     pub replay_from: Option<ReplayFrom>,
     /// Replay consumers read to the end only once

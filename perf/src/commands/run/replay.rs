@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::Run;
 use super::meter::Meter;
-use crate::load::consumer::{PassesPlan, PassesResult, passes};
+use crate::load::consumer::{ConsumerRank, PassesPlan, PassesResult, passes};
 use crate::load::live::{Live, Totals};
 use crate::output::progress::Extent;
 use crate::results::report::{NetworkReport, ReadKind, ReadReport, ReplayReport, ReplaySecond};
@@ -35,9 +35,11 @@ impl Run<'_> {
     pub(super) fn replay_plans(&self, replay: ReplayPlan) -> Vec<PassesPlan> {
         let mut plans = Vec::new();
         for topic in &self.topics {
-            for _consumer in 0..replay.consumers {
+            for index in 0..replay.consumers {
                 let ReplayPlan { from, once, .. } = replay;
-                plans.extend(PassesPlan::of(topic, from, once, self.plan.fetch));
+                let count = replay.consumers;
+                let rank = ConsumerRank { index, count };
+                plans.extend(PassesPlan::of(topic, from, rank, once, self.plan.fetch));
             }
         }
         plans

@@ -12,7 +12,7 @@ mod retries;
 mod tail;
 mod verify;
 
-pub use passes::{PassesPlan, PassesResult, passes};
+pub use passes::{ConsumerRank, PassesPlan, PassesResult, passes};
 pub use reader::{Position, ReadPlan};
 pub use replay::{ReplayResult, replay};
 pub use tail::{Assigned, Begun, Following, TailResult, tail};

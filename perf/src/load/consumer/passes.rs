@@ -20,6 +20,23 @@ use crate::kafka::client::offsets::OffsetAt;
 use crate::load::live::Live;
 use crate::probe::clock::Clock;
 
+/// Which of a topic's replay consumers a thread belongs to.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct ConsumerRank {
+    /// From 0, below `count`.
+    pub index: u32,
+    pub count: u32,
+}
+
+impl ConsumerRank {
+    /// The consumer's start with [`ReplayFrom::Spread`].
+    fn spread_start(self, start_offset: i64, end_offset: i64) -> i64 {
+        let skipped =
+            i128::from(end_offset - start_offset) * i128::from(self.index) / i128::from(self.count);
+        start_offset + skipped as i64
+    }
+}
+
 /// What one thread reads over and over from one broker.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct PassesPlan {
@@ -30,6 +47,7 @@ pub struct PassesPlan {
     pub partitions: Vec<usize>,
     #[serde(with = "crate::input::replay_from::as_written")]
     pub from: ReplayFrom,
+    pub rank: ConsumerRank,
     /// One pass is enough.
     pub once: bool,
     pub limits: FetchLimits,
@@ -40,6 +58,7 @@ impl PassesPlan {
     pub fn of(
         topic: &Arc<Topic>,
         from: ReplayFrom,
+        rank: ConsumerRank,
         once: bool,
         limits: FetchLimits,
     ) -> impl Iterator<Item = Self> {
@@ -50,6 +69,7 @@ impl PassesPlan {
             brokers: topic.brokers.clone(),
             partitions,
             from,
+            rank,
             once,
             limits,
         })
@@ -189,7 +209,7 @@ fn positions(
 ) -> Result<Vec<Position>, ClientError> {
     let ends = reader.offsets(&plan.partitions, OffsetAt::Latest)?;
     let at = match plan.from {
-        ReplayFrom::Earliest | ReplayFrom::Offset(_) => OffsetAt::Earliest,
+        ReplayFrom::Earliest | ReplayFrom::Offset(_) | ReplayFrom::Spread => OffsetAt::Earliest,
         ReplayFrom::Time(time) => OffsetAt::UnixMs(time.as_millisecond()),
         ReplayFrom::Ago(ago) => {
             let now_ms = clock.unix_ns(clock.now_ns()) / 1_000_000;
@@ -203,6 +223,7 @@ fn positions(
         let start = start?;
         let next_offset = match plan.from {
             ReplayFrom::Offset(offset) => start.max(offset),
+            ReplayFrom::Spread => plan.rank.spread_start(start, end_offset),
             _ => start,
         };
         (next_offset < end_offset).then_some(Position {
@@ -212,4 +233,22 @@ fn positions(
         })
     };
     Ok(starts.into_iter().filter_map(between).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ConsumerRank;
+
+    #[test]
+    fn spread_consumers_start_evenly_apart_from_the_log_start_and_before_the_log_end() {
+        let starts = |count, start_offset, end_offset| -> Vec<i64> {
+            (0..count)
+                .map(|index| ConsumerRank { index, count }.spread_start(start_offset, end_offset))
+                .collect()
+        };
+        assert_eq!(starts(4, 100, 500), [100, 200, 300, 400]);
+        assert_eq!(starts(1, 100, 500), [100]);
+        assert_eq!(starts(3, 7, 8), [7, 7, 7]);
+        assert_eq!(starts(2, 0, i64::MAX), [0, i64::MAX / 2]);
+    }
 }

@@ -35,6 +35,7 @@ pub struct Estimate {
     /// The number that all figures for each broker are for.
     pub chosen_brokers: Sourced<u64>,
     pub refill: Refill,
+    pub cache: Cache,
     pub consumer_group: ConsumerGroup,
     pub database_model: DatabaseModel,
     pub remarks: Vec<String>,
@@ -68,6 +69,35 @@ impl Refill {
             seconds,
             seconds_beside_new_writes: (left > 0.0).then_some(broker_bytes / left),
             longer_than_retention: seconds > retention_s as f64,
+        }
+    }
+}
+
+/// How far behind a consumer can fall and still be served from memory. The times are upper bounds: chunks are not completely full,
+/// and blocks that were read from disk share the cache.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct Cache {
+    /// The broker's default: half of its memory.
+    pub broker_bytes: u64,
+    /// What one broker appends on average. Leader and follower replicas both pass through the cache.
+    pub append_bytes_per_s: f64,
+    pub lag_seconds_max: f64,
+    pub lag_seconds_max_at_peak: f64,
+}
+
+impl Cache {
+    pub fn of(demand: &Demand, memory_bytes: u64, brokers: u64) -> Self {
+        let broker_bytes = memory_bytes / 2;
+        let appended = |ingest: u64| ingest as f64 * demand.copies.value as f64 / brokers as f64;
+        // A consumer cannot read records that retention has deleted.
+        let lag_seconds = |ingest: u64| {
+            (broker_bytes as f64 / appended(ingest)).min(demand.retention_s.value as f64)
+        };
+        Self {
+            broker_bytes,
+            append_bytes_per_s: appended(demand.average_bytes_per_s()),
+            lag_seconds_max: lag_seconds(demand.average_bytes_per_s()),
+            lag_seconds_max_at_peak: lag_seconds(demand.peak_bytes_per_s()),
         }
     }
 }
@@ -159,7 +189,18 @@ impl Estimate {
             new_writes,
             demand.retention_s.value,
         );
+        let cache = Cache::of(&demand, broker.memory_bytes.value, chosen.value);
         remarks.extend(own_remarks(&demand, &counts, chosen.value));
+        if cache.lag_seconds_max_at_peak
+            < demand.cached_s.value.min(demand.retention_s.value) as f64
+        {
+            remarks.push(format!(
+                "The default cache holds at most {} of the peak load, less than the {} of --cached. Add memory or brokers, or raise \
+                 log.tail.cache.bytes.",
+                notation::seconds(cache.lag_seconds_max_at_peak),
+                notation::seconds(demand.cached_s.value as f64)
+            ));
+        }
         Self {
             schema: SCHEMA,
             schema_version: SCHEMA_VERSION,
@@ -167,6 +208,7 @@ impl Estimate {
             binding: binding(&constraints, copies),
             brokers: counts,
             refill,
+            cache,
             consumer_group: ConsumerGroup::of(&demand, chosen.value),
             database_model: DatabaseModel::of(&demand),
             constraints: constraints

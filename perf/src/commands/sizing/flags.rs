@@ -106,7 +106,7 @@ pub struct BrokerArgs {
     /// Cores per broker [default: 16]
     #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100_000), allow_hyphen_values = true)]
     pub cores: Option<u64>,
-    /// Memory per broker [default: 64GB]
+    /// Memory per broker; half of it is the cache, which serves lagging consumers [default: 64GB]
     #[arg(long, value_name = "SIZE", value_parser = quantity::bytes_with_unit, allow_hyphen_values = true)]
     pub memory: Option<Bytes>,
     /// Maximum replicas per broker [default: 4000]

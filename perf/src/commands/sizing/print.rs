@@ -231,7 +231,22 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
         Some(time) => format!("{} while the broker also takes new writes", seconds(time)),
         None => "it never finishes while the broker also takes new writes".to_owned(),
     };
+    let cache = &estimate.cache;
+    let at_peak = if cache.lag_seconds_max_at_peak < cache.lag_seconds_max {
+        format!("; {} at the peak", seconds(cache.lag_seconds_max_at_peak))
+    } else {
+        String::new()
+    };
     vec![
+        (
+            "consumer lag served from memory",
+            seconds(cache.lag_seconds_max),
+            format!(
+                "an upper bound: each broker caches {} (half of its memory) and appends {} as leader and follower{at_peak}",
+                bytes(cache.broker_bytes as f64),
+                bytes_per_s(cache.append_bytes_per_s)
+            ),
+        ),
         (
             "time to rebuild a broker",
             seconds(refill.seconds),

@@ -2,6 +2,7 @@
 
 mod bad_input;
 mod batch_size;
+mod cache;
 mod load;
 mod pages;
 mod reports;

@@ -37,18 +37,21 @@ pub struct DiskWrites<'a> {
     pub rate_bytes_per_s: u64,
 }
 
+/// The table from small batches to large ones, or the reason why the report has none.
+pub type WriteFactors = Result<Vec<WriteFactor>, String>;
+
 impl DiskWrites<'_> {
-    /// The table from small batches to large ones, and its runs. The table is empty if the brokers' disk writes are not visible.
-    pub fn measure(&self) -> Result<(Vec<WriteFactor>, Vec<Stretch>), UnitCostsError> {
+    /// The table and its runs.
+    pub fn measure(&self) -> Result<(WriteFactors, Vec<Stretch>), UnitCostsError> {
         let name = format!("corelog-perf-writes-{:08x}", rand::random::<u32>());
         let cluster = Cluster::connect(&self.flags.bootstrap)?;
         self.quiet.wait()?;
         cluster.create_topic(&name, self.partitions(), 1, &[])?;
         let measured = self.with_topic(&cluster, &name);
         let deleted = cluster.delete_topic(&name);
-        let (table, stretches) = measured?;
+        let outcome = outcome(measured)?;
         deleted?;
-        Ok((if_complete(table), stretches))
+        Ok(outcome)
     }
 
     fn partitions(&self) -> u32 {
@@ -134,9 +137,8 @@ impl DiskWrites<'_> {
                 return Ok(payload_bytes);
             }
         }
-        Err(UnitCostsError::NotValid {
-            name: shape.name.clone(),
-            reason: "some partitions received no batch; lower --rate".to_owned(),
+        Err(UnitCostsError::FlushIncomplete {
+            attempts: FLUSH_ATTEMPTS_MAX,
         })
     }
 }
@@ -163,12 +165,27 @@ fn factor(written_bytes: u64, flush_bytes: u64, payload_bytes: u64) -> f64 {
     }
 }
 
-/// A broker writes each byte at least once. A factor below 1 means that writes were missed, and then no row can be trusted.
-fn if_complete(mut table: Vec<WriteFactor>) -> Vec<WriteFactor> {
-    if table.iter().any(|row| row.written_per_byte < 1.0) {
-        table.clear();
+/// A failed flush spoils only the write factors, so the costs that were measured before it are still reported.
+fn outcome(
+    measured: Result<(Vec<WriteFactor>, Vec<Stretch>), UnitCostsError>,
+) -> Result<(WriteFactors, Vec<Stretch>), UnitCostsError> {
+    match measured {
+        Ok((table, stretches)) => Ok((if_complete(table), stretches)),
+        Err(error @ UnitCostsError::FlushIncomplete { .. }) => {
+            Ok((Err(error.to_string()), Vec::new()))
+        }
+        Err(error) => Err(error),
     }
-    table
+}
+
+/// A broker writes each byte at least once. A factor below 1 means that writes were missed, and then no row can be trusted.
+fn if_complete(table: Vec<WriteFactor>) -> WriteFactors {
+    if table.iter().any(|row| row.written_per_byte < 1.0) {
+        return Err("fewer disk writes were visible than bytes produced; needs read access to /proc/PID/io of all brokers, \
+                    and logs on a disk"
+            .to_owned());
+    }
+    Ok(table)
 }
 
 #[cfg(test)]
@@ -210,7 +227,14 @@ mod tests {
             });
             if_complete(rows.into())
         };
-        assert_eq!(table([2.1, 1.02]).len(), 2);
-        assert!(table([1.05, 0.51]).is_empty());
+        assert_eq!(table([2.1, 1.02]).unwrap().len(), 2);
+        assert!(table([1.05, 0.51]).is_err());
+    }
+
+    #[test]
+    fn a_failed_flush_loses_only_the_write_factors() {
+        let (table, _) = outcome(Err(UnitCostsError::FlushIncomplete { attempts: 5 })).unwrap();
+        assert!(table.unwrap_err().contains("lower --rate"));
+        assert!(outcome(Err(UnitCostsError::Interrupted)).is_err());
     }
 }

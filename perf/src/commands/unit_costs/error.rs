@@ -41,6 +41,10 @@ pub enum UnitCostsError {
     #[error("run '{name}' is unusable: {reason}")]
     NotValid { name: String, reason: String },
     #[error(
+        "some partitions received no batch in {attempts} attempts to flush the journal; lower --rate"
+    )]
+    FlushIncomplete { attempts: usize },
+    #[error(
         "cannot measure the broker's CPU and memory: found no readable broker process on this machine; set --broker-pid"
     )]
     NoCpu,

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::copies::Copies;
 use super::cost::{Check, Costs, Load, Segment};
-use super::disk_writes::DiskWrites;
+use super::disk_writes::{DiskWrites, WriteFactors};
 use super::error::UnitCostsError;
 use super::fit::{Fit, Point, fit};
 use super::flags::UnitCostsArgs;
@@ -15,7 +15,6 @@ use super::report::{
     SCHEMA_VERSION, UnitCostsReport,
 };
 use super::stretch::{self, Measures, Shape, Stretch};
-use super::write_factor::WriteFactor;
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
 use crate::results::report::{ReadKind, ReadReport, Report};
@@ -212,7 +211,7 @@ struct Parts {
     reads: Vec<ReadCost>,
     partitions: PartitionCosts,
     replication: Option<ReplicationCosts>,
-    write_factors: Vec<WriteFactor>,
+    write_factors: WriteFactors,
     stretches: Vec<Stretch>,
 }
 
@@ -321,14 +320,11 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
             reason: "needs three brokers on this machine, and no --broker-pid".to_owned(),
         })
         .collect();
-    if parts.write_factors.is_empty() {
-        absent.push(Absent {
-            cost: "write factor",
-            reason: "fewer disk writes were visible than bytes produced; needs read access to /proc/PID/io of all brokers, \
-                     and logs on a disk"
-                .to_owned(),
-        });
-    }
+    let write_factors = parts.write_factors.unwrap_or_else(|reason| {
+        let cost = "write factor";
+        absent.push(Absent { cost, reason });
+        Vec::new()
+    });
     let mut remarks = Vec::new();
     match parts.reads.iter().find(|read| read.what == ReadFrom::Start) {
         None => absent.push(Absent {
@@ -385,7 +381,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         reads: parts.reads,
         partitions: parts.partitions,
         replication: parts.replication,
-        write_factors: parts.write_factors,
+        write_factors,
         absent,
         fits: parts.fits,
         check: parts.check,

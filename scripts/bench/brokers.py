@@ -42,7 +42,7 @@ def start(name, folder, corelog_binary, kafka_libs, settings=(), detached=False)
     if name == "kafka":
         broker = BenchKafka(kafka_libs(), folder, [*KAFKA_SETTINGS, *settings])
     else:
-        broker = Corelog(str(corelog_binary), folder, [*CORELOG_SETTINGS[name], *settings])
+        broker = Corelog(str(corelog_binary), folder, [*CORELOG_SETTINGS[name], *settings], cache_bytes=None)
         broker.name = name
     broker.detached = detached
     broker.start()

@@ -10,6 +10,8 @@ import time
 
 READY_TIMEOUT_S = 60
 STOP_TIMEOUT_S = 60
+# Tests run several brokers at once, and by default each would take half of the memory for its cache.
+TEST_CACHE_BYTES = 256 << 20
 
 
 class BrokerError(Exception):
@@ -24,7 +26,8 @@ class Corelog:
     # If set, Ctrl-C at the terminal does not reach the broker.
     detached = False
 
-    def __init__(self, binary, folder, settings=()):
+    def __init__(self, binary, folder, settings=(), cache_bytes=TEST_CACHE_BYTES):
+        """With `cache_bytes=None` the broker has its default cache size, unless `settings` set one."""
         self.binary = binary
         self.data_dir = pathlib.Path(folder, "data")
         self.log_path = pathlib.Path(folder, "broker.log")
@@ -32,6 +35,7 @@ class Corelog:
         self.settings = [
             f"listeners=PLAINTEXT://127.0.0.1:{self.port}",
             f"admin.listener=127.0.0.1:{self.admin_port}",
+            *([f"log.tail.cache.bytes={cache_bytes}"] if cache_bytes and not any("cache.bytes" in it for it in settings) else []),
             *settings,
         ]
         self.process = None

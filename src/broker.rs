@@ -13,6 +13,7 @@ pub mod descriptor_budget;
 mod journal_start;
 mod leftovers;
 pub mod memory_budget;
+mod memory_watch;
 mod metadata_publisher;
 pub mod node;
 mod node_life;
@@ -24,6 +25,7 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use crate::admin::{AdminError, AdminServer, Phase, Readiness};
+use crate::broker::memory_watch::{MemoryWatch, Targets};
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::{ClusterWatch, ControllerError};
 use crate::io::answer::Answer;
@@ -32,9 +34,10 @@ use crate::io::dir_lock::{DirLock, DirLockError};
 use crate::io::executor::ExecutorError;
 use crate::io::file_error::FileError;
 use crate::io::net::{self, NetError};
-use crate::io::page_toucher;
+use crate::io::{page_allocator, page_toucher};
 use crate::metrics::MetricsRegistry;
 use crate::server::per_ip::UnresolvedOverride;
+use crate::storage::cache::CacheBudget;
 use crate::storage::journal::stored::JournalError;
 
 use bootstrap_name::SharedBootstrapName;
@@ -91,6 +94,7 @@ pub struct Broker {
     /// Taken by whoever waits for the end.
     running: Mutex<Option<Running>>,
     shard_count: usize,
+    _memory_watch: Option<MemoryWatch>,
 }
 
 struct Running {
@@ -124,9 +128,20 @@ impl Broker {
         if let Some(told) = memory.too_large_setting(&config) {
             tracing::warn!("{told}");
         }
-        if shard_count > 0 {
-            page_toucher::start(memory.touched_ahead_bytes);
-        }
+        let cache = CacheBudget::growing_while(
+            memory.tail_cache_bytes,
+            shard_count,
+            page_toucher::is_ahead,
+        );
+        let memory_watch = (shard_count > 0).then(|| {
+            page_allocator::limit_parked(memory.parked_bytes);
+            page_toucher::start();
+            let targets = Targets {
+                reserve_bytes: memory.margin_bytes as usize,
+                ahead_bytes_max: memory.touched_ahead_bytes,
+            };
+            MemoryWatch::start(cache.clone(), targets)
+        });
         // One request may be as large as all of a shard's together, and no larger.
         config.limit_request_bytes(memory.share.request_bytes);
         let readiness = Arc::new(Readiness::default());
@@ -157,7 +172,7 @@ impl Broker {
             controller_core: plan.controller,
             listeners,
             memory: memory.share,
-            tail_cache_bytes: memory.tail_cache_bytes,
+            cache,
             connections_max: memory.connections,
             open_segments_per_shard: descriptors.segments_per_shard,
             metrics,
@@ -172,6 +187,7 @@ impl Broker {
 
         let admin_address = admin.address();
         Ok(Self {
+            _memory_watch: memory_watch,
             readiness,
             node,
             admin_address,

@@ -151,7 +151,10 @@ fn write_page(
         ("on disk", bytes(all(Gauge::DiskBytes) as f64)),
         ("disk used", format!("{:.1} %", space.used_ratio() * 100.0)),
         ("time until full", time_left(space, rates.growth)),
-        ("tail cache", bytes(all(Gauge::TailCacheBytes) as f64)),
+        (
+            "cache",
+            bytes((all(Gauge::TailCacheBytes) + all(Gauge::CacheBlockBytes)) as f64),
+        ),
         ("O_DIRECT", direct_io),
         (
             "log directories offline",
@@ -315,7 +318,7 @@ fn write_shards(page: &mut String, metrics: &MetricsRegistry) -> std::fmt::Resul
         "mesh queue",
         "fetches waiting",
         "acks waiting",
-        "tail cache",
+        "cache",
     ];
     table(page, "Shards", &columns, |page| {
         for shard in metrics.shards() {
@@ -329,7 +332,10 @@ fn write_shards(page: &mut String, metrics: &MetricsRegistry) -> std::fmt::Resul
                     shard.gauge(Gauge::MeshQueueMessages).to_string(),
                     shard.gauge(Gauge::FetchesWaiting).to_string(),
                     shard.gauge(Gauge::AcksWaiting).to_string(),
-                    bytes(shard.gauge(Gauge::TailCacheBytes) as f64),
+                    bytes(
+                        (shard.gauge(Gauge::TailCacheBytes) + shard.gauge(Gauge::CacheBlockBytes))
+                            as f64,
+                    ),
                 ],
             )?;
         }

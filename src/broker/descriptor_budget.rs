@@ -34,6 +34,9 @@ const TURNOVER_DESCRIPTORS: u64 = 8;
 /// The ring of one shard.
 const JOURNAL_DESCRIPTORS: u64 = 1;
 
+/// The pipe through which a shard lends pages to sockets.
+const PIPE_DESCRIPTORS: u64 = 2;
+
 /// To leaders and from followers: enough for 33 brokers with equal numbers of shards. More come out of what the other parts leave unused.
 const STREAMS_PER_SHARD: usize = 64;
 
@@ -119,6 +122,7 @@ impl DescriptorBudget {
             + BLOCKING_THREADS_PER_EXECUTOR as u64 * BLOCKING_CALL_DESCRIPTORS
             + OPEN_SPARE_DESCRIPTORS
             + JOURNAL_DESCRIPTORS
+            + PIPE_DESCRIPTORS
             + TURNOVER_DESCRIPTORS;
         let reserve = demand.already_open + PROCESS_RESERVE + shards * per_shard;
         let needed = reserve + ADMIN_MIN + CONNECTIONS_MIN + shards * SEGMENTS_PER_SHARD_MIN;

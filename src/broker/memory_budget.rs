@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! effective limit (the machine's memory, or a lower cgroup limit)
-//! | margin: page cache, sockets, heap | process, executors | tail cache | requests | replies | ... | unused |
+//! | margin: page cache, sockets, heap | process, executors | cache | requests | replies | ... | unused |
 //! ```
 //!
-//! Every component that grows with the load has a preferred size and a minimum size with which a broker still works. If the preferred sizes
-//! do not all fit, the memory above the minimums is divided proportionally. On a large machine every component therefore gets its preferred
-//! size, and in a small container all components shrink.
+//! Every component that grows with the load has a preferred size and a minimum size with which a broker still works. The cache is served
+//! first, from up to two thirds of the memory above the minimums. If the other preferred sizes do not all fit into the rest, it is divided
+//! proportionally. On a large machine every component therefore gets its preferred size, and in a small container all components shrink.
 
 use std::path::PathBuf;
 
@@ -24,8 +24,15 @@ use crate::shard::memory_share::MemoryShare;
 /// Free chunks that one shard keeps at hand; more goes back to the allocator.
 const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
 
-/// Memory of one shard for blocks read from disk; over it the oldest block is dropped.
-const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 64 * 1024 * 1024;
+/// Disk reads that one shard has in flight. At the limit it prefetches nothing.
+const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 16 * 1024 * 1024;
+
+/// The default cache is this part of the limit.
+const CACHE_PART: u64 = 2;
+const CACHE_BYTES_MIN: u64 = 16 * MIB;
+
+/// Freed memory of one shard that waits until its whole huge page can be renewed (see `io::page_allocator`).
+const PARKED_BYTES_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 
 /// Memory of one shard for records that are not in their segments yet. More memory makes the segment writes of many partitions larger.
 const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
@@ -72,18 +79,21 @@ struct Elastic {
 struct Wishes {
     margin_bytes: u64,
     fixed_bytes: u64,
+    cache: Elastic,
     elastic: [Elastic; 13],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
     pub limit: MemoryLimit,
-    margin_bytes: u64,
+    /// What no component uses. The cache shrinks to keep this much available.
+    pub margin_bytes: u64,
     fixed_bytes: u64,
-    /// The tails of all logs.
+    /// The caches of all shards.
     pub tail_cache_bytes: usize,
     /// Memory made resident in advance.
     pub touched_ahead_bytes: usize,
+    pub parked_bytes: usize,
     /// What each shard has.
     pub share: MemoryShare,
     /// Connections, for which each has a receive buffer.
@@ -150,14 +160,19 @@ impl MemoryBudget {
         let Wishes {
             margin_bytes,
             fixed_bytes,
+            cache,
             elastic,
         } = wishes;
+        let cache_bytes = cache
+            .wanted_bytes
+            .min(cache.least_bytes + above_least * 2 / 3);
+        let above_least = above_least - (cache_bytes - cache.least_bytes);
         let least_bytes: u64 = elastic.iter().map(|it| it.least_bytes).sum();
         let wanted_bytes: u64 = elastic.iter().map(|it| it.wanted_bytes).sum();
         let wanted_above = wanted_bytes - least_bytes;
         let given = elastic.map(|part| part.given(above_least, wanted_above));
         let [
-            tail_cache,
+            parked,
             write_back,
             read_blocks,
             free_chunks,
@@ -176,7 +191,8 @@ impl MemoryBudget {
             limit,
             margin_bytes,
             fixed_bytes,
-            tail_cache_bytes: tail_cache,
+            tail_cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
+            parked_bytes: parked,
             touched_ahead_bytes: touched_ahead,
             share: MemoryShare {
                 write_back_bytes: write_back / shard_count,
@@ -191,7 +207,7 @@ impl MemoryBudget {
                 inflate_window_bytes: inflating / shard_count / INFLATE_WINDOWS_PER_SHARD,
             },
             connections: connections / RECV_BUF_BYTES_MIN,
-            is_plenty: above_least >= wanted_above,
+            is_plenty: above_least >= wanted_above && cache_bytes == cache.wanted_bytes,
             shard_count,
         })
     }
@@ -214,6 +230,7 @@ impl MemoryBudget {
             ("copies", of_shards(COPY_COST * self.share.copy_bytes)),
             ("replies", of_shards(self.share.reply_bytes)),
             ("touched_ahead", self.touched_ahead_bytes as u64),
+            ("parked_pages", self.parked_bytes as u64),
             ("groups", of_shards(self.share.group_bytes)),
             ("cleaner_keys", of_shards(self.share.cleaner_key_bytes)),
             (
@@ -233,6 +250,8 @@ impl MemoryBudget {
         let parts = parts.iter().map(|(name, bytes)| {
             // The names are metric labels, which cannot change.
             let name = match *name {
+                "tail_cache" => "cache".to_owned(),
+                "read_blocks" => "disk reads".to_owned(),
                 "copies" => "replication".to_owned(),
                 "replies" => "responses".to_owned(),
                 "touched_ahead" => "pre-faulted".to_owned(),
@@ -280,7 +299,7 @@ impl Wishes {
             least_bytes,
             wanted_bytes,
         };
-        let tail_cache_wanted = demand.tail_cache_bytes.unwrap_or(limit_bytes / 16);
+        let tail_cache_wanted = demand.tail_cache_bytes.unwrap_or(limit_bytes / CACHE_PART);
         let group_bytes = GROUP_BYTES_PER_PARTITION_MAX as u64 * demand.offsets_partition_count;
         let windows = INFLATE_WINDOWS_PER_SHARD as u64;
         let inflating_wanted = (shards * windows * INFLATED_BATCH_BYTES_MAX as u64)
@@ -288,8 +307,7 @@ impl Wishes {
             .max(shards * windows * INFLATE_WINDOW_BYTES_MIN);
         let connection_bytes = demand.connections_max * RECV_BUF_BYTES_MIN as u64;
         let elastic = [
-            // A setting may take half of everything.
-            of_process(16 * MIB, tail_cache_wanted.min(limit_bytes / 2)),
+            of_shards(0, PARKED_BYTES_PER_SHARD_MAX),
             of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
             of_shards(4 * MIB, READ_BLOCKS_BYTES_MAX_PER_SHARD),
             of_shards(MIB, CHUNK_POOL_FREE_BYTES_MAX),
@@ -311,13 +329,14 @@ impl Wishes {
         Self {
             margin_bytes,
             fixed_bytes,
+            cache: of_process(CACHE_BYTES_MIN, tail_cache_wanted).sound(),
             elastic,
         }
     }
 
     fn needed_bytes(&self) -> u64 {
         let least_bytes: u64 = self.elastic.iter().map(|it| it.least_bytes).sum();
-        self.margin_bytes + self.fixed_bytes + least_bytes
+        self.margin_bytes + self.fixed_bytes + self.cache.least_bytes + least_bytes
     }
 
     /// The least limit that does. The margin grows with it, by less.
@@ -393,10 +412,10 @@ mod tests {
     }
 
     #[test]
-    fn on_a_large_machine_every_part_has_what_it_always_had() {
+    fn on_a_large_machine_the_cache_has_half_and_every_other_part_its_preferred_size() {
         let budget = MemoryBudget::divide(limit(24 * GIB), demand(2)).unwrap();
         assert!(budget.is_plenty);
-        assert_eq!(budget.tail_cache_bytes as u64, 24 * GIB / 16);
+        assert_eq!(budget.tail_cache_bytes as u64, 12 * GIB);
         assert_eq!(
             budget.share.read_blocks_bytes,
             READ_BLOCKS_BYTES_MAX_PER_SHARD

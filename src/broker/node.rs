@@ -24,7 +24,7 @@ use crate::metrics::MetricsRegistry;
 use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use crate::model::{BrokerEpoch, ShardId};
 use crate::server::per_ip::ConnectionsPerIp;
-use crate::shard::cache_budget::CacheBudget;
+use crate::storage::cache::CacheBudget;
 
 use crate::shard::lifecycle::created_replicas::CreatedReplicas;
 use crate::shard::lifecycle::opening;
@@ -61,7 +61,7 @@ pub struct NodeParts {
     /// What each shard has.
     pub memory: MemoryShare,
     /// The tails of all logs.
-    pub tail_cache_bytes: usize,
+    pub cache: CacheBudget,
     pub connections_max: usize,
     pub open_segments_per_shard: usize,
     pub metrics: MetricsRegistry,
@@ -326,7 +326,7 @@ impl Node {
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
-        let cache_budget = CacheBudget::new(parts.tail_cache_bytes, threads);
+        let cache_budget = parts.cache.clone();
         let mut lanes = Vec::with_capacity(threads);
         let mut all_ended = Vec::with_capacity(threads);
         let mut streams = Vec::with_capacity(threads);

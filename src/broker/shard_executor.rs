@@ -24,7 +24,6 @@ use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
 use crate::server::accept::Server;
 use crate::server::per_ip::ConnectionsPerIp;
-use crate::shard::cache_budget::CacheBudget;
 use crate::shard::command::Message;
 use crate::shard::context::ShardSetup;
 use crate::shard::log_dir::LogDir;
@@ -32,6 +31,7 @@ use crate::shard::memory_share::MemoryShare;
 use crate::shard::open_ring::OpenRing;
 use crate::shard::router::Router;
 use crate::shard::runtime::{PartitionsAtStart, Shard};
+use crate::storage::cache::CacheBudget;
 use crate::storage::journal::rings::PreparedRing;
 
 /// Everything that a shard's thread is given.

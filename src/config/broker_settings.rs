@@ -354,10 +354,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Default for the topic config file.delete.delay.ms."),
     Setting::long("log.tail.cache.bytes", "").unset().at_least(16 * 1024 * 1024).bytes().doc(
-        "Size of the tail cache, which holds the newest bytes of the logs for consumers and \
-         followers, in total over all shards. If unset, it is 1/16 of the machine's or cgroup's \
-         memory limit, or less if memory is scarce. Kafka has no such config, because it uses the \
-         page cache.",
+        "Size of the cache, which holds recent writes and blocks read from disk, in total over all \
+         shards. If unset, it is half of the machine's or cgroup's memory limit, or less below about \
+         2 GiB. The cache shrinks while memory is short. Kafka has no such config, because it uses \
+         the page cache.",
     ),
     Setting::int("max.connections", "10000")
         .at_least(1)

@@ -20,6 +20,7 @@ use glommio::allocate_dma_buffer_global;
 use glommio::io::DmaBuffer;
 
 use super::net::{NetError, Reader};
+use super::page_allocator;
 use super::pool::{Lease, Memory, Pool};
 use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
@@ -42,6 +43,10 @@ impl Memory for PageMemory {
     fn capacity_bytes(&self) -> usize {
         self.0.len()
     }
+
+    fn is_reusable(&self) -> bool {
+        !page_allocator::is_lent(self.0.as_ptr())
+    }
 }
 
 /// The chunks of one executor: free lists per size class. A clone is the same pool.
@@ -58,7 +63,7 @@ impl ChunkPool {
         )))
     }
 
-    /// An empty chunk of at least `capacity_bytes`, rounded up to a size class. Never fails; the tail cache
+    /// An empty chunk of at least `capacity_bytes`, rounded up to a size class. Never fails; the cache
     /// bounds what is held.
     ///
     /// Panics above `CHUNK_BYTES_MAX`: a fuller tail goes on in the next chunk.
@@ -71,6 +76,11 @@ impl ChunkPool {
             lease: Arc::new(self.0.take(capacity_bytes)),
             len_bytes: 0,
         }
+    }
+
+    /// Frees the dropped chunks that exceed `free_bytes_max`. Otherwise the next `take` does that.
+    pub fn trim(&self) {
+        self.0.collect();
     }
 
     /// Bytes of all chunks that are open, frozen or still held by a reader anywhere.

@@ -1,6 +1,8 @@
 //! Finds how much memory this process may use: the machine's memory, or a lower cgroup limit (cgroups(7)), as in a container.
+//! Also finds how much of it is still available.
 
-use std::path::PathBuf;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use super::control_groups::{Group, Hierarchy, limit_in};
 
@@ -32,6 +34,57 @@ impl MemoryLimit {
     }
 }
 
+/// Reads how much more memory this process could take before the kernel has to swap or kill.
+pub struct AvailableMemory {
+    meminfo: PathBuf,
+    groups: Vec<Group>,
+}
+
+impl AvailableMemory {
+    pub fn of_this_process() -> Self {
+        Self {
+            meminfo: "/proc/meminfo".into(),
+            groups: Group::of_this_process("memory"),
+        }
+    }
+
+    /// The least among the machine and all cgroups. The page cache counts as available. `None`: the kernel's files cannot be read.
+    pub fn bytes(&self) -> Option<u64> {
+        let meminfo = fs::read_to_string(&self.meminfo).ok()?;
+        let machine_bytes = field(&meminfo, "MemTotal:")? * 1024;
+        let in_groups = self.groups.iter().flat_map(|group| {
+            let limits = limits_of(group).filter(|limit| limit.bytes < machine_bytes);
+            limits.filter_map(|limit| {
+                let used_bytes = unreclaimable_bytes(group.hierarchy, limit.source?.parent()?)?;
+                Some(limit.bytes.saturating_sub(used_bytes))
+            })
+        });
+        Some(in_groups.fold(field(&meminfo, "MemAvailable:")? * 1024, u64::min))
+    }
+}
+
+fn unreclaimable_bytes(hierarchy: Hierarchy, directory: &Path) -> Option<u64> {
+    let (usage, page_cache) = match hierarchy {
+        Hierarchy::V1 => (
+            "memory.usage_in_bytes",
+            ["total_active_file", "total_inactive_file"],
+        ),
+        Hierarchy::V2 => ("memory.current", ["active_file", "inactive_file"]),
+    };
+    let stat = fs::read_to_string(directory.join("memory.stat")).ok()?;
+    let page_cache_bytes = page_cache
+        .iter()
+        .filter_map(|name| field(&stat, name))
+        .sum();
+    Some(limit_in(&directory.join(usage))?.saturating_sub(page_cache_bytes))
+}
+
+/// The number that follows `name` at the start of a line.
+fn field(text: &str, name: &str) -> Option<u64> {
+    let mut lines = text.lines().map(str::split_whitespace);
+    lines.find_map(|mut words| (words.next()? == name).then(|| words.next()?.parse().ok())?)
+}
+
 fn limits_of(group: &Group) -> impl Iterator<Item = MemoryLimit> {
     // From `memory.high` on the kernel throttles the group, so it counts as a limit too.
     let names: &[&str] = match group.hierarchy {
@@ -50,8 +103,6 @@ fn limits_of(group: &Group) -> impl Iterator<Item = MemoryLimit> {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     const MIB: u64 = 1024 * 1024;
@@ -97,6 +148,43 @@ mod tests {
         fs::write(mount.path().join("memory.max"), "1000\n").unwrap();
         let groups = [Group::new(Hierarchy::V2, mount.path(), "gone/away")];
         assert_eq!(machine(MIB).narrowed_by(&groups).bytes, 1000);
+    }
+
+    #[test]
+    fn available_memory_is_the_least_that_the_machine_and_any_group_leave() {
+        let mount = tempfile::tempdir().unwrap();
+        fs::create_dir(mount.path().join("own")).unwrap();
+        let write = |path: &str, text: &str| fs::write(mount.path().join(path), text).unwrap();
+        let available = |hierarchy| {
+            let groups = vec![Group::new(hierarchy, mount.path(), "own")];
+            AvailableMemory {
+                meminfo: mount.path().join("meminfo"),
+                groups,
+            }
+            .bytes()
+        };
+        assert_eq!(available(Hierarchy::V2), None);
+        write(
+            "meminfo",
+            "MemTotal:  100 kB\nMemFree:  1 kB\nMemAvailable:  50 kB\n",
+        );
+        assert_eq!(available(Hierarchy::V2), Some(51_200));
+
+        write("memory.max", "9000\n");
+        write("memory.current", "8000\n");
+        write(
+            "memory.stat",
+            "anon 5000\ninactive_file 700\nactive_file 300\n",
+        );
+        assert_eq!(available(Hierarchy::V2), Some(2_000));
+
+        write("own/memory.limit_in_bytes", "9000\n");
+        write("own/memory.usage_in_bytes", "8900\n");
+        write(
+            "own/memory.stat",
+            "active_file 1\ntotal_inactive_file 20\ntotal_active_file 10\n",
+        );
+        assert_eq!(available(Hierarchy::V1), Some(130));
     }
 
     #[test]

@@ -38,7 +38,7 @@ pub mod mesh;
 pub mod net;
 pub mod oneshot;
 pub mod os_error;
-mod page_allocator;
+pub mod page_allocator;
 pub mod page_toucher;
 pub mod parallel;
 pub mod planted;

@@ -1,40 +1,40 @@
 //! A thread that makes memory resident before a shard needs it.
 //!
-//! The kernel zeroes a huge page on first touch. That means writing 2 MiB, and it takes several milliseconds if a hypervisor must first
-//! provide the memory. On a shard, this stall would add latency to every queued request. Zeroing costs the same on this thread, but delays
-//! no request. If this thread gets no CPU time, the shard touches the memory itself.
+//! The kernel zeroes a huge page on first touch, and that takes several milliseconds if a hypervisor must first provide the memory. This
+//! thread runs only on CPU time that no other thread wants. The cache grows only into the memory that it has touched, so filling the cache
+//! slows no client. If a shard needs other memory that is not resident, the shard touches it.
 
 use std::sync::Once;
 use std::thread;
 
-use super::page_allocator::{
-    Untouched, await_untouched, limit_ahead, map_region, put_in, touch_block,
-};
+use super::page_allocator;
+
+/// The cache stops growing when less than this is spare. The rest is for the buffers in flight.
+const SPARE_BYTES_MIN: usize = 4 * 1024 * 1024;
 
 static STARTED: Once = Once::new();
 
-/// Begins to keep up to `ahead_bytes_max` resident, for the whole process. The thread ends with the process: it owns nothing
-/// that must be put in order. Where it cannot be, memory is touched by who uses it.
-pub fn start(ahead_bytes_max: usize) {
+/// Starts the thread, once per process. It owns nothing that needs a clean stop.
+pub fn start() {
     STARTED.call_once(|| {
-        limit_ahead(ahead_bytes_max);
         let started = thread::Builder::new()
             .name("page-toucher".to_owned())
-            .spawn(|| while touch_next() {});
+            .spawn(|| {
+                run_when_idle();
+                while page_allocator::touch_ahead() {}
+            });
         if let Err(error) = started {
             tracing::warn!(%error, "cannot start the thread that pre-faults memory");
         }
     });
 }
 
-/// False if there is no address space left.
-fn touch_next() -> bool {
-    match await_untouched() {
-        Untouched::Block(block) => touch_block(block),
-        Untouched::Region => match map_region() {
-            Some(region) => put_in(region),
-            None => return false,
-        },
-    }
-    true
+/// Whether the next buffers need no page faults.
+pub fn is_ahead() -> bool {
+    page_allocator::spare_bytes() >= SPARE_BYTES_MIN
+}
+
+fn run_when_idle() {
+    // SAFETY: all zeros is priority 0, which this policy requires. If the system refuses, the thread keeps its normal priority.
+    unsafe { libc::sched_setscheduler(0, libc::SCHED_IDLE, &std::mem::zeroed()) };
 }

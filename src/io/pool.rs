@@ -17,6 +17,11 @@ const POOL_RETURNS_MAX: usize = 1024;
 pub(super) trait Memory: Send + 'static {
     fn allocate(capacity_bytes: usize) -> Self;
     fn capacity_bytes(&self) -> usize;
+
+    /// Whether the next user may write to it.
+    fn is_reusable(&self) -> bool {
+        true
+    }
 }
 
 /// The side of a pool that other cores may touch.
@@ -101,10 +106,11 @@ impl<M: Memory> Pool<M> {
     }
 
     /// Puts what came home on the free lists, as far as they may hold it.
-    fn collect(&self) {
+    pub fn collect(&self) {
         while let Some(memory) = self.home.returned.pop() {
             let capacity_bytes = memory.capacity_bytes();
             if self.free_bytes.get() + capacity_bytes <= self.free_bytes_max
+                && memory.is_reusable()
                 && let Some(class) = self.class_of(capacity_bytes)
             {
                 self.free.borrow_mut()[class].push(memory);

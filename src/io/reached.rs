@@ -20,10 +20,14 @@ pub enum Reached {
     WriteCached,
     /// Background work waited for its configured rate.
     BackgroundWorkWaited,
+    /// Batches were served from a cached block without another CRC check.
+    CachedBlockReused,
+    /// A shard was woken to evict, by memory pressure or by another shard.
+    CacheShrunkOnDemand,
 }
 
 impl Reached {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 12] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
@@ -34,6 +38,8 @@ impl Reached {
         Self::EntriesHeld,
         Self::WriteCached,
         Self::BackgroundWorkWaited,
+        Self::CachedBlockReused,
+        Self::CacheShrunkOnDemand,
     ];
 
     #[inline(always)]

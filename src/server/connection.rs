@@ -69,7 +69,8 @@ pub async fn serve(
     context.shard.metrics().raise_gauge(Gauge::Connections, 1);
     let closer = connection.closer();
     let mark = connection.low_water_mark();
-    let (reader, writer) = connection.split();
+    let (reader, mut writer) = connection.split();
+    writer.lend_pages();
     let order = ResponseOrder::default();
     let pace = Rc::new(Pace::new(mark, order.clone()));
     let mut replies = executor::spawn_local({

@@ -16,7 +16,6 @@ use crate::model::{NodeId, ShardId, TimestampMs};
 use crate::partition::followers::Followers;
 use crate::record::InflateBounds;
 use crate::shard::attention::Attention;
-use crate::shard::cache_budget::CacheBudget;
 use crate::shard::disk_scheduler::DiskScheduler;
 use crate::shard::lease::ShardLease;
 use crate::shard::log_dir::LogDir;
@@ -24,6 +23,7 @@ use crate::shard::memory_share::MemoryShare;
 use crate::shard::open_ring::OpenRing;
 use crate::shard::retention_clock::{ClockStep, RetentionClock};
 use crate::shard::router::Router;
+use crate::storage::cache::{Cache, CacheBudget};
 use crate::storage::producers::producer_state::Expiry;
 use crate::storage::reading::open_files::OpenFiles;
 use crate::storage::reading::read_ahead::ReadAhead;
@@ -38,7 +38,6 @@ pub struct ShardSetup {
     pub log_dir: LogDir,
     pub image: Arc<MetadataImage>,
     pub config: Arc<BrokerConfig>,
-    /// Memory for the tails of logs.
     pub cache_budget: CacheBudget,
     pub memory: MemoryShare,
     /// Segment files that this shard may have open.
@@ -65,6 +64,7 @@ pub struct ShardContext {
     memory: MemoryShare,
     pool: ChunkPool,
     files: OpenFiles,
+    cache: Cache,
     ahead: ReadAhead,
     disk: DiskScheduler,
     is_stopping: Cell<bool>,
@@ -79,6 +79,7 @@ impl ShardContext {
             ..
         } = setup;
         let files = OpenFiles::new(setup.open_files_max, clock.clone());
+        let cache = Cache::new(setup.cache_budget.share(), metrics.clone());
         Rc::new(Self {
             router: setup.router,
             newest_image: RefCell::new(setup.image.clone()),
@@ -99,6 +100,7 @@ impl ShardContext {
             image: RefCell::new(setup.image),
             pool: ChunkPool::new(memory.free_chunks_bytes),
             ahead: ReadAhead::new(
+                cache.clone(),
                 memory.read_blocks_bytes,
                 files.clone(),
                 metrics.clone(),
@@ -109,6 +111,7 @@ impl ShardContext {
             metrics,
             memory,
             files,
+            cache,
         })
     }
 
@@ -224,6 +227,10 @@ impl ShardContext {
 
     pub(super) fn files(&self) -> &OpenFiles {
         &self.files
+    }
+
+    pub(super) fn cache(&self) -> &Cache {
+        &self.cache
     }
 
     pub(super) fn read_ahead(&self) -> &ReadAhead {

@@ -4,7 +4,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::clock::Monotonic;
-use crate::io::executor;
+use crate::io::reached::Reached;
+use crate::io::{disk, executor};
 use crate::metrics::{Counter, Gauge};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
@@ -66,7 +67,8 @@ impl Housekeeping {
         parts.syncer.sync_what_is_due();
         parts.write_back.remove_gone();
         self.give_up_if_offline(parts);
-        parts.cache.free_excess();
+        context.cache().evict_excess();
+        context.pool().trim();
         publish_gauges(parts);
         self.tell_of_refusals(context);
         parts.activity.look_after_active().await;
@@ -131,15 +133,33 @@ impl Housekeeping {
     }
 }
 
+/// Evicts at once when memory is short or another shard needs its share back. Runs as long as the shard does.
+pub async fn evict_on_demand(context: Rc<ShardContext>) {
+    loop {
+        let woken = context.cache().next_excess();
+        loop {
+            let has_more = context.cache().evict_excess();
+            context.pool().trim();
+            disk::collect_returned_reads();
+            if !has_more {
+                break;
+            }
+            executor::yield_if_needed().await;
+        }
+        let _ = woken.await;
+        Reached::CacheShrunkOnDemand.count();
+    }
+}
+
 fn publish_gauges(parts: &Parts) {
     let context = &parts.context;
+    context.cache().publish_gauges();
     let is_offline = context.log_dir().failure().is_some();
     for (gauge, value) in [
         (Gauge::SegmentsOpen, context.files().len()),
         (Gauge::FilesOpen, context.files().len()),
         (Gauge::LogDirectoriesOffline, is_offline.into()),
         (Gauge::MeshQueueMessages, context.router().untaken_count()),
-        (Gauge::TailCacheBytes, parts.cache.bytes()),
         (Gauge::WriteBackBytes, parts.write_back.held_bytes()),
         (Gauge::Partitions, parts.table.open_count()),
         (Gauge::PartitionsNotOpen, parts.table.pending_count()),

@@ -2,7 +2,7 @@
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
-    /// Blocks read from disk. Over it the oldest block is dropped.
+    /// Disk reads in flight. At the limit nothing is prefetched.
     pub read_blocks_bytes: usize,
     /// Free chunks that are kept; more goes back to the allocator.
     pub free_chunks_bytes: usize,

@@ -13,7 +13,6 @@
 //! A borrow of a partition's replica is never held across an await.
 
 mod attention;
-pub mod cache_budget;
 pub mod call;
 pub mod command;
 pub mod context;

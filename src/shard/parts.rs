@@ -9,7 +9,6 @@ use crate::shard::copies::feeds::Feeds;
 use crate::shard::copies::review::Review;
 use crate::shard::copies::sources::Sources;
 use crate::shard::groups::host::GroupHost;
-use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
@@ -44,7 +43,6 @@ use crate::shard::write::write_back::WriteBack;
 pub struct Parts {
     pub context: Rc<ShardContext>,
     pub table: Rc<PartitionTable>,
-    pub cache: Rc<Cache>,
     pub replies: Rc<Replies>,
     pub journal: Option<Rc<Journal>>,
     pub write_back: Rc<WriteBack>,
@@ -77,7 +75,6 @@ pub struct Parts {
 impl Parts {
     pub fn new(mut setup: ShardSetup) -> Rc<Self> {
         let ring = setup.ring.take();
-        let cache = Cache::new(setup.cache_budget.share());
         let context = ShardContext::new(setup);
         let table = Rc::new(PartitionTable::default());
         let replies = Replies::new(&context);
@@ -100,9 +97,7 @@ impl Parts {
                 journal: journal.clone(),
                 write_back: write_back.clone(),
                 caching: caching.clone(),
-                segments: SegmentWriter::new(
-                    &context, &replies, &cache, &syncer, &sealer, &activity,
-                ),
+                segments: SegmentWriter::new(&context, &replies, &syncer, &sealer, &activity),
                 syncer: syncer.clone(),
                 activity: activity.clone(),
             },
@@ -123,7 +118,7 @@ impl Parts {
 
         let groups = GroupHost::new(&context, &table, &intake);
         let roles = Roles::new(&context, &replies, &syncer, &activity, &retention, &groups);
-        let hosting = Hosting::new(&context, &table, &cache, &flusher, &roles, &strays);
+        let hosting = Hosting::new(&context, &table, &flusher, &roles, &strays);
         let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &checkpointer, journal.as_ref(), &hosting);
         let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
@@ -134,7 +129,6 @@ impl Parts {
         Rc::new(Self {
             context,
             table,
-            cache,
             replies,
             journal,
             write_back,

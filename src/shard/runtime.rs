@@ -18,7 +18,7 @@ use crate::shard::command::{Command, Message, PartitionError, UnopenedPartition}
 use crate::shard::context::ShardSetup;
 use crate::shard::copies::scrubber::Scrubber;
 use crate::shard::hosted::table::Occasion;
-use crate::shard::housekeeping::Housekeeping;
+use crate::shard::housekeeping::{Housekeeping, evict_on_demand};
 use crate::shard::lifecycle::opening::RecoveredPartition;
 use crate::shard::lifecycle::test_role::TestRole;
 use crate::shard::log_dir::LogDir;
@@ -67,6 +67,7 @@ impl Shard {
         }
         executor::spawn_local(parts.applier.clone().run()).detach();
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
+        executor::spawn_local(evict_on_demand(parts.context.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();
         executor::spawn_local(parts.cutter.clone().run()).detach();
         executor::spawn_local(parts.sources.clone().run()).detach();

@@ -22,7 +22,6 @@ use crate::model::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Seque
 use crate::partition::leader::Acks;
 use crate::record::encode::BatchBuilder;
 use crate::record::header::RecordBatchHeader;
-use crate::shard::cache_budget::CacheBudget;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     AppendItem, AppendRequest, MetadataApplied, PartitionError, ReadBounds, ReadItem, ReadRequest,
@@ -35,6 +34,7 @@ use crate::shard::memory_share::MemoryShare;
 use crate::shard::open_ring::OpenRing;
 use crate::shard::parts::Parts;
 use crate::shard::router::Router;
+use crate::storage::cache::CacheBudget;
 use crate::storage::checkpoint::PartitionCheckpoint;
 use crate::storage::directory::partition_directory::PartitionDirectory;
 use crate::storage::journal::rings;

@@ -17,6 +17,7 @@ use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::record::header::RecordBatchHeader;
 use crate::record::validate::ValidBatch;
 use crate::storage::appender::Appender;
+use crate::storage::cache::TailCache;
 use crate::storage::cleaner::cleaned_file::CleanedSegment;
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::copied_run::CopiedRun;
@@ -31,7 +32,6 @@ use crate::storage::segment::sealed_segment::SealedSegment;
 use crate::storage::segment::sealed_segments::{SealedSegments, ToSeal};
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::space::PreparedSpace;
-use crate::storage::tail_cache::TailCache;
 
 mod read_plan;
 mod writes;
@@ -474,16 +474,6 @@ impl Log {
     /// The largest timestamp in the log, over all its segments.
     pub fn max_timestamp(&self) -> TimestampMs {
         self.sealed.max_timestamp().max(self.active.max_timestamp())
-    }
-
-    /// Frees the oldest cached chunk; returns how many bytes that was.
-    pub fn drop_oldest_cached(&mut self) -> usize {
-        self.tail.drop_oldest()
-    }
-
-    /// Lets go of everything cached; the disk has it, or the log is being deleted.
-    pub fn drop_cache(&mut self) {
-        self.tail.clear();
     }
 
     /// For a log that nobody has written to for a while: lets go of what it holds besides its cache, if the disk has it too.

@@ -7,6 +7,7 @@
 //! batch.
 
 pub mod appender;
+pub mod cache;
 pub mod caching_mark;
 pub mod checkpoint;
 pub mod cleaner;
@@ -26,5 +27,4 @@ pub mod recovery;
 pub mod retention;
 pub mod segment;
 pub mod snapshot;
-pub mod tail_cache;
 pub mod verify;

@@ -7,6 +7,7 @@ mod bad_batches;
 mod bad_requests;
 mod broken_disk;
 mod broker;
+mod cache;
 mod clock_jump;
 mod cold_reads;
 mod compaction_disk_full;

@@ -8,7 +8,7 @@ use crate::produce::{batch_of, create_topic, fetch, log_end, produce};
 
 const MIB: u64 = 1024 * 1024;
 
-fn memory_group(name: &str, limit_bytes: u64) -> Option<ControlGroup> {
+pub fn memory_group(name: &str, limit_bytes: u64) -> Option<ControlGroup> {
     let group = ControlGroup::new("memory", name)?;
     group.set("memory.limit_in_bytes", limit_bytes);
     Some(group)
@@ -49,7 +49,7 @@ fn a_broker_in_a_small_container_lives_however_much_is_written_and_read() {
     assert!(broker.figure("corelog_memory_budget_bytes", "") <= LIMIT_BYTES as f64);
     let tail_bytes = broker.figure("corelog_memory_budget_bytes", "part=\"tail_cache\"");
     assert!(
-        tail_bytes > 0.0 && tail_bytes < LIMIT_BYTES as f64 / 8.0,
+        tail_bytes > 0.0 && tail_bytes < LIMIT_BYTES as f64 / 2.0,
         "{tail_bytes}"
     );
     broker.stop();

@@ -11,6 +11,7 @@ use corelog::model::{
 };
 use corelog::record::records::RecordReader;
 use corelog::record::{InflateBounds, RecordBatchHeader};
+use corelog::storage::cache::{Cache, CacheBudget};
 use corelog::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use corelog::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use corelog::storage::cleaner::segment_group::SegmentGroup;
@@ -318,6 +319,7 @@ impl OpenLog {
         Self {
             log,
             ahead: ReadAhead::new(
+                Cache::new(CacheBudget::new(8 << 20, 1).share(), metrics.clone()),
                 8 << 20,
                 OpenFiles::new(16, Clock::system()),
                 metrics,

@@ -19,11 +19,13 @@ use corelog::io::simulation::{NodeId, Outcome, World};
 use corelog::metrics::{Counter, Gauge, MetricsRegistry};
 use corelog::model::{PartitionIndex, TopicId, TopicPartition};
 use corelog::shard::memory_share::MemoryShare;
+use corelog::storage::cache::CacheBudget;
 use corelog::storage::recovery::recover::Recovered;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
 use crate::ledger::Place;
+use crate::memory_pressure::MemoryPressure;
 
 pub const PORT: u16 = 9092;
 pub const PEER_PORT: u16 = 9093;
@@ -101,6 +103,7 @@ pub struct Broker {
     metrics: MetricsRegistry,
     cluster: ClusterWatch,
     tail_cache_bytes: usize,
+    pressure: Option<MemoryPressure>,
 }
 
 enum Stage {
@@ -136,16 +139,25 @@ impl Broker {
             cluster: ClusterWatch::default(),
             metrics: MetricsRegistry::new(0),
             tail_cache_bytes: 0,
+            pressure: None,
         }
     }
 
-    /// Which part of the memory is taken beyond its budget.
-    pub fn memory_excess(&self) -> Option<String> {
+    /// Applies the memory pressure that is due, and returns which part of the memory exceeds its budget.
+    pub fn check_memory(&mut self, now: Duration) -> Option<String> {
+        let pressure = self.pressure.as_mut()?;
+        pressure
+            .apply(now, &self.metrics)
+            .or_else(|| self.memory_excess())
+    }
+
+    fn memory_excess(&self) -> Option<String> {
         let shards = self.metrics.shards();
         let each = [
             (Gauge::RequestBytesInFlight, MEMORY.request_bytes),
             (Gauge::ReplyBytesInFlight, MEMORY.reply_bytes),
             (Gauge::TailCacheBytes, self.tail_cache_bytes),
+            (Gauge::CacheBlockBytes, self.tail_cache_bytes),
             (Gauge::GroupBytes, MEMORY.group_bytes),
         ];
         for (gauge, budget_bytes) in each {
@@ -211,6 +223,7 @@ impl Broker {
         world.tell(format_args!("{setup:?}"));
         self.tail_cache_bytes = setup.tail_cache_bytes;
         let parts = parts(setup, self.address());
+        self.pressure = Some(MemoryPressure::on(parts.cache.clone()));
         (self.metrics, self.cluster) = (parts.metrics.clone(), parts.cluster.clone());
         self.enter(world, || {
             dir::create_dir_all(Path::new(DATA))?;
@@ -319,7 +332,7 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
             write_back_bytes: setup.write_back_bytes,
             ..MEMORY
         },
-        tail_cache_bytes: setup.tail_cache_bytes,
+        cache: CacheBudget::new(setup.tail_cache_bytes, setup.shard_count),
         connections_max: 100,
         open_segments_per_shard: 24,
         metrics: MetricsRegistry::new(shard_count),

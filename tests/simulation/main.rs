@@ -17,6 +17,7 @@ mod ledger;
 mod load;
 mod log_lines;
 mod member;
+mod memory_pressure;
 mod options;
 mod pinned;
 mod probe;

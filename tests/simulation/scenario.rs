@@ -474,13 +474,13 @@ impl Scenario {
     }
 
     /// In short steps, and after each the memory is looked at.
-    fn run_for(&self, time: Duration) {
+    fn run_for(&mut self, time: Duration) {
         let until = self.world.now() + time;
         while self.world.now() < until && self.world.failure().is_none() {
             let left = until - self.world.now();
             self.world.run_for(left.min(MEMORY_LOOKED_AT_EACH));
             if self.world.is_alive(self.node)
-                && let Some(excess) = self.broker.memory_excess()
+                && let Some(excess) = self.broker.check_memory(self.world.now())
             {
                 self.world.fail(format!("too much memory: {excess}"));
             }

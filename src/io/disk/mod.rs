@@ -17,7 +17,7 @@ pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};
 pub use read_bytes::ReadBytes;
 
-pub(super) use read_bytes::collect_returned_reads;
+pub(crate) use read_bytes::collect_returned_reads;
 
 /// A directory for tests on the disk that the build is on, where O_DIRECT works although /tmp may be memory.
 #[cfg(test)]

@@ -9,30 +9,17 @@ use std::mem::ManuallyDrop;
 use std::ops::{Deref, Range};
 use std::slice;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use crossbeam::queue::ArrayQueue;
+use crossbeam::queue::SegQueue;
 use glommio::io::ReadResult;
 
-/// Disk reads of one executor whose bytes are still held somewhere. Beyond it the bytes are copied out of the read buffer, so
-/// that the way home of these buffers can never overflow.
-pub const READ_BUFFERS_OUT_MAX: usize = 1024;
-
 thread_local! {
-    static HOME: Arc<Home> = Arc::new(Home {
-        returned: ArrayQueue::new(READ_BUFFERS_OUT_MAX),
-        out_count: AtomicUsize::new(0),
-    });
+    static HOME: Arc<Home> = Arc::default();
 }
 
-/// Where read buffers of one executor come back to.
-struct Home {
-    returned: ArrayQueue<Parcel>,
-    /// Buffers held by someone or on their way home. At most the queue's capacity, so that the way home always has
-    /// room.
-    out_count: AtomicUsize,
-}
+/// Where the read buffers of one executor come back. It holds no more buffers than the cache and the responses held before.
+type Home = SegQueue<Parcel>;
 
 /// A read result in transit. It has no destructor: left in the queue of an executor that is gone, it leaks.
 struct Parcel(ManuallyDrop<ReadResult>);
@@ -50,9 +37,8 @@ impl Parcel {
 /// Frees the buffers of this executor's reads that were dropped elsewhere.
 pub(crate) fn collect_returned_reads() {
     HOME.with(|home| {
-        while let Some(parcel) = home.returned.pop() {
+        while let Some(parcel) = home.pop() {
             parcel.open_at_home();
-            home.out_count.fetch_sub(1, Ordering::Relaxed);
         }
     });
 }
@@ -66,6 +52,7 @@ pub struct ReadBytes {
 
 enum Owner {
     Borrowed(Borrowed),
+    #[cfg(feature = "simulation")]
     Copied(Box<[u8]>),
 }
 
@@ -89,12 +76,7 @@ impl Drop for Borrowed {
     fn drop(&mut self) {
         // SAFETY: `result` is not used after this: the value is being dropped.
         let result = unsafe { ManuallyDrop::take(&mut self.result) };
-        let parcel = Parcel(ManuallyDrop::new(result));
-        let refused = self.home.returned.push(parcel);
-        debug_assert!(
-            refused.is_ok(),
-            "more read buffers were released than acquired"
-        );
+        self.home.push(Parcel(ManuallyDrop::new(result)));
     }
 }
 
@@ -114,14 +96,6 @@ impl ReadBytes {
             };
         }
         HOME.with(|home| {
-            if home.out_count.load(Ordering::Relaxed) >= READ_BUFFERS_OUT_MAX {
-                let copy = Owner::Copied(result[range.clone()].into());
-                return Self {
-                    owner: Some(Arc::new(copy)),
-                    range: 0..range.len(),
-                };
-            }
-            home.out_count.fetch_add(1, Ordering::Relaxed);
             let (start, len_bytes) = (result.as_ptr(), result.len());
             let borrowed = Borrowed {
                 result: ManuallyDrop::new(result),
@@ -166,7 +140,8 @@ impl Deref for ReadBytes {
 
     fn deref(&self) -> &[u8] {
         let all = match self.owner.as_deref() {
-            None => &[],
+            None => &[][..],
+            #[cfg(feature = "simulation")]
             Some(Owner::Copied(bytes)) => &bytes[..],
             // SAFETY: see `Borrowed`; the slice lives no longer than `self`, which holds the owner.
             Some(Owner::Borrowed(borrowed)) => unsafe {

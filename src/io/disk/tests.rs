@@ -8,7 +8,6 @@ use futures_lite::future::poll_once;
 
 use super::*;
 use crate::io::chunk::{Chunk, ChunkPool};
-use crate::io::disk::read_bytes::READ_BUFFERS_OUT_MAX;
 use crate::io::executor::{Core, block_on, sleep, spawn, spawn_local};
 use crate::io::os_error::OsErrorKind;
 use crate::model::FilePosition;
@@ -213,7 +212,7 @@ fn any_number_of_reads_may_be_held_at_once() {
     block_on(async {
         let directory = test_directory();
         let file = new_file(&directory).await;
-        let written = pattern(READ_BUFFERS_OUT_MAX + 100);
+        let written = pattern(2_000);
         file.write(&chunk_of(&ChunkPool::new(0), &written), FilePosition::ZERO)
             .await
             .expect("a write");

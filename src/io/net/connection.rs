@@ -15,14 +15,12 @@ use socket2::SockRef;
 
 use super::Accepted;
 use super::error::{ConnectionOperation, NetError, io_error};
+use super::sender::Sender;
 use crate::io::executor::yield_if_needed;
 #[cfg(test)]
 use crate::io::recv::RecvBuf;
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, SimulatedAccepted, SimulatedStream};
-
-/// The most slices that one sendmsg takes (the kernel's UIO_MAXIOV).
-const SLICES_PER_CALL_MAX: usize = 1024;
 
 /// A connection of one executor. Dropping both halves closes it.
 pub struct Connection {
@@ -133,6 +131,7 @@ impl Connection {
             },
             Writer {
                 stream: self.stream,
+                sender: Sender::Copying,
             },
         )
     }
@@ -214,9 +213,15 @@ impl Reader {
 /// The half that sends.
 pub struct Writer {
     stream: Rc<Stream>,
+    sender: Sender,
 }
 
 impl Writer {
+    /// From now on, long runs of bytes in chunks and disk reads are lent to the socket instead of copied.
+    pub fn lend_pages(&mut self) {
+        self.sender = Sender::lending();
+    }
+
     /// Sends all slices one after the other, without joining them first. `parts` is used up: where it stands after an
     /// error is where sending stopped. `progressed` is called whenever the peer has made room for some of it.
     pub async fn write_all(
@@ -229,18 +234,21 @@ impl Writer {
         IoSlice::advance_slices(&mut parts, 0);
         while !parts.is_empty() {
             let sent_bytes = match &stream.socket {
-                Socket::Real { tcp, descriptor } => match send_now(*descriptor, parts) {
-                    Ok(sent_bytes) => sent_bytes,
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                    // glommio's own write of the first slice does nothing either until there is room, and waits for it.
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        let sent = poll_fn(|cx| {
-                            Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, &parts[0])
-                        });
-                        sent.await.map_err(failed)?
+                Socket::Real { tcp, descriptor } => {
+                    match self.sender.send_now(*descriptor, parts) {
+                        Ok(sent_bytes) => sent_bytes,
+                        Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                        // glommio's own write of the first slice does nothing either until there is room, and waits for it.
+                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                            let first = self.sender.first_after_wait(&parts[0]);
+                            let sent = poll_fn(|cx| {
+                                Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, first)
+                            });
+                            sent.await.map_err(failed)?
+                        }
+                        Err(error) => return Err(failed(error)),
                     }
-                    Err(error) => return Err(failed(error)),
-                },
+                }
                 #[cfg(feature = "simulation")]
                 Socket::Simulated(stream) => {
                     let sent = poll_fn(|cx| stream.poll_write(cx, parts));
@@ -259,25 +267,6 @@ impl Writer {
     pub fn finish(&mut self) {
         self.stream.shutdown(Shutdown::Write);
     }
-}
-
-/// Sends what the socket takes without waiting.
-fn send_now(descriptor: RawFd, parts: &[IoSlice<'_>]) -> io::Result<usize> {
-    let slice_count = parts.len().min(SLICES_PER_CALL_MAX);
-    // SAFETY: all zeros is a valid msghdr (no name, no control data, no slices).
-    let mut message = unsafe { std::mem::zeroed::<libc::msghdr>() };
-    // `IoSlice` has the layout of `iovec` by its documentation, and sendmsg only reads through the pointer.
-    message.msg_iov = parts.as_ptr().cast_mut().cast();
-    message.msg_iovlen = slice_count as _;
-    // SAFETY: the descriptor is open, and the message's slices are borrowed for the length of the call.
-    let sent = unsafe {
-        libc::sendmsg(
-            descriptor,
-            &message,
-            libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL,
-        )
-    };
-    usize::try_from(sent).map_err(|_negative| io::Error::last_os_error())
 }
 
 /// How many bytes must have arrived before a wait for more of them ends (SO_RCVLOWAT of socket(7)). The end of the stream

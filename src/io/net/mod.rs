@@ -7,6 +7,7 @@ mod connection;
 mod error;
 mod listener;
 mod name;
+mod sender;
 #[cfg(test)]
 mod tests;
 
@@ -14,3 +15,5 @@ pub use connection::{Closer, Connection, LowWaterMark, Reader, Writer};
 pub use error::{ConnectionOperation, NetError};
 pub use listener::{Accepted, BoundListener, Listener, bind};
 pub use name::{host_name, resolve};
+#[cfg(test)]
+pub(super) use sender::lend_to_pipe;

@@ -6,7 +6,9 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
+use crate::io::chunk::ChunkPool;
 use crate::io::executor::{block_on, sleep, spawn_local, timeout};
+use crate::io::page_allocator;
 use crate::io::recv::RecvPool;
 
 fn listen() -> Listener {
@@ -67,6 +69,40 @@ fn slices_arrive_whole_and_in_order_however_slowly_the_peer_reads() {
         parts.push(b"");
         let mut parts: Vec<_> = parts.into_iter().map(IoSlice::new).collect();
         writer.write_all(&mut parts, || ()).await.expect("all sent");
+        writer.finish();
+        reading.join().expect("the reader");
+    });
+}
+
+#[test]
+fn lent_chunks_arrive_unchanged_although_their_memory_is_reused_before_the_peer_reads() {
+    block_on(async {
+        let (connection, mut peer) = pair().await;
+        let sent = many_bytes();
+        let expected = sent.clone();
+        let reading = thread::spawn(move || {
+            thread::sleep(Duration::from_millis(50));
+            let mut received = Vec::new();
+            peer.read_to_end(&mut received).expect("the bytes");
+            assert!(received == expected, "{} bytes", received.len());
+        });
+        let (_reader, mut writer) = connection.split();
+        writer.lend_pages();
+        let pool = ChunkPool::new(64 << 20);
+        for piece in sent.chunks(400_000) {
+            // As in a fetch response, bytes from the heap lie between runs of chunks.
+            let (head, records) = piece.split_at(100);
+            let chunks = records.chunks(150_001).map(|bytes| {
+                let mut chunk = pool.take(bytes.len());
+                chunk.append(bytes);
+                chunk.freeze()
+            });
+            let chunks: Vec<_> = chunks.collect();
+            let parts = std::iter::once(head).chain(chunks.iter().map(|chunk| chunk.bytes()));
+            let mut parts: Vec<_> = parts.map(IoSlice::new).collect();
+            writer.write_all(&mut parts, || ()).await.expect("all sent");
+            assert!(page_allocator::is_lent(chunks[0].bytes().as_ptr()));
+        }
         writer.finish();
         reading.join().expect("the reader");
     });

@@ -1,145 +1,153 @@
+use std::io::{IoSlice, Read};
+
 use rand::{RngExt, SeedableRng};
 
 use super::*;
 
-const BLOCK_512K: usize = 7;
+const ORDER_512K: usize = 7;
 
-fn freed(block: *mut u8) -> NonNull<u8> {
-    NonNull::new(block).unwrap()
+fn take(allocator: &PageAllocator, order: usize) -> Block {
+    let address = allocator.take(order) as usize;
+    Block { address, order }
+}
+
+fn bytes_of(block: Block) -> &'static mut [u8] {
+    // SAFETY: the tests use the slice only while they hold the block.
+    unsafe { std::slice::from_raw_parts_mut(block.address as *mut u8, block.size_bytes()) }
+}
+
+fn is_resident(block: Block) -> bool {
+    let mut flag = 0;
+    // SAFETY: the page is mapped, and one page has one flag.
+    let result = unsafe { libc::mincore(block.address as *mut _, PAGE_BYTES, &raw mut flag) };
+    assert_eq!(result, 0);
+    flag & 1 == 1
+}
+
+/// Returns a pipe that refers to the first page of the block.
+fn lend_to_pipe(block: Block) -> std::io::PipeReader {
+    let (reader, writer) = std::io::pipe().unwrap();
+    let page = &bytes_of(block)[..PAGE_BYTES];
+    assert_eq!(
+        crate::io::net::lend_to_pipe(&writer, &[IoSlice::new(page)]).unwrap(),
+        PAGE_BYTES
+    );
+    reader
 }
 
 #[test]
 fn a_freed_block_serves_the_next_of_its_size() {
-    let mut regions = Regions::EMPTY;
-    let (first, second) = (regions.take(BLOCK_512K), regions.take(BLOCK_512K));
-    assert_eq!((second as usize).abs_diff(first as usize) % (512 << 10), 0);
-    assert_eq!(first as usize % PAGE_BYTES, 0);
-    regions.give_back(freed(second), BLOCK_512K);
-    assert_eq!(regions.take(BLOCK_512K), second);
+    let allocator = PageAllocator::new();
+    let (_first, second) = (take(&allocator, ORDER_512K), take(&allocator, ORDER_512K));
+    allocator.give_back(second);
+    assert_eq!(take(&allocator, ORDER_512K), second);
 }
 
 #[test]
-fn freed_small_blocks_become_large_ones_again() {
-    let mut regions = Regions::EMPTY;
-    // More than the first huge page, which the map shares.
-    let small: Vec<_> = (0..4000).map(|_| regions.take(0)).collect();
-    let end = regions.next.start;
-    small
-        .iter()
-        .for_each(|block| regions.give_back(freed(*block), 0));
-    let large: Vec<_> = (0..5).map(|_| regions.take(ORDER_MAX)).collect();
+fn freed_small_blocks_merge_into_huge_pages_that_go_back_to_the_kernel() {
+    let allocator = PageAllocator::new();
+    let small: Vec<_> = (0..2048).map(|_| take(&allocator, 0)).collect();
+    small.iter().for_each(|block| allocator.give_back(*block));
+    assert_eq!(allocator.lock().spare_bytes(), 4 * HUGE_PAGE_BYTES);
+    assert!(small.iter().all(|block| is_resident(*block)));
+    allocator.return_spare(usize::MAX);
+    assert_eq!(allocator.lock().spare_bytes(), 0);
+    assert!(!small.iter().any(|block| is_resident(*block)));
     assert!(
-        large.iter().all(|block| (*block as usize) < end),
-        "no new memory is touched"
+        small.contains(&take(&allocator, 0)),
+        "the address space is reused"
     );
 }
 
 #[test]
-fn blocks_handed_out_at_one_time_do_not_overlap() {
+fn blocks_do_not_overlap_and_lent_bytes_never_change_whatever_may_be_parked() {
     let mut random = rand::rngs::StdRng::seed_from_u64(crate::io::random::test_seed());
-    let mut regions = Regions::EMPTY;
-    let mut held: Vec<(usize, usize)> = Vec::new();
-    for _ in 0..20_000 {
-        if held.len() < 200 || random.random_bool(0.5) {
-            let order = random.random_range(0..ORDER_COUNT);
-            let block = regions.take(order) as usize;
-            let end = block + (BLOCK_BYTES_MIN << order);
-            assert!(block.is_multiple_of(BLOCK_BYTES_MIN << order));
-            for (other, order) in &held {
-                assert!(end <= *other || *other + (BLOCK_BYTES_MIN << order) <= block);
+    for parked_bytes_max in [0, 1 << 20, usize::MAX] {
+        let allocator = PageAllocator::new();
+        allocator.lock().parked_bytes_max = parked_bytes_max;
+        let mut held: Vec<(Block, u8)> = Vec::new();
+        let mut pipes = Vec::new();
+        for _ in 0..3_000 {
+            if held.len() < 20 || held.len() < 100 && random.random_bool(0.5) {
+                let (block, byte) = (
+                    take(&allocator, random.random_range(0..=ORDER_MAX)),
+                    random.random(),
+                );
+                assert!(block.address.is_multiple_of(block.size_bytes()));
+                let end = |block: &Block| block.address + block.size_bytes();
+                let is_apart =
+                    |other: &Block| end(&block) <= other.address || end(other) <= block.address;
+                assert!(held.iter().all(|(other, _)| is_apart(other)));
+                bytes_of(block).fill(byte);
+                held.push((block, byte));
+                continue;
             }
-            held.push((block, order));
-        } else {
-            let (block, order) = held.swap_remove(random.random_range(0..held.len()));
-            regions.give_back(freed(block as *mut u8), order);
+            let (block, byte) = held.swap_remove(random.random_range(0..held.len()));
+            assert_eq!(bytes_of(block).last(), Some(&byte));
+            if pipes.len() < 60 && random.random_bool(0.05) {
+                pipes.push((lend_to_pipe(block), byte));
+            }
+            allocator.give_back(block);
+        }
+        held.into_iter()
+            .for_each(|(block, _)| allocator.give_back(block));
+        assert_eq!(allocator.lock().used_bytes(), 0);
+        for (mut pipe, byte) in pipes {
+            let mut page = [0; PAGE_BYTES];
+            pipe.read_exact(&mut page).unwrap();
+            assert!(page == [byte; PAGE_BYTES], "lent bytes were overwritten");
         }
     }
 }
 
 #[test]
-fn what_comes_next_is_touched_once_and_as_far_ahead_as_was_used() {
-    let mut regions = Regions::EMPTY;
-    regions.take(ORDER_MAX);
-    let mut touched = Vec::new();
-    while let Some(Untouched::Block(block)) = regions.next_untouched() {
-        touched.push(block);
-    }
-    assert_eq!(touched.len() * BLOCK_BYTES_MAX, TOUCHED_AHEAD_BYTES_MIN);
-    assert_eq!(touched[0], regions.next.start);
-    // Each further block that is handed out lets one more be touched.
-    assert_eq!(regions.take(ORDER_MAX) as usize, touched[0]);
-    assert!(matches!(
-        regions.next_untouched(),
-        Some(Untouched::Block(block)) if block == touched[touched.len() - 1] + BLOCK_BYTES_MAX
-    ));
-    assert!(regions.next_untouched().is_none());
+fn a_lent_huge_page_is_reused_only_after_its_last_block_is_freed() {
+    let allocator = PageAllocator::new();
+    allocator.lock().parked_bytes_max = usize::MAX;
+    let [first, second] = [(); 2].map(|()| take(&allocator, ORDER_MAX - 1));
+    lend(bytes_of(first));
+    allocator.give_back(first);
+    assert_ne!(take(&allocator, ORDER_MAX - 1), first);
+    allocator.give_back(second);
+    assert_eq!(take(&allocator, ORDER_MAX).address, first.address);
+    assert!(!is_lent(first.address as *const u8));
 }
 
 #[test]
-fn no_more_is_touched_ahead_than_the_limit_says() {
-    let mut regions = Regions::EMPTY;
-    regions.ahead_bytes_max = 4 * BLOCK_BYTES_MAX;
-    regions.take(ORDER_MAX);
-    let touched = std::iter::from_fn(|| regions.next_untouched()).count();
-    assert_eq!(touched, 4);
-}
-
-#[test]
-fn a_region_is_asked_for_before_the_last_one_is_used_up() {
-    let mut regions = Regions::EMPTY;
-    regions.take(ORDER_MAX);
-    while regions.next.bytes() >= TOUCHED_AHEAD_BYTES_MIN {
-        regions.take(ORDER_MAX);
-    }
-    let asked = std::iter::from_fn(|| regions.next_untouched())
-        .find(|next| matches!(next, Untouched::Region));
-    assert!(asked.is_some());
-    let region = map_region().expect("memory");
-    regions.spare = regions.open_region(region);
-    assert!(matches!(
-        regions.next_untouched(),
-        Some(Untouched::Block(block)) if block == region + BLOCK_BYTES_MAX
-    ));
-    regions.end_touch();
-    while !regions.next.is_empty() {
-        regions.take(ORDER_MAX);
-    }
-    assert_eq!(regions.take(ORDER_MAX) as usize, region + BLOCK_BYTES_MAX);
-}
-
-#[test]
-fn a_block_that_is_being_touched_is_passed_over_and_free_afterwards() {
-    let mut regions = Regions::EMPTY;
-    regions.take(ORDER_MAX);
-    let Some(Untouched::Block(touching)) = regions.next_untouched() else {
-        panic!("the next block is not resident");
+fn as_much_is_touched_ahead_as_is_in_use_within_the_limits() {
+    let allocator = PageAllocator::new();
+    let spare_with = |ahead_bytes_max: usize| {
+        allocator
+            .ahead_bytes_max
+            .store(ahead_bytes_max, Ordering::Relaxed);
+        while allocator.lacks_spare(&allocator.lock()) {
+            assert!(allocator.add_resident_page());
+        }
+        allocator.lock().spare_bytes()
     };
-    let behind = |blocks: usize| touching + blocks * BLOCK_BYTES_MAX;
-    assert_eq!(regions.take(ORDER_MAX) as usize, behind(1));
-    regions.end_touch();
-    assert_eq!(regions.take(ORDER_MAX) as usize, touching);
-    assert_eq!(regions.take(ORDER_MAX) as usize, behind(2));
+    assert_eq!(spare_with(4 * HUGE_PAGE_BYTES), 4 * HUGE_PAGE_BYTES);
+    assert_eq!(spare_with(usize::MAX), TOUCHED_AHEAD_BYTES_MIN);
+    let used_bytes = TOUCHED_AHEAD_BYTES_MIN + HUGE_PAGE_BYTES;
+    for _ in 0..used_bytes / HUGE_PAGE_BYTES {
+        take(&allocator, ORDER_MAX);
+    }
+    assert_eq!(spare_with(usize::MAX), used_bytes);
 }
 
 #[test]
-fn only_page_aligned_powers_of_two_are_blocks() {
+fn only_page_aligned_layouts_up_to_a_huge_page_are_blocks() {
     let order = |size, align| order_of(&Layout::from_size_align(size, align).unwrap());
     assert_eq!(order(4 << 10, 4096), Some(0));
+    assert_eq!(order(24 << 10, 4096), Some(3));
     assert_eq!(order(2 << 20, 4096), Some(ORDER_MAX));
-    for other in [
-        (16 << 10, 8),
-        (2 << 10, 4096),
-        (24 << 10, 4096),
-        (4 << 20, 4096),
-    ] {
-        assert_eq!(order(other.0, other.1), None, "{other:?}");
-    }
+    assert_eq!(order(16 << 10, 8), None);
+    assert_eq!(order(4 << 20, 4096), None);
 }
 
 #[test]
 fn blocks_of_every_size_are_usable_and_apart() {
-    let layouts: Vec<_> = (0..ORDER_COUNT)
-        .map(|order| Layout::from_size_align(BLOCK_BYTES_MIN << order, PAGE_BYTES).unwrap())
+    let layouts: Vec<_> = (0..=ORDER_MAX)
+        .map(|order| Layout::from_size_align(PAGE_BYTES << order, PAGE_BYTES).unwrap())
         .collect();
     // SAFETY: each block is written within its size and freed once with its own layout.
     unsafe {

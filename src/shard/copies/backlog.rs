@@ -1,5 +1,5 @@
-//! Reads batches from memory or disk, in the gapless form that a follower appends. Blocks read from disk have their own memory budget, so
-//! these reads evict nothing from the tail cache.
+//! Reads batches from memory or disk, in the gapless form that a follower appends. The blocks that it reads from disk do not stay in the
+//! cache.
 
 use crate::io::blocking;
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
@@ -127,7 +127,7 @@ async fn read_stored(
         ReadPlan::Nothing | ReadPlan::Corrupt { .. } => None,
         ReadPlan::Disk(read) => {
             let key = read.key;
-            match read_batches(read, context.read_ahead()).await {
+            match read_batches(read, &context.read_ahead().transient()).await {
                 _ if context.files().is_retired(key) => return None,
                 Ok(run) => Some(run),
                 Err(error) if error.shortage().is_some() => return None,

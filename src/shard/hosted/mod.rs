@@ -7,8 +7,6 @@
 //! After a crash: nothing remains, because all of this state is in memory.
 
 pub(super) mod authority;
-pub(super) mod cache;
-mod cache_order;
 pub(super) mod checkpoints;
 pub(super) mod directory;
 pub(super) mod health;

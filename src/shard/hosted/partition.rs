@@ -240,6 +240,21 @@ impl HostedPartition {
         why.unwrap_or(PartitionError::Unknown(self.partition))
     }
 
+    /// Drops everything that the cache holds of this log.
+    pub fn leave_cache(&self, context: &ShardContext) {
+        let log = self.log_id();
+        context
+            .cache()
+            .forget_log(self.replica.borrow().log().tail(), log);
+    }
+
+    /// Drops what the cache holds of a segment that has left the log.
+    pub fn uncache_segment(&self, segment: SegmentKey, context: &ShardContext) {
+        context
+            .cache()
+            .forget_segment(self.replica.borrow().log().tail(), segment);
+    }
+
     pub fn log_id(&self) -> LogId {
         self.log_id
     }

@@ -8,7 +8,6 @@ use crate::io::{blocking, executor};
 use crate::metadata::Loss;
 use crate::shard::command::{PartitionError, UnopenedPartition};
 use crate::shard::context::ShardContext;
-use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::{Occasion, PartitionTable};
@@ -25,7 +24,6 @@ use crate::storage::reading::retired_files::Retired;
 pub struct Hosting {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    cache: Rc<Cache>,
     flusher: Rc<Flusher>,
     roles: Rc<Roles>,
     strays: Rc<Strays>,
@@ -37,7 +35,6 @@ impl Hosting {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        cache: &Rc<Cache>,
         flusher: &Rc<Flusher>,
         roles: &Rc<Roles>,
         strays: &Rc<Strays>,
@@ -45,7 +42,6 @@ impl Hosting {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            cache: cache.clone(),
             flusher: flusher.clone(),
             roles: roles.clone(),
             strays: strays.clone(),
@@ -193,13 +189,12 @@ impl Hosting {
     pub async fn release(&self, partition: &HostedPartition) -> DirectoryTurn {
         let last_turn = partition.directory.close();
         self.flusher.forget(partition);
-        self.cache.forget(partition);
+        partition.leave_cache(&self.context);
         self.context
             .files()
             .retire(Retired::Log(partition.log_id()))
             .await;
         partition.retire_indexes().await;
-        self.context.read_ahead().forget(partition.log_id());
         // What is under way in its directory goes by names, and the next log there has the same.
         last_turn.await
     }

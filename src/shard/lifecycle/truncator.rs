@@ -263,7 +263,7 @@ mod tests {
                 ),
                 (1, 1)
             );
-            assert_eq!(shard.parts.cache.bytes(), 0);
+            assert_eq!(shard.parts.context.cache().bytes(), 0);
             assert_eq!(
                 stored_checkpoint(&partition).high_watermark.offset,
                 Offset(1)

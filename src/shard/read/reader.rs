@@ -308,6 +308,7 @@ impl Reader {
         let mut got = nothing();
         let mut is_limited = false;
         let mut disk_since = None;
+        let mut may_load_index = true;
         let end = loop {
             let place = match plan {
                 ReadPlan::Nothing => break Ok(()),
@@ -330,6 +331,12 @@ impl Reader {
                         _ => break Ok(()),
                     }
                 }
+                // With the index, the batches may be found among the recent writes.
+                ReadPlan::Disk(read)
+                    if std::mem::take(&mut may_load_index) && read.floor.load_index().await =>
+                {
+                    None
+                }
                 ReadPlan::Disk(read) => {
                     disk_since.get_or_insert_with(|| self.context.clock().monotonic());
                     let key = read.key;
@@ -343,6 +350,9 @@ impl Reader {
                                 false => None,
                             };
                             let Some(next) = after_hole else {
+                                self.context
+                                    .metrics()
+                                    .count(Counter::CacheBlockReadBytes, run.len() as u64);
                                 got = run;
                                 break Ok(());
                             };
@@ -407,9 +417,9 @@ impl Reader {
     }
 
     fn count_tail_read(&self, run: &ByteRun) {
-        self.context
-            .metrics()
-            .count(Counter::TailReadBytes, run.len() as u64);
+        let metrics = self.context.metrics();
+        metrics.count(Counter::TailReadBytes, run.len() as u64);
+        metrics.count(Counter::CacheTailHits, u64::from(!run.is_empty()));
     }
 }
 

@@ -316,6 +316,7 @@ impl Retention {
     async fn delete_files(&self, partition: &Rc<HostedPartition>, dropped: &[Rc<SealedSegment>]) {
         let log = partition.log_id();
         for segment in dropped {
+            partition.uncache_segment(segment.key(log), &self.context);
             self.context
                 .files()
                 .retire(Retired::Segment(segment.key(log)))

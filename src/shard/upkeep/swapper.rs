@@ -143,7 +143,7 @@ impl Swapper {
             partition.replica.borrow_mut().log_mut().release_memory();
         }
         for segment in group.segments() {
-            self.context.read_ahead().forget_segment(segment.key(log));
+            partition.uncache_segment(segment.key(log), &self.context);
         }
         self.context.files().close(group.cleaned_key(log));
         Ok(())
@@ -242,7 +242,7 @@ mod tests {
                 .pass(shard.parts.context.config().cleaner_backoff_ms / 1_000)
                 .await;
             while shard.figures.counter(Counter::CleanerRuns) == 0 {
-                shard.parts.context.read_ahead().forget(partition.log_id());
+                partition.leave_cache(&shard.parts.context);
                 assert!(
                     shard
                         .offsets(&partition, 0)

@@ -11,7 +11,6 @@ use crate::io::planted::Planted;
 use crate::metrics::Counter;
 use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
 use crate::shard::context::ShardContext;
-use crate::shard::hosted::cache::Cache;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::write::activity::Activity;
@@ -23,7 +22,6 @@ use crate::storage::log::SegmentKey;
 pub struct SegmentWriter {
     context: Rc<ShardContext>,
     replies: Rc<Replies>,
-    cache: Rc<Cache>,
     syncer: Rc<Syncer>,
     sealer: Rc<Sealer>,
     activity: Rc<Activity>,
@@ -33,7 +31,6 @@ impl SegmentWriter {
     pub fn new(
         context: &Rc<ShardContext>,
         replies: &Rc<Replies>,
-        cache: &Rc<Cache>,
         syncer: &Rc<Syncer>,
         sealer: &Rc<Sealer>,
         activity: &Rc<Activity>,
@@ -41,7 +38,6 @@ impl SegmentWriter {
         Rc::new(Self {
             context: context.clone(),
             replies: replies.clone(),
-            cache: cache.clone(),
             syncer: syncer.clone(),
             sealer: sealer.clone(),
             activity: activity.clone(),
@@ -78,8 +74,14 @@ impl SegmentWriter {
             return;
         }
         self.activity.on_written(size_bytes);
-        self.cache
-            .counting(partition, |replica| replica.log_mut().on_written(write.id));
+        partition
+            .replica
+            .borrow_mut()
+            .log_mut()
+            .on_written(write.id);
+        self.context
+            .cache()
+            .admit_chunks(partition.replica.borrow().log().tail());
         self.syncer.on_written(partition, size_bytes, now);
         self.sealer.seal_written(partition);
         self.syncer.sync_ahead(now, makes_way);

@@ -6,13 +6,13 @@ use std::rc::Rc;
 
 use crate::io::planted::Planted;
 use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
+use crate::storage::cache::gather;
 use crate::storage::index::segment_indexes::floor_by_time;
 use crate::storage::reading::batch_selection::{Selection, Wanted, select};
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::newest_record::NewestOf;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::segment::sealed_segment::SealedSegment;
-use crate::storage::tail_cache::gather;
 
 use super::{Log, SegmentKey};
 
@@ -87,6 +87,16 @@ pub enum Floor {
 }
 
 impl Floor {
+    /// Reads the segment's index if it is not in memory. Returns whether it did.
+    pub async fn load_index(&self) -> bool {
+        match self {
+            Self::At(_) => false,
+            Self::InIndexOf(segment) => {
+                segment.indexes_in_memory().is_none() && segment.indexes().await.is_ok()
+            }
+        }
+    }
+
     /// Where it is, if that needs no file.
     fn in_memory(&self, offset: Offset) -> Option<FilePosition> {
         match self {
@@ -410,10 +420,16 @@ impl Log {
             return None;
         }
         let pieces_max = steps.pieces_max();
-        let cached = self.tail.chunks_from(key.segment, start);
         let unwritten = self.appender.chunks_from(key.segment, start);
-        let chunks = cached.chain(unwritten);
-        let run = gather(chunks, key.segment, start..end, must_reach, pieces_max);
+        let run = self.tail.with_chunks_from(key.segment, start, |cached| {
+            gather(
+                cached.chain(unwritten),
+                key.segment,
+                start..end,
+                must_reach,
+                pieces_max,
+            )
+        });
         if run.is_empty() {
             return None;
         }

@@ -74,7 +74,7 @@ impl Log {
 
     /// Segment write `id` has completed with its full length.
     pub fn on_written(&mut self, id: WriteId) {
-        let tail = &mut self.tail;
+        let tail = &self.tail;
         if let Some(end) = self.appender.on_written(id, |frozen| tail.push(frozen)) {
             self.marks.on_in_segment(end);
         }

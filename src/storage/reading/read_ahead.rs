@@ -1,10 +1,10 @@
-//! Reads data that is no longer in the tail cache, in large O_DIRECT blocks. Readers at the same position share a block, and blocks are
-//! prefetched for sequential readers. The blocks have their own memory budget, so a reader of old data never evicts a log's tail.
+//! Reads segments through the cache, in large O_DIRECT blocks. Readers at the same position share a block, and blocks are prefetched for
+//! sequential readers.
 //!
-//! If more segments are being read than the budget has room for blocks, each segment gets a partial block, the size of its share of the
-//! budget. Whole blocks would be evicted before their reader returned, and would be read again every few batches.
+//! If more segments are being read than the cache has room for blocks, each segment gets a partial block, the size of its share of that
+//! room. Whole blocks would be evicted before their reader returned, and would be read again every few batches.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::path::Path;
@@ -12,254 +12,219 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use rustc_hash::FxHashMap;
+use smallvec::SmallVec;
 
 use crate::io::clock::Clock;
 use crate::io::disk::{DiskError, DiskOperation, OpenMode};
-use crate::io::event::Event;
-use crate::metrics::ShardMetrics;
+use crate::io::executor;
+use crate::metrics::{Counter, ShardMetrics};
 use crate::model::FilePosition;
 use crate::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
-use crate::storage::log::{LogId, SegmentKey};
+use crate::storage::cache::{Block, BlockKey, Cache, Retention};
+use crate::storage::log::SegmentKey;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
 
 /// Reads from the disk that tell how many segments are read at present. More segments than that share what is kept as if they were so many.
 const RECENT_READS_MAX: usize = 1024;
 
-/// Blocks fetched ahead of a reader that goes on where it was.
+/// Blocks fetched ahead of a sequential reader.
 const READ_AHEAD_BLOCKS: u64 = 3;
 
-/// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-struct BlockKey {
-    segment: SegmentKey,
-    number: u64,
-}
-
-impl BlockKey {
-    /// Where in the file it begins.
-    fn start(self) -> u64 {
-        self.number * READ_BLOCK_BYTES as u64
-    }
-
-    /// What lies in it of the file's bytes from `start` to `end`.
-    fn part_of(self, start: FilePosition, end: FilePosition) -> Range<usize> {
-        self.before(start)..self.before(end)
-    }
-
-    /// How much of it lies before `position`.
-    fn before(self, position: FilePosition) -> usize {
-        let behind = position.0.saturating_sub(self.start());
-        behind.min(READ_BLOCK_BYTES as u64) as usize
-    }
-}
-
-enum Block {
-    /// Being read; who wants it waits for the notification and looks again.
-    Loading(Event),
-    /// What was readable when it was read, or a part of that: the block at a segment's growing end is read again.
-    Loaded(Part),
-}
-
-/// Bytes of a block: those of the file from `from_bytes` behind the block's start.
-struct Part {
-    from_bytes: usize,
-    bytes: Bytes,
-}
-
-impl Part {
-    /// `None` if it does not cover them all.
-    fn slice(&self, wanted: &Range<usize>) -> Option<Bytes> {
-        let from = wanted.start.checked_sub(self.from_bytes)?;
-        let to = wanted.end - self.from_bytes;
-        (to <= self.bytes.len()).then(|| self.bytes.slice(from..to))
-    }
-}
-
+/// A clone shares the cache and the reads in flight.
 #[derive(Clone)]
 pub struct ReadAhead {
-    inner: Rc<RefCell<Inner>>,
+    shared: Rc<Shared>,
+    retention: Retention,
+}
+
+struct Shared {
+    cache: Cache,
+    readers: RefCell<RecentReaders>,
+    loading_bytes: Cell<usize>,
+    /// At the limit nothing is prefetched.
+    loading_bytes_max: usize,
     files: OpenFiles,
     metrics: ShardMetrics,
     clock: Clock,
 }
 
-struct Inner {
-    budget_bytes: usize,
-    held_bytes: usize,
-    blocks: FxHashMap<BlockKey, Block>,
-    /// Loaded blocks, oldest first.
-    order: VecDeque<BlockKey>,
-    readers: RecentReaders,
+/// The blocks that one read's bytes came from.
+#[derive(Default)]
+pub struct SourceBlocks(SmallVec<[Rc<Block>; 2]>);
+
+impl SourceBlocks {
+    /// Whether the CRCs of these batches were checked since their blocks came from disk.
+    pub fn is_verified(&self, batches: &Range<FilePosition>) -> bool {
+        self.0.iter().all(|block| block.is_verified(batches))
+    }
 }
 
 impl ReadAhead {
-    pub fn new(budget_bytes: usize, files: OpenFiles, metrics: ShardMetrics, clock: Clock) -> Self {
-        let inner = Inner {
-            budget_bytes,
-            held_bytes: 0,
-            blocks: FxHashMap::default(),
-            order: VecDeque::new(),
-            readers: RecentReaders::default(),
-        };
-        Self {
-            inner: Rc::new(RefCell::new(inner)),
+    pub fn new(
+        cache: Cache,
+        loading_bytes_max: usize,
+        files: OpenFiles,
+        metrics: ShardMetrics,
+        clock: Clock,
+    ) -> Self {
+        let shared = Shared {
+            cache,
+            readers: RefCell::default(),
+            loading_bytes: Cell::new(0),
+            loading_bytes_max,
             files,
             metrics,
             clock,
+        };
+        Self {
+            shared: Rc::new(shared),
+            retention: Retention::Kept,
         }
     }
 
-    /// The bytes from `start` to `end`, all of which must be readable; `readable_end` bounds what is fetched ahead.
+    /// For background work, which leaves no blocks in the cache behind it.
+    pub fn transient(&self) -> Self {
+        Self {
+            shared: self.shared.clone(),
+            retention: Retention::Transient,
+        }
+    }
+
+    /// The bytes `wanted`, all of which must be readable. `readable_end` bounds what is prefetched.
     pub async fn read(
         &self,
         segment: SegmentKey,
         path: &Path,
-        start: FilePosition,
-        end: FilePosition,
+        wanted: Range<FilePosition>,
         readable_end: FilePosition,
-    ) -> Result<ByteRun, DiskError> {
+    ) -> Result<(ByteRun, SourceBlocks), DiskError> {
         assert!(
-            start < end && end <= readable_end,
-            "{start}..{end} is not readable up to {readable_end}"
+            !wanted.is_empty() && wanted.end <= readable_end,
+            "{wanted:?} is not readable up to {readable_end}"
         );
-        let file = self.files.get(segment, path, OpenMode::Existing).await?;
-        let first = start.0 / READ_BLOCK_BYTES as u64;
-        let last = (end.0 - 1) / READ_BLOCK_BYTES as u64;
-        let is_sequential = self.holds(BlockKey {
-            segment,
-            number: first,
-        }) || first > 0
-            && self.holds(BlockKey {
-                segment,
-                number: first - 1,
-            });
-        let ahead = match is_sequential {
-            true => self.inner.borrow().blocks_ahead(segment),
-            false => 0,
+        let Shared {
+            cache,
+            files,
+            metrics,
+            ..
+        } = &*self.shared;
+        let file = files.get(segment, path, OpenMode::Existing).await?;
+        let key_of = |number| BlockKey { segment, number };
+        let first = BlockKey::holding(segment, wanted.start).number;
+        let last = BlockKey::holding(segment, FilePosition(wanted.end.0 - 1)).number;
+        let is_sequential =
+            (first.saturating_sub(1)..=first).any(|number| cache.block(key_of(number)).is_some());
+        let reader_count = self.shared.readers.borrow().count_with(segment);
+        let share_bytes = cache.room_ahead_bytes() / reader_count;
+        let block_with = |key: BlockKey, part: Range<FilePosition>| {
+            let cached = cache.block(key).filter(|block| block.covers(&part));
+            cached.unwrap_or_else(|| {
+                let readable = key.part_of(&(FilePosition::ZERO..readable_end));
+                self.start_loading(key, &file, part_to_load(&part, share_bytes, readable))
+            })
         };
-        let share_bytes = self.inner.borrow().share_bytes(segment);
-        for number in first..=last + ahead {
-            let key = BlockKey { segment, number };
-            let readable = key.before(readable_end);
-            // Of a block ahead its beginning is what comes first.
-            let wanted = match key.part_of(start, end) {
-                wanted if wanted.is_empty() => 0..readable.min(1),
-                wanted => wanted,
-            };
-            if !wanted.is_empty() && !self.is_there(key, &wanted) {
-                let part = part_to_load(&wanted, share_bytes, readable);
-                self.start_loading(key, &file, part);
+        let keys = (first..=last).map(key_of);
+        let mut blocks = SourceBlocks(
+            keys.map(|key| block_with(key, key.part_of(&wanted)))
+                .collect(),
+        );
+        let ahead = if is_sequential {
+            blocks_ahead(share_bytes)
+        } else {
+            0
+        };
+        for key in (last + 1..=last + ahead).map(key_of) {
+            let part = key.part_of(&(wanted.end..readable_end));
+            if !part.is_empty() && self.shared.loading_bytes.get() < self.shared.loading_bytes_max {
+                block_with(key, part.start..part.start.plus(1));
             }
         }
-        let mut run = ByteRun::starting_at(start);
-        for number in first..=last {
-            let key = BlockKey { segment, number };
-            let wanted = key.part_of(start, end);
-            let part = part_to_load(&wanted, share_bytes, key.before(readable_end));
-            run.push(self.bytes_of(key, &file, wanted, part).await?);
+        if self.retention == Retention::Transient {
+            (first.saturating_sub(2)..first)
+                .for_each(|number| cache.forget_if_transient(key_of(number)));
+        } else if blocks.0.iter().any(|block| block.is_loading()) {
+            metrics.count(Counter::CacheMisses, 1);
+        } else {
+            metrics.count(Counter::CacheBlockHits, 1);
         }
-        Ok(run)
+        let mut run = ByteRun::starting_at(wanted.start);
+        for block in &mut blocks.0 {
+            let part = block.key().part_of(&wanted);
+            if let Some(bytes) = block.bytes(&part).await {
+                run.push(bytes);
+                continue;
+            }
+            // The reader gets the error from a read of its own.
+            *block = Rc::new(Block::loading(block.key(), part, self.retention));
+            let bytes = self.read_from_disk(&file, block).await?;
+            block.end_loading(Some(bytes.clone()));
+            run.push(bytes);
+        }
+        Ok((run, blocks))
     }
 
-    /// Forgets a log's blocks, when it is deleted.
-    pub fn forget(&self, log: LogId) {
-        self.inner.borrow_mut().forget(|key| key.segment.log == log);
-    }
-
-    /// Forgets a segment's blocks, when its file is no longer part of the log.
-    pub fn forget_segment(&self, segment: SegmentKey) {
-        self.inner.borrow_mut().forget(|key| key.segment == segment);
-    }
-
-    fn holds(&self, key: BlockKey) -> bool {
-        self.inner.borrow().blocks.contains_key(&key)
-    }
-
-    /// Whether these bytes of the block are loaded, or some of the block on their way.
-    fn is_there(&self, key: BlockKey, wanted: &Range<usize>) -> bool {
-        match self.inner.borrow().blocks.get(&key) {
-            Some(Block::Loading(_)) => true,
-            Some(Block::Loaded(part)) => part.slice(wanted).is_some(),
-            None => false,
+    /// Notes that the reader took `batches`, which have the right CRCs.
+    pub fn on_intact(&self, blocks: &SourceBlocks, batches: &Range<FilePosition>) {
+        for block in blocks.0.iter().filter(|block| block.overlaps(batches)) {
+            self.shared.cache.on_read(block, batches);
         }
     }
 
-    fn start_loading(&self, key: BlockKey, file: &SegmentFile, part: Range<usize>) {
-        let (this, file) = (self.clone(), file.clone());
-        let loading = Event::new();
-        this.inner
-            .borrow_mut()
-            .replace(key, Some(Block::Loading(loading.clone())));
-        crate::io::executor::spawn_local(async move {
-            // A failure leaves no block behind: whoever needs it reads it again and gets the error.
-            let loaded = this.read_part(&file, key, part).await.ok();
-            this.inner
-                .borrow_mut()
-                .replace(key, loaded.map(Block::Loaded));
-            loading.notify();
+    /// Drops blocks that hold damage, so that the next attempt reads the disk again.
+    pub fn on_damaged(&self, blocks: &SourceBlocks) {
+        blocks
+            .0
+            .iter()
+            .for_each(|block| self.shared.cache.forget_block(block));
+    }
+
+    fn start_loading(
+        &self,
+        key: BlockKey,
+        file: &SegmentFile,
+        range: Range<FilePosition>,
+    ) -> Rc<Block> {
+        let block = Rc::new(Block::loading(key, range, self.retention));
+        self.shared.cache.admit_block(block.clone());
+        self.shared.readers.borrow_mut().note(key.segment);
+        self.shared
+            .loading_bytes
+            .update(|bytes| bytes + block.len_bytes());
+        let (this, file, loading) = (self.clone(), file.clone(), block.clone());
+        executor::spawn_local(async move {
+            let bytes = this.read_from_disk(&file, &loading).await.ok();
+            this.shared
+                .loading_bytes
+                .update(|bytes| bytes - loading.len_bytes());
+            if bytes.is_none() || this.shared.files.is_retired(key.segment) {
+                this.shared.cache.forget_block(&loading);
+            }
+            loading.end_loading(bytes);
         })
         .detach();
+        block
     }
 
-    /// The wanted bytes of the block, for which `part` is read where they are not there.
-    async fn bytes_of(
-        &self,
-        key: BlockKey,
-        file: &SegmentFile,
-        wanted: Range<usize>,
-        part: Range<usize>,
-    ) -> Result<Bytes, DiskError> {
-        let loading = match self.inner.borrow().blocks.get(&key) {
-            Some(Block::Loading(loading)) => Some(loading.wait()),
-            _ => None,
-        };
-        if let Some(loading) = loading {
-            loading.await;
-        }
-        if let Some(Block::Loaded(part)) = self.inner.borrow().blocks.get(&key)
-            && let Some(bytes) = part.slice(&wanted)
-        {
-            return Ok(bytes);
-        }
-        let part = self.read_part(file, key, part).await?;
-        let bytes = part
-            .slice(&wanted)
-            .expect("the loaded range covers the requested range");
-        self.inner
-            .borrow_mut()
-            .replace(key, Some(Block::Loaded(part)));
-        Ok(bytes)
-    }
-
-    async fn read_part(
-        &self,
-        file: &SegmentFile,
-        key: BlockKey,
-        part: Range<usize>,
-    ) -> Result<Part, DiskError> {
-        let start = FilePosition(key.start() + part.start as u64);
-        self.inner.borrow_mut().readers.note(key.segment);
-        let started = self.clock.monotonic();
-        let bytes = Bytes::from(file.read(start, part.len()).await?);
-        self.metrics.record_disk_read(
+    async fn read_from_disk(&self, file: &SegmentFile, block: &Block) -> Result<Bytes, DiskError> {
+        let Shared { metrics, clock, .. } = &*self.shared;
+        let started = clock.monotonic();
+        let bytes = Bytes::from(file.read(block.start(), block.len_bytes()).await?);
+        metrics.record_disk_read(
             bytes.len(),
-            self.clock.monotonic().since(started).as_nanos() as u64,
+            clock.monotonic().since(started).as_nanos() as u64,
         );
-        if bytes.len() < part.len() {
+        if bytes.len() < block.len_bytes() {
             return Err(DiskError::Short {
                 operation: DiskOperation::Read,
                 path: file.path().to_owned(),
-                position: start,
-                wanted_bytes: part.len(),
+                position: block.start(),
+                wanted_bytes: block.len_bytes(),
                 got_bytes: bytes.len(),
                 no_space: false,
             });
         }
-        Ok(Part {
-            from_bytes: part.start,
-            bytes,
-        })
+        Ok(bytes)
     }
 }
 
@@ -292,175 +257,80 @@ impl RecentReaders {
     }
 }
 
-impl Inner {
-    /// What each of those segments may hold that are read at present, if `segment` is one of them.
-    fn share_bytes(&self, segment: SegmentKey) -> usize {
-        self.budget_bytes / self.readers.count_with(segment)
-    }
-
-    /// How far ahead of a sequential reader to fetch. What is fetched for one must not drop what the others come back for.
-    fn blocks_ahead(&self, segment: SegmentKey) -> u64 {
-        let share = (self.share_bytes(segment) / READ_BLOCK_BYTES) as u64;
-        // The block where the reader stands, and the one that it goes on in.
-        share.saturating_sub(2).min(READ_AHEAD_BLOCKS)
-    }
-
-    fn replace(&mut self, key: BlockKey, block: Option<Block>) {
-        self.remove(key);
-        let Some(block) = block else { return };
-        if let Block::Loaded(part) = &block {
-            self.held_bytes += part.bytes.len();
-            self.order.push_back(key);
-        }
-        self.blocks.insert(key, block);
-        while self.held_bytes > self.budget_bytes
-            && let Some(&oldest) = self.order.front()
-        {
-            self.remove(oldest);
-        }
-    }
-
-    fn remove(&mut self, key: BlockKey) {
-        let Some(block) = self.blocks.remove(&key) else {
-            return;
-        };
-        if let Block::Loaded(part) = block {
-            self.held_bytes -= part.bytes.len();
-            if self.order.front() == Some(&key) {
-                self.order.pop_front();
-            } else {
-                self.order.retain(|it| *it != key);
-            }
-        }
-    }
-
-    /// But for those on their way, for which somebody waits.
-    fn forget(&mut self, which: impl Fn(&BlockKey) -> bool) {
-        let forgotten: Vec<_> = self.order.iter().filter(|it| which(it)).copied().collect();
-        for key in forgotten {
-            self.remove(key);
-        }
-    }
+/// How far to prefetch for a reader whose segment may hold `share_bytes`.
+fn blocks_ahead(share_bytes: usize) -> u64 {
+    // The reader's current block and the next one come first.
+    ((share_bytes / READ_BLOCK_BYTES) as u64)
+        .saturating_sub(2)
+        .min(READ_AHEAD_BLOCKS)
 }
 
-/// Which bytes of a block to read for those that are wanted: the whole of it, or from there as many as the reader's share.
-fn part_to_load(wanted: &Range<usize>, share_bytes: usize, readable_bytes: usize) -> Range<usize> {
+/// Which of a block's `readable` bytes to read for `wanted`: all, or the reader's share from there on.
+fn part_to_load(
+    wanted: &Range<FilePosition>,
+    share_bytes: usize,
+    readable: Range<FilePosition>,
+) -> Range<FilePosition> {
     if share_bytes >= READ_BLOCK_BYTES {
-        return 0..readable_bytes;
+        return readable;
     }
-    let from = wanted.start - wanted.start % PAGE_BYTES;
-    let to = wanted
-        .end
-        .max(from + share_bytes - share_bytes % PAGE_BYTES);
-    from..to.min(readable_bytes)
+    // Buffers come in powers of two.
+    let size_bytes = 1 << share_bytes.max(PAGE_BYTES).ilog2();
+    let start = FilePosition(wanted.start.0 - wanted.start.0 % PAGE_BYTES as u64);
+    start..wanted.end.max(start.plus(size_bytes)).min(readable.end)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::model::Offset;
+    use crate::storage::log::LogId;
 
-    fn segment_key(log: u64) -> SegmentKey {
-        SegmentKey::appended(LogId(log), Offset(0))
-    }
+    const BLOCK: u64 = READ_BLOCK_BYTES as u64;
 
-    fn part(from_bytes: usize, bytes: &'static [u8]) -> Part {
-        let bytes = Bytes::from_static(bytes);
-        Part { from_bytes, bytes }
-    }
-
-    fn holding(blocks: &[(u64, u64)]) -> Inner {
-        let mut inner = Inner {
-            budget_bytes: 24 * READ_BLOCK_BYTES,
-            held_bytes: 0,
-            blocks: FxHashMap::default(),
-            order: VecDeque::new(),
-            readers: RecentReaders::default(),
-        };
-        for &(segment, number) in blocks {
-            inner.readers.note(segment_key(segment));
-            let segment = segment_key(segment);
-            inner.replace(
-                BlockKey { segment, number },
-                Some(Block::Loaded(part(0, b"a block"))),
-            );
-        }
-        inner
-    }
-
-    #[test]
-    fn many_segments_read_in_turn_get_less_ahead_so_that_none_drops_the_others_blocks() {
-        let ahead = |segments: u64| {
-            let blocks: Vec<_> = (0..segments).flat_map(|it| [(it, 0), (it, 1)]).collect();
-            holding(&blocks).blocks_ahead(segment_key(0))
-        };
-        assert_eq!(ahead(1), READ_AHEAD_BLOCKS);
-        assert_eq!(ahead(4), READ_AHEAD_BLOCKS);
-        assert_eq!(ahead(6), 2);
-        assert_eq!(ahead(12), 0);
-        assert_eq!(ahead(100), 0);
-    }
-
-    #[test]
-    fn more_segments_than_blocks_get_a_part_of_one_each() {
-        let part = |segments: u64| {
-            let blocks: Vec<_> = (0..segments).map(|it| (it, 0)).collect();
-            let share_bytes = holding(&blocks).share_bytes(segment_key(0));
-            part_to_load(&(10_000..20_000), share_bytes, READ_BLOCK_BYTES)
-        };
-        assert_eq!(part(24), 0..READ_BLOCK_BYTES);
-        assert_eq!(part(96), 8_192..8_192 + READ_BLOCK_BYTES / 4);
-        assert_eq!(part(1_024), 8_192..8_192 + READ_BLOCK_BYTES * 24 / 1_024);
-    }
-
-    #[test]
-    fn a_part_is_what_is_wanted_at_least() {
-        let part = part_to_load(&(10_000..20_000), PAGE_BYTES, READ_BLOCK_BYTES);
-        assert_eq!(part, 8_192..20_000);
-    }
-
-    #[test]
-    fn a_part_ends_where_the_block_or_what_is_readable_ends() {
-        let share_bytes = READ_BLOCK_BYTES / 2;
-        let wanted = READ_BLOCK_BYTES - 4_096..READ_BLOCK_BYTES;
-        assert_eq!(part_to_load(&wanted, share_bytes, READ_BLOCK_BYTES), wanted);
-        assert_eq!(part_to_load(&(0..100), share_bytes, 300), 0..300);
-    }
-
-    #[test]
-    fn a_part_gives_only_what_it_covers() {
-        let part = part(4_096, b"0123456789");
-        assert_eq!(part.slice(&(4_098..4_100)).as_deref(), Some(&b"23"[..]));
-        assert_eq!(part.slice(&(4_095..4_100)), None);
-        assert_eq!(part.slice(&(4_098..4_107)), None);
-    }
-
-    #[test]
-    fn what_is_dropped_for_the_budget_or_forgotten_is_held_no_more() {
-        let mut inner = holding(&[(1, 0), (1, 1), (2, 0)]);
-        inner.budget_bytes = inner.held_bytes;
-        let (segment, number) = (segment_key(3), 0);
-        inner.replace(
-            BlockKey { segment, number },
-            Some(Block::Loaded(part(0, b"a block"))),
+    fn part(wanted: Range<u64>, share_bytes: usize, readable_bytes: u64) -> Range<u64> {
+        let wanted = FilePosition(wanted.start)..FilePosition(wanted.end);
+        let part = part_to_load(
+            &wanted,
+            share_bytes,
+            FilePosition::ZERO..FilePosition(readable_bytes),
         );
-        inner.forget(|key| key.segment == segment_key(2));
-        let mut held: Vec<_> = inner
-            .blocks
-            .keys()
-            .map(|it| (it.segment, it.number))
-            .collect();
-        held.sort_unstable();
-        assert_eq!(held, [(segment_key(1), 1), (segment, 0)]);
-        assert_eq!(inner.held_bytes, 14);
+        part.start.0..part.end.0
     }
 
     #[test]
-    fn a_segment_that_is_read_no_more_leaves_its_share_to_the_others() {
-        let mut inner = holding(&[]);
-        (0..100).for_each(|it| inner.readers.note(segment_key(it)));
-        assert!(inner.share_bytes(segment_key(0)) < READ_BLOCK_BYTES);
-        (0..RECENT_READS_MAX).for_each(|_| inner.readers.note(segment_key(0)));
-        assert_eq!(inner.share_bytes(segment_key(0)), inner.budget_bytes);
+    fn a_smaller_share_gets_fewer_blocks_ahead() {
+        let ahead = [24, 6, 4, 2, 0].map(|blocks| blocks_ahead(blocks * READ_BLOCK_BYTES));
+        assert_eq!(ahead, [READ_AHEAD_BLOCKS, READ_AHEAD_BLOCKS, 2, 0, 0]);
+    }
+
+    #[test]
+    fn a_share_below_one_block_reads_a_part_that_covers_the_wanted_bytes() {
+        assert_eq!(part(10_000..20_000, READ_BLOCK_BYTES, BLOCK), 0..BLOCK);
+        assert_eq!(
+            part(10_000..20_000, READ_BLOCK_BYTES / 3, BLOCK),
+            8_192..8_192 + BLOCK / 4
+        );
+        assert_eq!(part(10_000..20_000, 0, BLOCK), 8_192..20_000);
+    }
+
+    #[test]
+    fn a_part_ends_where_the_block_or_the_readable_bytes_end() {
+        let last_page = BLOCK - 4_096..BLOCK;
+        assert_eq!(
+            part(last_page.clone(), READ_BLOCK_BYTES / 2, BLOCK),
+            last_page
+        );
+        assert_eq!(part(0..100, READ_BLOCK_BYTES / 2, 300), 0..300);
+    }
+
+    #[test]
+    fn a_segment_that_is_no_longer_read_leaves_its_share_to_the_others() {
+        let segment = |log| SegmentKey::appended(LogId(log), Offset(0));
+        let mut readers = RecentReaders::default();
+        (0..100).for_each(|log| readers.note(segment(log)));
+        assert_eq!(readers.count_with(segment(0)), 100);
+        (0..RECENT_READS_MAX).for_each(|_| readers.note(segment(0)));
+        assert_eq!(readers.count_with(segment(0)), 1);
     }
 }

@@ -12,7 +12,7 @@ use crate::record::records::{RecordReader, RecordsError};
 use crate::storage::log::{Floor, SegmentRead, SegmentView};
 use crate::storage::reading::batch_selection::{Selection, Wanted, select};
 use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::read_ahead::ReadAhead;
+use crate::storage::reading::read_ahead::{ReadAhead, SourceBlocks};
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::record_steps::inflate_next;
 
@@ -68,28 +68,33 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
     );
     while start < readable_end {
         end = end.min(readable_end);
-        let mut run = if start < file_end {
-            let in_file = ahead.read(key, &path, start, end.min(file_end), file_end);
+        let (mut run, blocks) = if start < file_end {
+            let in_file = ahead.read(key, &path, start..end.min(file_end), file_end);
             in_file.await?
         } else {
-            ByteRun::starting_at(start)
+            (ByteRun::starting_at(start), SourceBlocks::default())
         };
         if end > file_end {
             run.append(readable.unwritten.clone().cut(run.end(), end));
         }
         match select(&run, wanted, readable_end, &mut ReadSteps::unbounded()) {
             Selection::Batches { start, end, .. } => {
-                let end = intact_end(&run, start, end).await;
+                let end = intact_end(&run, &blocks, start, end).await;
                 if end == start {
+                    ahead.on_damaged(&blocks);
                     return Err(ReadError::Corrupt {
                         path,
                         position: start,
                     });
                 }
+                ahead.on_intact(&blocks, &(start..end));
                 return Ok(run.cut(start, end));
             }
             Selection::Nothing => break,
-            Selection::Corrupt { position } => return Err(ReadError::Corrupt { path, position }),
+            Selection::Corrupt { position } => {
+                ahead.on_damaged(&blocks);
+                return Err(ReadError::Corrupt { path, position });
+            }
             Selection::Needs {
                 start: from,
                 end: to,
@@ -104,12 +109,17 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
 }
 
 /// The end of those of the batches from `start` to `end` that fit their checksums, up to the first that does not: bytes from a disk are not
-/// trusted. Gives way to others meanwhile.
-async fn intact_end(run: &ByteRun, start: FilePosition, end: FilePosition) -> FilePosition {
+/// trusted. A batch is checked once for as long as its blocks stay in the cache. Yields to other tasks meanwhile.
+async fn intact_end(
+    run: &ByteRun,
+    blocks: &SourceBlocks,
+    start: FilePosition,
+    end: FilePosition,
+) -> FilePosition {
     let mut cursor = run.cursor();
     let mut position = start;
     let mut checked_bytes = 0;
-    while position < end {
+    while !blocks.is_verified(&(position..end)) {
         let mut header = [0; RECORD_BATCH_HEADER_BYTES];
         let is_there = cursor.copy_at(position, &mut header);
         assert!(is_there, "a selected batch lies in the run");
@@ -127,11 +137,11 @@ async fn intact_end(run: &ByteRun, start: FilePosition, end: FilePosition) -> Fi
             }
         }
         if !check.fits(&header) {
-            break;
+            return position;
         }
         position = batch_end;
     }
-    position
+    end
 }
 
 /// What a lookup by time came to.

@@ -108,7 +108,7 @@ fn a_batch_that_is_partly_evicted_and_partly_unwritten_is_read_whole() {
         let partition = shard.create("t", &[]).await;
         shard.produce(&partition, 100_000).await.unwrap();
         shard.produce(&partition, 100).await.unwrap();
-        partition.replica.borrow_mut().log_mut().drop_cache();
+        partition.leave_cache(&shard.parts.context);
         assert_eq!(in_segment(&partition), 0);
         assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1]);
     });

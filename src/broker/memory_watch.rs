@@ -1,0 +1,169 @@
+//! Shrinks the cache when the machine or the cgroup runs short of memory, and lets it grow again afterwards.
+//!
+//! The kernel can reclaim its page cache, but not this cache. So a thread keeps a reserve of available memory: it returns spare pages to
+//! the kernel, and lowers the cache's limit so that more pages become spare.
+
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::thread;
+use std::time::Duration;
+
+use crate::io::memory_limit::AvailableMemory;
+use crate::io::page_allocator;
+use crate::storage::cache::CacheBudget;
+
+/// The cache keeps this much under any pressure.
+const CACHE_BYTES_MIN: usize = 16 << 20;
+
+/// The next check comes before a process that allocates at this rate could reach the reserve.
+const ALLOCATION_BYTES_PER_MS: usize = 4 << 20;
+const INTERVAL_MS_MIN: u64 = 10;
+const INTERVAL_MS_MAX: u64 = 500;
+
+/// The thread ends when this is dropped.
+pub struct MemoryWatch {
+    _stop: mpsc::Sender<()>,
+}
+
+#[derive(Clone, Copy)]
+pub struct Targets {
+    pub reserve_bytes: usize,
+    pub ahead_bytes_max: usize,
+}
+
+/// What was found at one check.
+#[derive(Clone, Copy)]
+struct Usage {
+    available_bytes: usize,
+    /// Resident in the allocator, and unused.
+    spare_bytes: usize,
+    cache_bytes: usize,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Plan {
+    return_bytes: usize,
+    ahead_bytes: usize,
+    cache_bytes: usize,
+    interval: Duration,
+}
+
+impl MemoryWatch {
+    pub fn start(cache: CacheBudget, targets: Targets) -> Self {
+        let (stop, stopped) = mpsc::channel();
+        page_allocator::limit_ahead(targets.ahead_bytes_max);
+        let watch = move || {
+            let available = AvailableMemory::of_this_process();
+            let mut is_short = false;
+            loop {
+                let interval = check(&available, &cache, targets, &mut is_short);
+                if stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout) {
+                    return;
+                }
+            }
+        };
+        let thread = thread::Builder::new().name("memory-watch".to_owned());
+        if let Err(error) = thread.spawn(watch) {
+            tracing::warn!(%error, "cannot start the thread that watches memory: the cache will not shrink under pressure");
+        }
+        Self { _stop: stop }
+    }
+}
+
+/// Returns the time until the next check.
+fn check(
+    available: &AvailableMemory,
+    cache: &CacheBudget,
+    targets: Targets,
+    is_short: &mut bool,
+) -> Duration {
+    let Some(available_bytes) = available.bytes() else {
+        return Duration::from_millis(INTERVAL_MS_MAX);
+    };
+    let usage = Usage {
+        available_bytes: usize::try_from(available_bytes).unwrap_or(usize::MAX),
+        spare_bytes: page_allocator::spare_bytes(),
+        cache_bytes: cache.held_bytes(),
+    };
+    let plan = plan(usage, targets);
+    page_allocator::limit_ahead(plan.ahead_bytes);
+    cache.set_limit(plan.cache_bytes);
+    page_allocator::return_spare(plan.return_bytes);
+    if !*is_short && plan.cache_bytes < usage.cache_bytes.min(cache.size_bytes()) {
+        *is_short = true;
+        tracing::info!(
+            available_bytes,
+            cache_bytes = usage.cache_bytes,
+            "memory is short: shrinking the cache"
+        );
+    } else if *is_short && plan.cache_bytes >= cache.size_bytes() + targets.reserve_bytes {
+        *is_short = false;
+        tracing::info!("memory is available again: the cache may grow to its full size");
+    }
+    plan.interval
+}
+
+fn plan(usage: Usage, targets: Targets) -> Plan {
+    let surplus_bytes = usage.available_bytes.saturating_sub(targets.reserve_bytes);
+    let deficit_bytes = targets.reserve_bytes.saturating_sub(usage.available_bytes);
+    // An eviction moves bytes from the cache to the spare pages, and a return moves them on. Neither changes this sum.
+    let usable_bytes = (usage.cache_bytes + usage.spare_bytes)
+        .saturating_add(surplus_bytes)
+        .saturating_sub(deficit_bytes);
+    let ahead_bytes = usable_bytes.saturating_sub(usage.cache_bytes);
+    let can_give = usage.spare_bytes > 0 || usage.cache_bytes > CACHE_BYTES_MIN;
+    let interval_ms = if can_give {
+        (surplus_bytes / ALLOCATION_BYTES_PER_MS) as u64
+    } else {
+        INTERVAL_MS_MAX
+    };
+    Plan {
+        return_bytes: deficit_bytes,
+        ahead_bytes: ahead_bytes.min(targets.ahead_bytes_max),
+        cache_bytes: usable_bytes.max(CACHE_BYTES_MIN),
+        interval: Duration::from_millis(interval_ms.clamp(INTERVAL_MS_MIN, INTERVAL_MS_MAX)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: usize = 1 << 20;
+
+    /// Returns what is returned to the kernel, what may be touched ahead, and the cache's limit.
+    fn plan_mib(available: usize, spare: usize, cache: usize) -> [usize; 3] {
+        let usage = Usage {
+            available_bytes: available * MIB,
+            spare_bytes: spare * MIB,
+            cache_bytes: cache * MIB,
+        };
+        let targets = Targets {
+            reserve_bytes: 100 * MIB,
+            ahead_bytes_max: 50 * MIB,
+        };
+        let plan = plan(usage, targets);
+        [plan.return_bytes, plan.ahead_bytes, plan.cache_bytes].map(|bytes| bytes / MIB)
+    }
+
+    #[test]
+    fn the_cache_may_grow_into_what_is_available_above_the_reserve() {
+        assert_eq!(plan_mib(1_000, 20, 300), [0, 50, 1_220]);
+    }
+
+    #[test]
+    fn spare_pages_are_returned_before_the_cache_shrinks() {
+        assert_eq!(plan_mib(70, 40, 300), [30, 10, 310]);
+        assert_eq!(plan_mib(10, 40, 300), [90, 0, 250]);
+    }
+
+    #[test]
+    fn evicted_bytes_that_are_not_returned_yet_cause_no_further_eviction() {
+        assert_eq!(plan_mib(10, 90, 250)[2], 250);
+        assert_eq!(plan_mib(100, 0, 250), [0, 0, 250]);
+    }
+
+    #[test]
+    fn the_cache_keeps_its_minimum() {
+        assert_eq!(plan_mib(0, 0, 20)[2] * MIB, CACHE_BYTES_MIN);
+    }
+}

@@ -1,0 +1,153 @@
+//! A block of a segment that was read from disk, or is being read.
+
+use std::cell::RefCell;
+use std::ops::Range;
+
+use bytes::Bytes;
+
+use crate::io::event::Event;
+use crate::model::FilePosition;
+use crate::model::limits::READ_BLOCK_BYTES;
+use crate::storage::log::SegmentKey;
+
+/// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct BlockKey {
+    pub segment: SegmentKey,
+    pub number: u64,
+}
+
+/// Whether a block is worth keeping once its reader has passed it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Retention {
+    Kept,
+    Transient,
+}
+
+enum Content {
+    Loading,
+    Loaded(Bytes),
+    Failed,
+}
+
+pub struct Block {
+    key: BlockKey,
+    /// All of the block that was readable, or a part of that if memory is short.
+    range: Range<FilePosition>,
+    retention: Retention,
+    content: RefCell<Content>,
+    done: Event,
+    /// These bytes belong to batches whose CRCs were checked with them. It lies within `range`.
+    verified: RefCell<Range<FilePosition>>,
+}
+
+impl BlockKey {
+    pub fn holding(segment: SegmentKey, position: FilePosition) -> Self {
+        let number = position.0 / READ_BLOCK_BYTES as u64;
+        Self { segment, number }
+    }
+
+    /// The part of `range` that lies in this block.
+    pub fn part_of(self, range: &Range<FilePosition>) -> Range<FilePosition> {
+        let start = FilePosition(self.number * READ_BLOCK_BYTES as u64);
+        overlap(&(start..start.plus(READ_BLOCK_BYTES as u64)), range)
+    }
+}
+
+impl Block {
+    pub fn loading(key: BlockKey, range: Range<FilePosition>, retention: Retention) -> Self {
+        assert!(
+            !range.is_empty() && key.part_of(&range) == range,
+            "{range:?} is not in {key:?}"
+        );
+        Self {
+            key,
+            verified: RefCell::new(range.start..range.start),
+            range,
+            retention,
+            content: RefCell::new(Content::Loading),
+            done: Event::new(),
+        }
+    }
+
+    pub fn key(&self) -> BlockKey {
+        self.key
+    }
+
+    pub fn start(&self) -> FilePosition {
+        self.range.start
+    }
+
+    pub fn len_bytes(&self) -> usize {
+        (self.range.end.0 - self.range.start.0) as usize
+    }
+
+    pub fn retention(&self) -> Retention {
+        self.retention
+    }
+
+    pub fn covers(&self, wanted: &Range<FilePosition>) -> bool {
+        contains(&self.range, wanted)
+    }
+
+    pub fn is_loading(&self) -> bool {
+        matches!(*self.content.borrow(), Content::Loading)
+    }
+
+    /// `None`: the read failed.
+    pub fn end_loading(&self, bytes: Option<Bytes>) {
+        assert!(self.is_loading(), "a block is loaded once");
+        assert!(
+            bytes
+                .as_ref()
+                .is_none_or(|bytes| bytes.len() == self.len_bytes())
+        );
+        self.content
+            .replace(bytes.map_or(Content::Failed, Content::Loaded));
+        self.done.notify();
+    }
+
+    /// Waits until the block is loaded. `None`: the read failed.
+    pub async fn bytes(&self, wanted: &Range<FilePosition>) -> Option<Bytes> {
+        if self.is_loading() {
+            self.done.wait().await;
+        }
+        let Content::Loaded(bytes) = &*self.content.borrow() else {
+            return None;
+        };
+        let index = |position: FilePosition| (position.0 - self.range.start.0) as usize;
+        Some(bytes.slice(index(wanted.start)..index(wanted.end)))
+    }
+
+    /// Whether this block's part of `batches` needs no CRC check.
+    pub fn is_verified(&self, batches: &Range<FilePosition>) -> bool {
+        let part = overlap(&self.range, batches);
+        part.is_empty() || contains(&self.verified.borrow(), &part)
+    }
+
+    pub fn overlaps(&self, batches: &Range<FilePosition>) -> bool {
+        !overlap(&self.range, batches).is_empty()
+    }
+
+    /// Notes that `batches` have the right CRCs. Of two separate ranges, the block remembers the newer one.
+    pub(super) fn note_verified(&self, batches: &Range<FilePosition>) {
+        let (part, mut verified) = (overlap(&self.range, batches), self.verified.borrow_mut());
+        *verified = if part.start <= verified.end && verified.start <= part.end {
+            part.start.min(verified.start)..part.end.max(verified.end)
+        } else {
+            part
+        };
+    }
+
+    pub(super) fn is_read_to_its_end(&self) -> bool {
+        self.verified.borrow().end == self.range.end
+    }
+}
+
+fn overlap(one: &Range<FilePosition>, other: &Range<FilePosition>) -> Range<FilePosition> {
+    one.start.max(other.start)..one.end.min(other.end)
+}
+
+fn contains(outer: &Range<FilePosition>, inner: &Range<FilePosition>) -> bool {
+    outer.start <= inner.start && inner.end <= outer.end
+}

@@ -1,0 +1,347 @@
+//! What a shard's cache holds, and the order of eviction.
+//!
+//! A chunk is as old as its write, and a block is as old as its last use. The oldest entry is evicted first, unless one kind of block
+//! exceeds its share of the shard's cache:
+//!
+//! ```text
+//! passed   read once, to its end        1/16   the trail of a scan, which serves a second reader close behind
+//! reused   read more than once          1/4
+//! ahead    not read to its end yet      1/4    prefetched, or being read
+//! ```
+//!
+//! The shares apply only when something must be evicted, so blocks may fill unused memory. However much is read from disk, the newest chunks
+//! keep 7/16 of the cache.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::rc::Rc;
+
+use super::{Block, BlockKey, CacheShare, Retention, TailCache};
+use crate::io::answer::Answer;
+use crate::io::page_allocator::block_bytes;
+use crate::io::reached::Reached;
+use crate::metrics::{Counter, Gauge, ShardMetrics};
+use crate::model::{FilePosition, Offset};
+use crate::storage::log::{LogId, SegmentKey};
+
+/// Entries that one call evicts. A larger excess is left to the next call.
+const EVICTIONS_PER_STEP_MAX: usize = 256;
+
+/// The heap memory that describes a block.
+const BLOCK_OVERHEAD_BYTES: usize = 1024;
+
+/// Orders the entries of one cache by age.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Stamp(u64);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Kind {
+    Passed,
+    Reused,
+    Ahead,
+}
+
+/// A clone is the same cache.
+#[derive(Clone)]
+pub struct Cache(Rc<RefCell<Contents>>);
+
+struct Contents {
+    share: CacheShare,
+    metrics: ShardMetrics,
+    last_stamp: Stamp,
+    /// Every log that has chunks here, by the stamp of its oldest chunk.
+    tails: BTreeMap<Stamp, TailCache>,
+    tail_bytes: usize,
+    blocks: BTreeMap<BlockKey, Entry>,
+    /// Indexed by [`Kind`].
+    queues: [Queue; 3],
+}
+
+struct Entry {
+    block: Rc<Block>,
+    kind: Kind,
+    stamp: Stamp,
+}
+
+#[derive(Default)]
+struct Queue {
+    order: BTreeMap<Stamp, BlockKey>,
+    bytes: usize,
+}
+
+impl Kind {
+    /// In the order in which an excess is evicted.
+    const ALL: [Self; 3] = [Self::Passed, Self::Reused, Self::Ahead];
+
+    fn share_of(self, bytes: usize) -> usize {
+        match self {
+            Self::Passed => bytes / 16,
+            Self::Reused | Self::Ahead => bytes / 4,
+        }
+    }
+}
+
+impl Cache {
+    pub fn new(share: CacheShare, metrics: ShardMetrics) -> Self {
+        Self(Rc::new(RefCell::new(Contents {
+            share,
+            metrics,
+            last_stamp: Stamp::default(),
+            tails: BTreeMap::new(),
+            tail_bytes: 0,
+            blocks: BTreeMap::new(),
+            queues: Default::default(),
+        })))
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.0.borrow().share.own_bytes()
+    }
+
+    /// Takes charge of the chunks that the log has written since the last call.
+    pub fn admit_chunks(&self, tail: &TailCache) {
+        let contents = &mut *self.0.borrow_mut();
+        let had_chunks = tail.oldest_stamp().is_some();
+        let bytes = tail.stamp_new(|| contents.next_stamp());
+        if let Some(stamp) = tail.oldest_stamp().filter(|_| !had_chunks) {
+            contents.tails.insert(stamp, tail.clone());
+        }
+        contents.tail_bytes += bytes;
+        contents.grow(bytes);
+    }
+
+    /// Replaces any block with the same key.
+    pub fn admit_block(&self, block: Rc<Block>) {
+        let contents = &mut *self.0.borrow_mut();
+        contents.remove_block(block.key());
+        let bytes = cost_bytes(&block);
+        contents.enqueue(block, Kind::Ahead);
+        contents.grow(bytes);
+    }
+
+    pub fn block(&self, key: BlockKey) -> Option<Rc<Block>> {
+        let contents = self.0.borrow();
+        contents.blocks.get(&key).map(|entry| entry.block.clone())
+    }
+
+    /// Notes that a reader took `batches`, which overlap the block and have the right CRCs.
+    pub fn on_read(&self, block: &Rc<Block>, batches: &Range<FilePosition>) {
+        let is_reused = block.is_verified(batches);
+        Reached::CachedBlockReused.count_if(is_reused);
+        block.note_verified(batches);
+        let contents = &mut *self.0.borrow_mut();
+        let Some(kind) = contents.entry_of(block).map(|entry| entry.kind) else {
+            return;
+        };
+        let kind = match kind {
+            _ if is_reused => Kind::Reused,
+            Kind::Ahead if block.is_read_to_its_end() => Kind::Passed,
+            kind => kind,
+        };
+        contents.dequeue(block.key());
+        contents.enqueue(block.clone(), kind);
+    }
+
+    /// The memory that blocks can take until their readers have passed them.
+    pub fn room_ahead_bytes(&self) -> usize {
+        let contents = self.0.borrow();
+        let capacity = contents.share.capacity_bytes();
+        let reused_bytes = contents.queue(Kind::Reused).bytes;
+        let kept_bytes = contents.tail_bytes
+            + Kind::Passed.share_of(capacity)
+            + Kind::Reused.share_of(capacity).min(reused_bytes);
+        Kind::Ahead
+            .share_of(capacity)
+            .max(capacity.saturating_sub(kept_bytes))
+    }
+
+    /// Drops this block, but not one that has replaced it.
+    pub fn forget_block(&self, block: &Rc<Block>) {
+        let contents = &mut *self.0.borrow_mut();
+        if contents.entry_of(block).is_some() {
+            contents.remove_block(block.key());
+        }
+    }
+
+    /// Drops the block if it is transient and only one reader has used it.
+    pub fn forget_if_transient(&self, key: BlockKey) {
+        let contents = &mut *self.0.borrow_mut();
+        let is_spent = |entry: &Entry| {
+            entry.kind == Kind::Passed && entry.block.retention() == Retention::Transient
+        };
+        if contents.blocks.get(&key).is_some_and(is_spent) {
+            contents.remove_block(key);
+        }
+    }
+
+    /// Drops the blocks of a segment that was deleted or replaced, and the chunks up to that segment's end.
+    pub fn forget_segment(&self, tail: &TailCache, segment: SegmentKey) {
+        let contents = &mut *self.0.borrow_mut();
+        let first = BlockKey { segment, number: 0 };
+        contents.remove_blocks(first, |key| key.segment == segment);
+        while tail
+            .oldest_segment()
+            .is_some_and(|oldest| oldest <= segment.segment)
+        {
+            contents.remove_oldest_chunk(tail);
+        }
+    }
+
+    pub fn forget_log(&self, tail: &TailCache, log: LogId) {
+        let contents = &mut *self.0.borrow_mut();
+        let segment = SegmentKey::appended(log, Offset(i64::MIN));
+        contents.remove_blocks(BlockKey { segment, number: 0 }, |key| {
+            key.segment.log == log
+        });
+        while tail.oldest_stamp().is_some() {
+            contents.remove_oldest_chunk(tail);
+        }
+    }
+
+    /// Evicts some of what the shard holds beyond the budget. Returns whether more is left to evict.
+    pub fn evict_excess(&self) -> bool {
+        let contents = &mut *self.0.borrow_mut();
+        contents.evict_down_to(usize::MAX);
+        contents.share.is_over()
+    }
+
+    /// Completes when [`Self::evict_excess`] may have work.
+    pub fn next_excess(&self) -> Answer<()> {
+        self.0.borrow().share.next_excess()
+    }
+
+    pub fn publish_gauges(&self) {
+        let contents = self.0.borrow();
+        for (gauge, bytes) in [
+            (Gauge::TailCacheBytes, contents.tail_bytes),
+            (Gauge::CacheBlockBytes, contents.block_bytes()),
+            (Gauge::CacheLimitBytes, contents.share.fair_bytes()),
+        ] {
+            contents.metrics.set_gauge(gauge, bytes as u64);
+        }
+    }
+}
+
+impl Contents {
+    fn next_stamp(&mut self) -> Stamp {
+        self.last_stamp.0 += 1;
+        self.last_stamp
+    }
+
+    fn queue(&self, kind: Kind) -> &Queue {
+        &self.queues[kind as usize]
+    }
+
+    fn block_bytes(&self) -> usize {
+        self.queues.iter().map(|queue| queue.bytes).sum()
+    }
+
+    fn entry_of(&self, block: &Rc<Block>) -> Option<&Entry> {
+        let entry = self.blocks.get(&block.key());
+        entry.filter(|entry| Rc::ptr_eq(&entry.block, block))
+    }
+
+    /// Counts `bytes` that were just added, and makes room for them.
+    fn grow(&mut self, bytes: usize) {
+        let ceiling_bytes = if self.share.may_grow() {
+            usize::MAX
+        } else {
+            self.share.own_bytes()
+        };
+        self.share.add(bytes);
+        self.evict_down_to(ceiling_bytes);
+        self.share.recall_loans();
+    }
+
+    fn evict_down_to(&mut self, ceiling_bytes: usize) {
+        let before_bytes = self.share.own_bytes();
+        for _ in 0..EVICTIONS_PER_STEP_MAX {
+            if !self.share.is_over() && self.share.own_bytes() <= ceiling_bytes {
+                break;
+            }
+            self.evict_one();
+        }
+        let own_bytes = self.share.own_bytes();
+        assert_eq!(
+            own_bytes,
+            self.tail_bytes + self.block_bytes(),
+            "the budget counts what the cache holds"
+        );
+        self.metrics.count(
+            Counter::CacheEvictedBytes,
+            (before_bytes - own_bytes) as u64,
+        );
+    }
+
+    fn evict_one(&mut self) {
+        let own_bytes = self.share.own_bytes();
+        let oldest_of = |kind| self.queue(kind).order.first_key_value();
+        let exceeds_share = |kind: &Kind| self.queue(*kind).bytes > kind.share_of(own_bytes);
+        let oldest_tail = self.tails.first_key_value();
+        let block = match Kind::ALL.into_iter().find(exceeds_share) {
+            Some(kind) => oldest_of(kind),
+            None => {
+                let oldest = Kind::ALL.into_iter().filter_map(oldest_of).min();
+                oldest.filter(|(stamp, _)| oldest_tail.is_none_or(|(tail, _)| *stamp < tail))
+            }
+        };
+        match (block, oldest_tail) {
+            (Some((_, &key)), _) => self.remove_block(key),
+            (None, Some((_, tail))) => self.remove_oldest_chunk(&tail.clone()),
+            (None, None) => unreachable!("an empty cache is within every limit"),
+        }
+    }
+
+    fn remove_oldest_chunk(&mut self, tail: &TailCache) {
+        let (stamp, bytes) = tail.drop_oldest();
+        let listed = self
+            .tails
+            .remove(&stamp)
+            .expect("a tail is listed by its oldest chunk");
+        if let Some(stamp) = tail.oldest_stamp() {
+            self.tails.insert(stamp, listed);
+        }
+        self.tail_bytes -= bytes;
+        self.share.subtract(bytes);
+    }
+
+    fn enqueue(&mut self, block: Rc<Block>, kind: Kind) {
+        let (stamp, queue) = (self.next_stamp(), &mut self.queues[kind as usize]);
+        queue.order.insert(stamp, block.key());
+        queue.bytes += cost_bytes(&block);
+        self.blocks
+            .insert(block.key(), Entry { block, kind, stamp });
+    }
+
+    /// Returns the block's cost, which the share still counts.
+    fn dequeue(&mut self, key: BlockKey) -> usize {
+        let Some(entry) = self.blocks.remove(&key) else {
+            return 0;
+        };
+        let (bytes, queue) = (
+            cost_bytes(&entry.block),
+            &mut self.queues[entry.kind as usize],
+        );
+        queue.order.remove(&entry.stamp);
+        queue.bytes -= bytes;
+        bytes
+    }
+
+    fn remove_block(&mut self, key: BlockKey) {
+        let bytes = self.dequeue(key);
+        self.share.subtract(bytes);
+    }
+
+    fn remove_blocks(&mut self, first: BlockKey, is_included: impl Fn(&BlockKey) -> bool) {
+        while let Some((&key, _)) = self.blocks.range(first..).next()
+            && is_included(&key)
+        {
+            self.remove_block(key);
+        }
+    }
+}
+
+fn cost_bytes(block: &Block) -> usize {
+    block_bytes(block.len_bytes()) + BLOCK_OVERHEAD_BYTES
+}

@@ -25,7 +25,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use crate::admin::{AdminError, AdminServer, Phase, Readiness};
-use crate::broker::memory_watch::{MemoryWatch, Targets};
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::{ClusterWatch, ControllerError};
 use crate::io::answer::Answer;
@@ -34,6 +33,7 @@ use crate::io::dir_lock::{DirLock, DirLockError};
 use crate::io::executor::ExecutorError;
 use crate::io::file_error::FileError;
 use crate::io::net::{self, NetError};
+use crate::io::periodic_thread::PeriodicThread;
 use crate::io::{page_allocator, page_toucher};
 use crate::metrics::MetricsRegistry;
 use crate::server::per_ip::UnresolvedOverride;
@@ -94,7 +94,7 @@ pub struct Broker {
     /// Taken by whoever waits for the end.
     running: Mutex<Option<Running>>,
     shard_count: usize,
-    _memory_watch: Option<MemoryWatch>,
+    _memory_watch: Option<PeriodicThread>,
 }
 
 struct Running {
@@ -136,11 +136,11 @@ impl Broker {
         let memory_watch = (shard_count > 0).then(|| {
             page_allocator::limit_parked(memory.parked_bytes);
             page_toucher::start();
-            let targets = Targets {
+            let targets = memory_watch::Targets {
                 reserve_bytes: memory.margin_bytes as usize,
                 ahead_bytes_max: memory.touched_ahead_bytes,
             };
-            MemoryWatch::start(cache.clone(), targets)
+            memory_watch::start(cache.clone(), targets)
         });
         // One request may be as large as all of a shard's together, and no larger.
         config.limit_request_bytes(memory.share.request_bytes);
@@ -187,7 +187,7 @@ impl Broker {
 
         let admin_address = admin.address();
         Ok(Self {
-            _memory_watch: memory_watch,
+            _memory_watch: memory_watch.flatten(),
             readiness,
             node,
             admin_address,

@@ -5,7 +5,7 @@ import pathlib
 from collections.abc import Iterable
 
 # Every release knows the first name.
-NAMES = ("log.tail.cache.bytes", "log.cache.bytes")
+NAME = "log.tail.cache.bytes"
 CGROUPS = pathlib.Path("/sys/fs/cgroup")
 
 
@@ -30,7 +30,7 @@ def share_bytes(broker_count: int, total_bytes: int) -> int:
 def shared(broker_count: int, settings: Iterable[str], bytes_max: int | None = None) -> list[str]:
     """Returns `settings` with the cache size for one of `broker_count` brokers, unless they already set a size."""
     settings = list(settings)
-    if any(setting.partition("=")[0].strip() in NAMES for setting in settings):
+    if any(setting.partition("=")[0].strip() == NAME for setting in settings):
         return settings
     size_bytes = share_bytes(broker_count, memory_bytes())
-    return [f"{NAMES[0]}={min(size_bytes, bytes_max or size_bytes)}", *settings]
+    return [f"{NAME}={min(size_bytes, bytes_max or size_bytes)}", *settings]

@@ -3,12 +3,11 @@
 //! The kernel can reclaim its page cache, but not this cache. So a thread keeps a reserve of available memory: it returns spare pages to
 //! the kernel, and lowers the cache's limit so that more pages become spare.
 
-use std::sync::mpsc::{self, RecvTimeoutError};
-use std::thread;
 use std::time::Duration;
 
 use crate::io::memory_limit::AvailableMemory;
 use crate::io::page_allocator;
+use crate::io::periodic_thread::PeriodicThread;
 use crate::storage::cache::CacheBudget;
 
 /// The cache keeps this much under any pressure.
@@ -18,11 +17,6 @@ const CACHE_BYTES_MIN: usize = 16 << 20;
 const ALLOCATION_BYTES_PER_MS: usize = 4 << 20;
 const INTERVAL_MS_MIN: u64 = 10;
 const INTERVAL_MS_MAX: u64 = 500;
-
-/// The thread ends when this is dropped.
-pub struct MemoryWatch {
-    _stop: mpsc::Sender<()>,
-}
 
 #[derive(Clone, Copy)]
 pub struct Targets {
@@ -47,26 +41,14 @@ struct Plan {
     interval: Duration,
 }
 
-impl MemoryWatch {
-    pub fn start(cache: CacheBudget, targets: Targets) -> Self {
-        let (stop, stopped) = mpsc::channel();
-        page_allocator::limit_ahead(targets.ahead_bytes_max);
-        let watch = move || {
-            let available = AvailableMemory::of_this_process();
-            let mut is_short = false;
-            loop {
-                let interval = check(&available, &cache, targets, &mut is_short);
-                if stopped.recv_timeout(interval) != Err(RecvTimeoutError::Timeout) {
-                    return;
-                }
-            }
-        };
-        let thread = thread::Builder::new().name("memory-watch".to_owned());
-        if let Err(error) = thread.spawn(watch) {
-            tracing::warn!(%error, "cannot start the thread that watches memory: the cache will not shrink under pressure");
-        }
-        Self { _stop: stop }
-    }
+/// The watch lasts as long as the result. `None`: the broker runs without one.
+pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
+    page_allocator::limit_ahead(targets.ahead_bytes_max);
+    let (available, mut is_short) = (AvailableMemory::of_this_process(), false);
+    let step = move || check(&available, &cache, targets, &mut is_short);
+    let started = PeriodicThread::start("memory-watch", step);
+    let warn = |error: &_| tracing::warn!(%error, "cannot start the thread that watches memory: the cache will not shrink under pressure");
+    started.inspect_err(warn).ok()
 }
 
 /// Returns the time until the next check.

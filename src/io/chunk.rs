@@ -298,6 +298,11 @@ pub struct ChunkSlice {
 }
 
 impl ChunkSlice {
+    /// The memory of the whole chunk.
+    pub fn capacity(&self) -> usize {
+        self.lease.memory().capacity_bytes()
+    }
+
     /// A part of this part; panics if the range leaves it.
     pub fn slice(&self, range: Range<usize>) -> ChunkSlice {
         self.clone().narrow(range)

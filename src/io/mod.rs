@@ -41,6 +41,7 @@ pub mod os_error;
 pub mod page_allocator;
 pub mod page_toucher;
 pub mod parallel;
+pub mod periodic_thread;
 pub mod planted;
 mod pool;
 pub mod random;

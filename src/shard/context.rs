@@ -79,7 +79,8 @@ impl ShardContext {
             ..
         } = setup;
         let files = OpenFiles::new(setup.open_files_max, clock.clone());
-        let cache = Cache::new(setup.cache_budget.share(), metrics.clone());
+        let pool = ChunkPool::new(memory.free_chunks_bytes);
+        let cache = Cache::new(setup.cache_budget.share(), pool.clone(), metrics.clone());
         Rc::new(Self {
             router: setup.router,
             newest_image: RefCell::new(setup.image.clone()),
@@ -98,7 +99,7 @@ impl ShardContext {
             log_dir: setup.log_dir,
             config: RefCell::new(setup.config),
             image: RefCell::new(setup.image),
-            pool: ChunkPool::new(memory.free_chunks_bytes),
+            pool,
             ahead: ReadAhead::new(
                 cache.clone(),
                 memory.read_blocks_bytes,

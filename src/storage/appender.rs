@@ -62,10 +62,17 @@ pub struct FrozenChunk {
 }
 
 /// Bytes of a segment that are in memory.
+#[derive(Clone)]
 pub struct SegmentBytes {
     pub segment: Offset,
     pub position: FilePosition,
     pub bytes: ChunkSlice,
+}
+
+impl SegmentBytes {
+    pub fn end(&self) -> FilePosition {
+        self.position.plus(self.bytes.len() as u64)
+    }
 }
 
 impl FrozenChunk {

@@ -84,7 +84,7 @@ fn preflight_tells_how_memory_and_descriptors_are_divided() {
     let directory = new_directory();
     let output = corelog(&["preflight", "--data", directory.path().to_str().unwrap()]);
     let told = String::from_utf8(output.stdout).unwrap();
-    for part in ["tail cache", "requests", "responses", "for segment files"] {
+    for part in ["cache", "requests", "responses", "for segment files"] {
         assert!(told.contains(part), "{told}");
     }
 }

@@ -319,7 +319,11 @@ impl OpenLog {
         Self {
             log,
             ahead: ReadAhead::new(
-                Cache::new(CacheBudget::new(8 << 20, 1).share(), metrics.clone()),
+                Cache::new(
+                    CacheBudget::new(8 << 20, 1).share(),
+                    ChunkPool::new(0),
+                    metrics.clone(),
+                ),
                 8 << 20,
                 OpenFiles::new(16, Clock::system()),
                 metrics,

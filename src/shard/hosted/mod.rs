@@ -1,6 +1,6 @@
 //! The partitions that a shard hosts, as all parts of the shard see them.
 //!
-//! Owns: the partition table, the per-partition state that several parts share, the directory locks, the cache's eviction order, and the
+//! Owns: the partition table, the per-partition state that several parts share, the directory locks, and the
 //! replies to pending producers and long polls.
 //! Must never know: the parts that work on a partition.
 //! Runs on: the shard's core.

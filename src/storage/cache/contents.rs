@@ -17,8 +17,10 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::rc::Rc;
 
+use super::packer::Packer;
 use super::{Block, BlockKey, CacheShare, Retention, TailCache};
 use crate::io::answer::Answer;
+use crate::io::chunk::ChunkPool;
 use crate::io::page_allocator::block_bytes;
 use crate::io::reached::Reached;
 use crate::metrics::{Counter, Gauge, ShardMetrics};
@@ -53,6 +55,7 @@ struct Contents {
     /// Every log that has chunks here, by the stamp of its oldest chunk.
     tails: BTreeMap<Stamp, TailCache>,
     tail_bytes: usize,
+    packer: Packer,
     blocks: BTreeMap<BlockKey, Entry>,
     /// Indexed by [`Kind`].
     queues: [Queue; 3],
@@ -70,6 +73,13 @@ struct Queue {
     bytes: usize,
 }
 
+impl Stamp {
+    pub fn advance(&mut self) -> Self {
+        self.0 += 1;
+        *self
+    }
+}
+
 impl Kind {
     /// In the order in which an excess is evicted.
     const ALL: [Self; 3] = [Self::Passed, Self::Reused, Self::Ahead];
@@ -83,13 +93,14 @@ impl Kind {
 }
 
 impl Cache {
-    pub fn new(share: CacheShare, metrics: ShardMetrics) -> Self {
+    pub fn new(share: CacheShare, pool: ChunkPool, metrics: ShardMetrics) -> Self {
         Self(Rc::new(RefCell::new(Contents {
             share,
             metrics,
             last_stamp: Stamp::default(),
             tails: BTreeMap::new(),
             tail_bytes: 0,
+            packer: Packer::new(pool),
             blocks: BTreeMap::new(),
             queues: Default::default(),
         })))
@@ -103,7 +114,8 @@ impl Cache {
     pub fn admit_chunks(&self, tail: &TailCache) {
         let contents = &mut *self.0.borrow_mut();
         let had_chunks = tail.oldest_stamp().is_some();
-        let bytes = tail.stamp_new(|| contents.next_stamp());
+        let cache_bytes = contents.share.fair_bytes();
+        let bytes = tail.admit_new(&mut contents.packer, cache_bytes, &mut contents.last_stamp);
         if let Some(stamp) = tail.oldest_stamp().filter(|_| !had_chunks) {
             contents.tails.insert(stamp, tail.clone());
         }
@@ -224,11 +236,6 @@ impl Cache {
 }
 
 impl Contents {
-    fn next_stamp(&mut self) -> Stamp {
-        self.last_stamp.0 += 1;
-        self.last_stamp
-    }
-
     fn queue(&self, kind: Kind) -> &Queue {
         &self.queues[kind as usize]
     }
@@ -307,7 +314,7 @@ impl Contents {
     }
 
     fn enqueue(&mut self, block: Rc<Block>, kind: Kind) {
-        let (stamp, queue) = (self.next_stamp(), &mut self.queues[kind as usize]);
+        let (stamp, queue) = (self.last_stamp.advance(), &mut self.queues[kind as usize]);
         queue.order.insert(stamp, block.key());
         queue.bytes += cost_bytes(&block);
         self.blocks

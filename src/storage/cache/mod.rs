@@ -8,6 +8,7 @@
 mod block;
 mod budget;
 mod contents;
+mod packer;
 mod tail;
 #[cfg(test)]
 mod tests;

@@ -8,79 +8,98 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::rc::Rc;
 
+use smallvec::SmallVec;
+
 use super::contents::Stamp;
+use super::packer::{Charge, Packer};
 use crate::model::{FilePosition, Offset};
 use crate::storage::appender::{FrozenChunk, SegmentBytes};
 use crate::storage::reading::byte_run::ByteRun;
 
-/// The heap memory that describes a chunk.
-const CHUNK_OVERHEAD_BYTES: usize = 256;
+/// The heap memory that describes a piece.
+const PIECE_OVERHEAD_BYTES: usize = 192;
 
-/// A clone has the same chunks. The log adds them, and the shard's [`Cache`](super::Cache) removes them.
+/// A clone has the same contents. The log adds to them, and the shard's [`Cache`](super::Cache) removes them.
 #[derive(Clone, Default)]
-pub struct TailCache(Rc<RefCell<Chunks>>);
+pub struct TailCache(Rc<RefCell<Pieces>>);
 
 #[derive(Default)]
-struct Chunks {
-    chunks: VecDeque<FrozenChunk>,
-    /// Of the first chunks: those that the cache has admitted.
-    stamps: VecDeque<Stamp>,
+struct Pieces {
+    /// They do not overlap.
+    pieces: VecDeque<SegmentBytes>,
+    /// For the first pieces: those that the cache has admitted.
+    admitted: VecDeque<(Stamp, Rc<Charge>)>,
 }
 
 impl TailCache {
+    /// Adds the bytes that the chunk did not carry over from the one before.
     pub fn push(&self, frozen: FrozenChunk) {
-        self.0.borrow_mut().chunks.push_back(frozen);
+        let (pieces, mut piece) = (&mut self.0.borrow_mut().pieces, frozen.share());
+        if let Some(last) = pieces.back().filter(|last| last.segment == piece.segment) {
+            let carried_bytes = last.end().0.saturating_sub(piece.position.0);
+            piece.position = piece.position.plus(carried_bytes);
+            piece.bytes = frozen
+                .chunk
+                .slice(carried_bytes as usize..frozen.chunk.len());
+        }
+        pieces.push_back(piece);
     }
 
-    /// Passes the chunks to `read`, oldest first, from the one that holds `position` of `segment`.
+    /// Passes the pieces to `read`, oldest first, from the one that holds `position` of `segment`.
     pub fn with_chunks_from<T>(
         &self,
         segment: Offset,
         position: FilePosition,
         read: impl FnOnce(&mut dyn Iterator<Item = SegmentBytes>) -> T,
     ) -> T {
-        let chunks = &self.0.borrow().chunks;
+        let pieces = &self.0.borrow().pieces;
         let first =
-            chunks.partition_point(|chunk| (chunk.segment, chunk.end()) <= (segment, position));
-        read(&mut chunks.range(first..).map(FrozenChunk::share))
+            pieces.partition_point(|piece| (piece.segment, piece.end()) <= (segment, position));
+        read(&mut pieces.range(first..).cloned())
     }
 
-    /// Stamps the chunks that have no stamp, and returns their memory.
-    pub(super) fn stamp_new(&self, next_stamp: impl FnMut() -> Stamp) -> usize {
-        let Chunks { chunks, stamps } = &mut *self.0.borrow_mut();
-        let new = chunks.range(stamps.len()..);
-        stamps.extend(std::iter::repeat_with(next_stamp).take(new.len()));
-        new.map(cost_bytes).sum()
+    /// Packs and stamps what was pushed since the last call, and returns the memory that this adds.
+    pub(super) fn admit_new(
+        &self,
+        packer: &mut Packer,
+        cache_bytes: usize,
+        last_stamp: &mut Stamp,
+    ) -> usize {
+        let Pieces { pieces, admitted } = &mut *self.0.borrow_mut();
+        let (count_before, mut charged_bytes) = (admitted.len(), 0);
+        let new: SmallVec<[_; 4]> = pieces.drain(count_before..).collect();
+        for written in new {
+            charged_bytes += packer.pack(written, cache_bytes, |piece, charge| {
+                pieces.push_back(piece);
+                admitted.push_back((last_stamp.advance(), charge));
+            });
+        }
+        charged_bytes + (admitted.len() - count_before) * PIECE_OVERHEAD_BYTES
     }
 
     pub(super) fn oldest_stamp(&self) -> Option<Stamp> {
-        self.0.borrow().stamps.front().copied()
+        self.0.borrow().admitted.front().map(|(stamp, _)| *stamp)
     }
 
-    /// Of the oldest stamped chunk.
+    /// Of the oldest admitted piece.
     pub(super) fn oldest_segment(&self) -> Option<Offset> {
         self.oldest_stamp()
-            .map(|_| self.0.borrow().chunks[0].segment)
+            .map(|_| self.0.borrow().pieces[0].segment)
     }
 
-    /// Returns the chunk's stamp and memory.
+    /// Returns the piece's stamp, and the memory that is no longer charged.
     pub(super) fn drop_oldest(&self) -> (Stamp, usize) {
-        let Chunks { chunks, stamps } = &mut *self.0.borrow_mut();
-        let (stamp, oldest) = stamps
-            .pop_front()
-            .zip(chunks.pop_front())
-            .expect("a chunk is stamped");
+        let Pieces { pieces, admitted } = &mut *self.0.borrow_mut();
+        let (stamp, charge) = admitted.pop_front().expect("a piece was admitted");
+        pieces.pop_front();
         // A log that once filled the cache does not keep the room for all those entries.
-        if chunks.len() < chunks.capacity() / 4 {
-            chunks.shrink_to(2 * chunks.len());
-            stamps.shrink_to(2 * stamps.len());
+        if pieces.len() < pieces.capacity() / 4 {
+            pieces.shrink_to(2 * pieces.len());
+            admitted.shrink_to(2 * admitted.len());
         }
-        (stamp, cost_bytes(&oldest))
+        let chunk_bytes = Rc::into_inner(charge).map_or(0, |charge| charge.bytes);
+        (stamp, chunk_bytes + PIECE_OVERHEAD_BYTES)
     }
-}
-
-fn cost_bytes(frozen: &FrozenChunk) -> usize {
-    frozen.chunk.capacity() + CHUNK_OVERHEAD_BYTES
 }
 
 /// The bytes `wanted` of `segment`, as far as `chunks` hold them from the first byte on, without a copy. Once the run has `pieces_max`
@@ -131,6 +150,11 @@ mod tests {
                 appender.on_written(write.id, |frozen| cache.push(frozen));
             }
         }
+        cache.admit_new(
+            &mut Packer::new(ChunkPool::new(0)),
+            1 << 20,
+            &mut Stamp::default(),
+        );
         let read =
             |cache: &TailCache, segment, start: usize, must_reach: usize, end: usize, pieces| {
                 let at = |position: usize| FilePosition(position as u64);
@@ -154,7 +178,6 @@ mod tests {
         assert!(run.to_vec() == sent[..run.len()]);
         let run = read(&cache, Offset(0), 0, 100_000, sent.len(), 3);
         assert!(run.piece_count() > 3 && run.len() >= 100_000 && run.len() < sent.len());
-        cache.stamp_new(Stamp::default);
         cache.drop_oldest();
         let evicted = read(&cache, Offset(0), 0, 0, 10, usize::MAX);
         assert!(evicted.is_empty());

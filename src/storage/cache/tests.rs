@@ -13,13 +13,17 @@ const MIB: usize = 1 << 20;
 const CHUNKS_PER_MIB: usize = MIB / CHUNK_BYTES_MAX;
 
 fn cache_of(budget: &CacheBudget) -> Cache {
-    Cache::new(budget.share(), MetricsRegistry::new(1).shard(ShardId(0)))
+    Cache::new(
+        budget.share(),
+        ChunkPool::new(0),
+        MetricsRegistry::new(1).shard(ShardId(0)),
+    )
 }
 
 /// The chunks all share one buffer, and each counts in full.
 fn write(cache: &Cache, tail: &TailCache, segment: i64, mib: Range<usize>) {
     let mut chunk = ChunkPool::new(0).take(CHUNK_BYTES_MAX);
-    chunk.append(b"x");
+    chunk.append(&vec![0; CHUNK_BYTES_MAX]);
     let chunk = chunk.freeze();
     for number in mib.start * CHUNKS_PER_MIB..mib.end * CHUNKS_PER_MIB {
         tail.push(FrozenChunk {
@@ -190,6 +194,44 @@ fn deleted_segments_and_logs_leave_the_cache() {
         (0, 4)
     );
     cache.forget_log(&tail, LogId(2));
+    assert_eq!(cache.bytes(), 0);
+}
+
+#[test]
+fn partly_filled_chunks_are_packed_and_shared_memory_counts_until_its_last_log_leaves() {
+    let cache = cache_of(&CacheBudget::new(100 * MIB, 1));
+    let tails = [TailCache::default(), TailCache::default()];
+    let (pool, size) = (ChunkPool::new(0), 36 << 10);
+    for number in 0..200 {
+        for tail in &tails {
+            let mut chunk = pool.take(size);
+            chunk.append(&vec![number as u8; size]);
+            tail.push(FrozenChunk {
+                segment: Offset(0),
+                position: FilePosition((number * size) as u64),
+                chunk: chunk.freeze(),
+            });
+            cache.admit_chunks(tail);
+        }
+    }
+    let (written_bytes, cached_bytes) = (400 * size, cache.bytes());
+    assert!(
+        (written_bytes..written_bytes + MIB).contains(&cached_bytes),
+        "{cached_bytes}"
+    );
+    cache.forget_log(&tails[0], LogId(0));
+    assert!(cache.bytes() >= written_bytes);
+    let all = span(0..200 * size as u64);
+    let run = tails[1].with_chunks_from(Offset(0), all.start, |chunks| {
+        gather(chunks, Offset(0), all.clone(), all.end, usize::MAX)
+    });
+    assert!(
+        run.to_vec()
+            == (0..200)
+                .flat_map(|number| vec![number; size])
+                .collect::<Vec<u8>>()
+    );
+    cache.forget_log(&tails[1], LogId(1));
     assert_eq!(cache.bytes(), 0);
 }
 

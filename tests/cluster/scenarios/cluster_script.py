@@ -26,7 +26,7 @@ def brokers_on_one_machine_share_half_of_its_memory(_binary: str, _folder: pathl
 
 
 def the_users_cache_size_replaces_the_scripts_under_either_name(binary: str, folder: pathlib.Path) -> None:
-    assert cache_size.shared(3, ["log.cache.bytes = 5"]) == ["log.cache.bytes = 5"]
+    assert cache_size.shared(3, ["log.tail.cache.bytes = 5"]) == ["log.tail.cache.bytes = 5"]
     own = f"log.tail.cache.bytes={96 << 20}"
     with LocalCluster(binary, folder, 1, [own]) as cluster:
         assert [line for line in cluster.path(1, "server.properties").read_text().splitlines() if "cache.bytes" in line] == [own]

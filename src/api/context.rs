@@ -5,6 +5,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use crate::api::fetch_session_cache::ConnectionSession;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
@@ -26,6 +27,7 @@ pub struct ApiContext {
     pub client_host: IpAddr,
     /// The connection's fetches have reached the end of their logs, so the next one will probably have to wait.
     pub is_tailing: Rc<Cell<bool>>,
+    pub fetch_session: Rc<ConnectionSession>,
 }
 
 impl ApiContext {

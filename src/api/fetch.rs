@@ -1,28 +1,30 @@
-//! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (fetch sessions are declined), KIP-320 (leader epochs), KIP-516 (topic ids
+//! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (fetch sessions from 7 on), KIP-320 (leader epochs), KIP-516 (topic ids
 //! from 13 on), KIP-595 (diverging epoch from 12 on). Followers do not use this API. They replicate over the peer listener.
+//!
+//! This file decides when a fetch reads and when it waits. A fetch in a session differs only in its selection of partitions: the session
+//! makes the selection, and extends it with the partitions that change during the wait.
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_lite::future;
 use kafka_protocol::ResponseError;
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchRequest};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::fetch_request::FetchRequest;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
-use crate::api::fetch_reply::{encode, fetched, refuse, refuse_each};
-use crate::api::leader_hints::LeaderHints;
+use crate::api::fetch_reply::{encode, refuse, refuse_each, response_of};
+use crate::api::fetch_selection::Selection;
+use crate::api::fetch_session_cache::Session;
 use crate::api::owners::{Asked, ByOwner};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::REPLY_GRANT_BYTES_MIN;
 use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use crate::io::executor;
 use crate::metrics::{Gauge, ShardMetrics, Stage};
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition};
-use crate::protocol::fetch_response::{self, FetchResponse, FetchedPartition, FetchedTopic};
+use crate::model::ShardId;
 use crate::protocol::response;
 use crate::shard::command::{
     Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
@@ -43,43 +45,21 @@ const FETCH_OVERHEAD_BYTES: usize = 512;
 /// A connection counts as tailing from a fetch that had to wait until a response with this many bytes of records.
 const TAILING_RESPONSE_BYTES_MAX: usize = 512 * 1024;
 
-/// Session epochs that ask for a full fetch, whatever the session id: 0 also asks for a new session, -1 for none.
-const FULL_FETCH_EPOCHS: [i32; 2] = [0, -1];
-
-/// From this version on topics are named by id.
-const TOPIC_IDS_FROM: i16 = 13;
-
-/// From this version on a refusal names the leader.
-const LEADER_HINTS_FROM: i16 = 16;
-
 /// A fetch as it is worked on: the answers that are known, and what is asked of the owners.
 struct Fetch {
     context: ApiContext,
     id: RequestId,
-    topics: Vec<TopicSlots>,
-    /// By place in the request.
-    asked: Vec<ReadItem>,
+    selection: Selection,
+    session: Option<Box<Session>>,
     /// What must be there before the answer goes out. Never more than fits into it.
     min_bytes: u64,
-    /// Of records, as the client asked.
-    asked_bytes: usize,
+    /// The request's `max_bytes`, within `fetch.max.bytes`.
+    response_bytes_max: usize,
     /// Of records, as far as there is room for replies.
     max_bytes: usize,
     max_wait: Duration,
     /// What the answer counts as.
     held: HeldReply,
-}
-
-struct TopicSlots {
-    name: StrBytes,
-    id: TopicId,
-    slots: Vec<Slot>,
-}
-
-struct Slot {
-    index: PartitionIndex,
-    /// `None`: the next answer of those asked.
-    refused: Option<ResponseError>,
 }
 
 pub fn dispatch(
@@ -90,110 +70,117 @@ pub fn dispatch(
 ) -> PendingReply {
     let is_replica = request.replica_id.0 >= 0 || request.replica_state.replica_id.0 >= 0;
     if is_replica {
-        return ready(refuse_each(id, request, ResponseError::InvalidRequest));
+        let refusal = refuse_each(id, request, ResponseError::InvalidRequest);
+        return Box::pin(future::ready(refusal));
     }
-    // The broker creates no sessions, so it cannot continue one.
-    if !FULL_FETCH_EPOCHS.contains(&request.session_epoch) {
-        let error = match request.session_id {
-            0 => ResponseError::InvalidFetchSessionEpoch,
-            _ => ResponseError::FetchSessionIdNotFound,
-        };
-        return ready(refuse(id, error));
+    let mut held = replies.hold(ReplySize::OfGrant);
+    if !context.fetch_session.is_bypassed_by(&request) {
+        held.settle(REPLY_GRANT_BYTES_MIN);
+        return Box::pin(fetch_with_session(context.clone(), id, request, held));
     }
-    let held = replies.hold(ReplySize::OfGrant);
-    let mut fetch = Fetch::new(context.clone(), id, request, held);
+    let mut fetch = Fetch::new(context.clone(), id, request, None, held);
     // There is room, since the request was let in.
     let _has_room = fetch.take_room();
-    // A first read would probably find nothing, and it would wake every owner and then this shard.
-    let waits_first = context.is_tailing.get() && fetch.min_bytes == 1 && !fetch.asked.is_empty();
-    let first_round = (!waits_first).then(|| fetch.ask(fetch.enough_bytes()));
+    let first_round = fetch.first_round();
     Box::pin(fetch.complete(first_round))
 }
 
-fn ready(reply: Result<Reply, response::ResponseError>) -> PendingReply {
-    Box::pin(future::ready(reply))
+/// A connection polls a response only when the responses before it are complete. So pipelined fetches use their session one after the
+/// other, and each sees what the previous one has told the client.
+async fn fetch_with_session(
+    context: ApiContext,
+    id: RequestId,
+    request: FetchRequest,
+    held: HeldReply,
+) -> Result<Reply, response::ResponseError> {
+    let now = context.shard.clock().monotonic();
+    let session = match context.fetch_session.begin(&request, id.version, now).await {
+        Ok(session) => session,
+        Err(error) => return refuse(id, error),
+    };
+    context.shard.router().ready().await;
+    let mut fetch = Fetch::new(context, id, request, session, held);
+    if !fetch.take_room() {
+        // The request has held this much since it was let in.
+        fetch.held.settle(REPLY_GRANT_BYTES_MIN);
+        fetch.max_bytes = fetch.asked_bytes().min(REPLY_GRANT_BYTES_MIN);
+    }
+    let first_round = fetch.first_round();
+    fetch.complete(first_round).await
 }
 
 type Round = Pin<Box<dyn Future<Output = Vec<Option<ReadReply>>>>>;
 
 impl Fetch {
-    fn new(context: ApiContext, id: RequestId, request: FetchRequest, held: HeldReply) -> Self {
-        let mut asked = Vec::new();
-        let topics = request.topics.into_iter().map(|topic| {
-            let by_id = id.version >= TOPIC_IDS_FROM;
-            let found = match by_id {
-                true => context
-                    .topic_by_id(TopicId(topic.topic_id))
-                    .ok_or(ResponseError::UnknownTopicId),
-                false => context
-                    .topic(&topic.topic)
-                    .ok_or(ResponseError::UnknownTopicOrPartition),
-            };
-            let slots = topic.partitions.iter().map(|partition| {
-                let index = PartitionIndex(partition.partition);
-                let refused = match &found {
-                    Err(error) => Some(*error),
-                    Ok(topic) if topic.partition(index).is_none() => {
-                        Some(ResponseError::UnknownTopicOrPartition)
-                    }
-                    Ok(topic) => {
-                        asked.push(read_item(
-                            TopicPartition {
-                                topic: topic.id,
-                                partition: index,
-                            },
-                            partition,
-                        ));
-                        None
-                    }
-                };
-                Slot { index, refused }
-            });
-            TopicSlots {
-                slots: slots.collect(),
-                name: topic.topic.0,
-                id: TopicId(topic.topic_id),
-            }
-        });
-        let topics: Vec<TopicSlots> = topics.collect();
-        let asked_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
-        let max_bytes = asked_bytes.min(context.config().fetch_max_bytes);
-        let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
-        let is_refused = topics
-            .iter()
-            .flat_map(|topic| &topic.slots)
-            .any(|slot| slot.refused.is_some());
-        let min_bytes = match is_refused || max_wait.is_zero() {
-            true => 0,
-            false => min_bytes(request.min_bytes, max_bytes, &asked),
+    fn new(
+        context: ApiContext,
+        id: RequestId,
+        request: FetchRequest,
+        mut session: Option<Box<Session>>,
+        held: HeldReply,
+    ) -> Self {
+        let selection = match &mut session {
+            Some(session) => session.partitions.select(&context, id.version),
+            None => Selection::of_request(&context, id.version, request.topics),
         };
-        let names = topics
-            .iter()
-            .map(|topic| (topic.name.len(), topic.slots.len()));
-        let head_bytes = fetch_response::head_bytes_max(names);
+        let room_bytes = match &session {
+            Some(session) => session.partitions.room_bytes(),
+            None => selection.room_bytes(),
+        };
+        let asked_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+        let response_bytes_max = asked_bytes.min(context.config().fetch_max_bytes);
+        let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
+        let min_bytes = if selection.has_refusal() || max_wait.is_zero() {
+            0
+        } else {
+            min_bytes(request.min_bytes, response_bytes_max, room_bytes)
+        };
         Self {
             min_bytes,
-            asked_bytes: max_bytes.saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES)),
+            response_bytes_max,
             max_bytes: 0,
             max_wait,
-            topics,
-            asked,
+            selection,
+            session,
             context,
             id,
             held,
         }
     }
 
+    /// The bytes of records that the client has room for.
+    fn asked_bytes(&self) -> usize {
+        let head_bytes = self.selection.head_bytes_max();
+        self.response_bytes_max
+            .saturating_sub(head_bytes.saturating_sub(FETCH_OVERHEAD_BYTES))
+    }
+
+    /// `None` if the fetch waits first. A first read would probably find nothing, and it would wake every owner and then this shard.
+    fn first_round(&self) -> Option<Round> {
+        let waits_first = self.context.is_tailing.get() && self.min_bytes == 1;
+        (!waits_first).then(|| self.ask(self.enough_bytes()))
+    }
+
+    /// Adds the partitions of the session that have changed since the last selection. Later changes count towards `poll`.
+    fn select_changed(&mut self, poll: Weak<LongPoll>) {
+        if let Some(session) = &mut self.session
+            && session.partitions.take_changes(poll)
+        {
+            self.selection = session.partitions.select(&self.context, self.id.version);
+        }
+    }
+
     /// Takes room for what may be read next, which is then all that is; false if there is none.
     fn take_room(&mut self) -> bool {
-        let partition_bytes = self.asked.iter().map(|item| item.max_bytes);
-        let wanted_bytes = self.asked_bytes.min(partition_bytes.sum());
+        let partition_bytes = self.selection.asked.iter().map(|item| item.max_bytes);
+        let asked_bytes = self.asked_bytes();
+        let wanted_bytes = asked_bytes.min(partition_bytes.sum());
         let Some(granted_bytes) = self.held.grant(wanted_bytes) else {
             return false;
         };
         self.max_bytes = match granted_bytes < wanted_bytes {
             true => granted_bytes,
-            false => self.asked_bytes,
+            false => asked_bytes,
         };
         true
     }
@@ -202,7 +189,7 @@ impl Fetch {
     /// bounds that span several owners decide what is read.
     fn ask(&self, min_bytes: u64) -> Round {
         let mut by_owner = ByOwner::default();
-        for (index, item) in self.asked.iter().enumerate() {
+        for (index, item) in self.selection.asked.iter().enumerate() {
             by_owner.push(self.context.shard.router(), item.partition, index, *item);
         }
         let bounds = match by_owner.len() {
@@ -214,7 +201,8 @@ impl Fetch {
             },
         };
         let asked = self.read(by_owner, min_bytes, |_| bounds);
-        let mut answers: Vec<Option<ReadReply>> = self.asked.iter().map(|_| None).collect();
+        let mut answers: Vec<Option<ReadReply>> =
+            self.selection.asked.iter().map(|_| None).collect();
         Box::pin(async move {
             asked.collect_into(&mut answers).await;
             answers
@@ -260,11 +248,13 @@ impl Fetch {
             if !self.context.shard.is_stopping() {
                 self.wait_for_data().await;
             }
+            self.select_changed(Weak::new());
             // Others take no replies: this client may ask again, and then waits for room with everybody else.
             if !self.take_room() {
                 // The next fetch reads first, with the room for which it was admitted.
                 self.context.is_tailing.set(false);
-                if !has_asked {
+                // The selection of a session may have grown since the first round.
+                if !has_asked || self.session.is_some() {
                     self.max_bytes = 0;
                     self.context.shard.router().ready().await;
                     answers = self.ask(u64::MAX).await;
@@ -292,7 +282,7 @@ impl Fetch {
         let mut done = answers.iter().flatten().flatten();
         let has_records = done.any(|it| it.records_bytes > 0);
         let counted_bytes: u64 = counted(answers).map(|it| it.unread.bytes).sum();
-        is_urgent || has_records || counted_bytes >= self.enough_bytes() || self.asked.is_empty()
+        is_urgent || has_records || counted_bytes >= self.enough_bytes()
     }
 
     /// What must be there before the answer goes out: not more than may be read.
@@ -301,14 +291,18 @@ impl Fetch {
     }
 
     /// Completes when all partitions together have enough, when one cannot be read from any more, or when the client waits no longer.
-    async fn wait_for_data(&self) {
-        let shard = &self.context.shard;
+    async fn wait_for_data(&mut self) {
+        let shard = self.context.shard.clone();
         let _waiting = WaitingFetch::new(shard.metrics().clone());
         let waiting_since = shard.clock().monotonic();
         let (reply, told) = shard.router().open_call();
         let poll = Arc::new(LongPoll::new(self.enough_bytes(), reply));
+        self.select_changed(Arc::downgrade(&poll));
+        if self.selection.has_refusal() {
+            return;
+        }
         let mut owners: Vec<(ShardId, Vec<ReadItem>)> = Vec::new();
-        for item in &self.asked {
+        for item in &self.selection.asked {
             let owner = shard.router().owner_of(item.partition);
             match owners.iter_mut().find(|(shard, _)| *shard == owner) {
                 Some((_, items)) => items.push(*item),
@@ -335,7 +329,7 @@ impl Fetch {
         let mut left_bytes = self.max_bytes;
         let mut is_first = true;
         let mut is_first_counted = false;
-        for (index, (item, answer)) in self.asked.iter().zip(&*answers).enumerate() {
+        for (index, (item, answer)) in self.selection.asked.iter().zip(&*answers).enumerate() {
             let Some(Ok(done)) = answer else { continue };
             let unread = done.unread;
             if done.records_bytes > 0 {
@@ -374,7 +368,8 @@ impl Fetch {
         let Self {
             context,
             id,
-            topics,
+            selection,
+            session,
             mut held,
             ..
         } = self;
@@ -387,46 +382,18 @@ impl Fetch {
             context.is_tailing.set(false);
         }
         let records_bytes = memory_bytes(&answers);
-        let mut answers = answers.into_iter();
-        let (mut codes, mut hints) = (Vec::new(), LeaderHints::new(&context));
-        let topics = topics.into_iter().map(|topic| {
-            let partitions = topic.slots.into_iter().map(|slot| {
-                let mut partition = match slot.refused {
-                    Some(error) => FetchedPartition::error(slot.index, error.code()),
-                    None => fetched(
-                        slot.index,
-                        answers
-                            .next()
-                            .flatten()
-                            .expect("every requested partition has a result"),
-                        id.version,
-                    ),
-                };
-                if id.version >= LEADER_HINTS_FROM {
-                    partition.current_leader = hints.of(
-                        TopicPartition {
-                            topic: topic.id,
-                            partition: slot.index,
-                        },
-                        partition.error_code,
-                    );
-                }
-                codes.push(partition.error_code);
-                partition
-            });
-            FetchedTopic {
-                partitions: partitions.collect(),
-                name: topic.name,
-                id: topic.id,
-            }
-        });
-        let response = FetchResponse {
-            throttle_time_ms: 0,
-            error_code: 0,
-            session_id: 0,
-            topics: topics.collect(),
-            node_endpoints: hints.into_endpoints(),
-        };
+        let items = session.as_ref().map(|_| selection.items_by_slot());
+        let mut response = response_of(&context, id.version, selection, answers);
+        if let Some((mut session, items)) = session.zip(items) {
+            let topics = &mut response.topics;
+            session.partitions.retain_news(&context, topics, items);
+            response.session_id = session.id();
+            let now = context.shard.clock().monotonic();
+            context.fetch_session.park(session, now);
+        }
+        let partitions = response.topics.iter().flat_map(|topic| &topic.partitions);
+        let codes = partitions.map(|partition| partition.error_code);
+        let codes: Vec<i16> = codes.filter(|code| *code != 0).collect();
         let mut reply = encode(id, response)?.with_error_codes(codes);
         held.settle(records_bytes.max(reply.len()));
         reply.held = Some(held);
@@ -447,19 +414,8 @@ fn memory_bytes(answers: &[Option<ReadReply>]) -> usize {
     }
 }
 
-fn read_item(partition: TopicPartition, asked: &FetchPartition) -> ReadItem {
-    ReadItem {
-        partition,
-        offset: Offset(asked.fetch_offset),
-        max_bytes: usize::try_from(asked.partition_max_bytes).unwrap_or(0),
-        current_epoch: LeaderEpoch(asked.current_leader_epoch),
-        last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
-    }
-}
-
 /// What must be there before an answer with these bounds goes out. What cannot fit into it is not waited for.
-fn min_bytes(asked_min_bytes: i32, max_bytes: usize, asked: &[ReadItem]) -> u64 {
-    let room_bytes: u64 = asked.iter().map(|it| it.max_bytes.max(1) as u64).sum();
+fn min_bytes(asked_min_bytes: i32, max_bytes: usize, room_bytes: u64) -> u64 {
     let min_bytes = u64::try_from(asked_min_bytes).unwrap_or(0);
     min_bytes.min(max_bytes.max(1) as u64).min(room_bytes)
 }
@@ -507,19 +463,7 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-
-    fn item(max_bytes: usize) -> ReadItem {
-        ReadItem {
-            partition: TopicPartition {
-                topic: TopicId(uuid::Uuid::nil()),
-                partition: PartitionIndex(0),
-            },
-            offset: Offset::ZERO,
-            max_bytes,
-            current_epoch: LeaderEpoch::UNKNOWN,
-            last_fetched_epoch: LeaderEpoch::UNKNOWN,
-        }
-    }
+    use crate::model::Offset;
 
     fn answer(records_bytes: usize) -> Option<ReadReply> {
         let records = Bytes::from(vec![0; records_bytes]);
@@ -549,11 +493,11 @@ mod tests {
 
     #[test]
     fn what_does_not_fit_into_the_answer_is_not_waited_for() {
-        assert_eq!(min_bytes(1_000, 600, &[item(4_000)]), 600);
-        assert_eq!(min_bytes(1_000, 4_000, &[item(300), item(300)]), 600);
-        assert_eq!(min_bytes(1_000, 0, &[item(0)]), 1);
-        assert_eq!(min_bytes(-1, 4_000, &[item(300)]), 0);
-        assert_eq!(min_bytes(1, 4_000, &[item(300)]), 1);
+        assert_eq!(min_bytes(1_000, 600, 4_000), 600);
+        assert_eq!(min_bytes(1_000, 4_000, 600), 600);
+        assert_eq!(min_bytes(1_000, 0, 1), 1);
+        assert_eq!(min_bytes(-1, 4_000, 300), 0);
+        assert_eq!(min_bytes(1, 4_000, 300), 1);
     }
 
     #[test]

@@ -4,9 +4,13 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
+use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::fetch_selection::Selection;
+use crate::api::fetch_session_cache::NO_SESSION_ID;
+use crate::api::leader_hints::LeaderHints;
 use crate::api::reply::{Reply, RequestId};
-use crate::model::{PartitionIndex, TopicId};
+use crate::model::{PartitionIndex, TopicId, TopicPartition};
 use crate::protocol::fetch_response::{
     self, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
 };
@@ -16,7 +20,52 @@ use crate::shard::command::{PartitionError, ReadReply};
 /// Clients of older versions do not expect OFFSET_NOT_AVAILABLE in a fetch response (KIP-392).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;
 
-pub fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPartition<Bytes> {
+/// From this version on a refusal names the leader.
+const LEADER_HINTS_FROM: i16 = 16;
+
+/// Lists every partition of `selection`. `answers` has one answer for each of its read items.
+pub fn response_of(
+    context: &ApiContext,
+    version: i16,
+    selection: Selection,
+    answers: Vec<Option<ReadReply>>,
+) -> FetchResponse<Bytes> {
+    let (mut answers, mut hints) = (answers.into_iter(), LeaderHints::new(context));
+    let topics = selection.topics.into_iter().map(|topic| {
+        let partitions = topic.slots.into_iter().map(|slot| {
+            let mut partition = match slot.refused {
+                Some(error) => FetchedPartition::error(slot.index, error.code()),
+                None => {
+                    let answer = answers.next().flatten();
+                    let answer = answer.expect("every requested partition has a result");
+                    fetched(slot.index, answer, version)
+                }
+            };
+            if version >= LEADER_HINTS_FROM {
+                let id = TopicPartition {
+                    topic: topic.id,
+                    partition: slot.index,
+                };
+                partition.current_leader = hints.of(id, partition.error_code);
+            }
+            partition
+        });
+        FetchedTopic {
+            partitions: partitions.collect(),
+            name: topic.name,
+            id: topic.id,
+        }
+    });
+    FetchResponse {
+        throttle_time_ms: 0,
+        error_code: 0,
+        session_id: NO_SESSION_ID,
+        topics: topics.collect(),
+        node_endpoints: hints.into_endpoints(),
+    }
+}
+
+fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPartition<Bytes> {
     match answer {
         Ok(done) => FetchedPartition {
             index,
@@ -44,7 +93,7 @@ pub fn refuse(id: RequestId, error: ResponseError) -> Result<Reply, response::Re
     let response = FetchResponse::<Bytes> {
         throttle_time_ms: 0,
         error_code: error.code(),
-        session_id: 0,
+        session_id: NO_SESSION_ID,
         topics: Vec::new(),
         node_endpoints: Vec::new(),
     };
@@ -70,7 +119,7 @@ pub fn refuse_each(
     let response = FetchResponse {
         throttle_time_ms: 0,
         error_code: error.code(),
-        session_id: 0,
+        session_id: NO_SESSION_ID,
         topics: topics.collect(),
         node_endpoints: Vec::new(),
     };

@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::admin::{Phase, Readiness};
+use crate::api::fetch_session_cache::SessionSlots;
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::{
     ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog,
@@ -325,6 +326,7 @@ impl Node {
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
+        let fetch_session_slots = SessionSlots::new(config.fetch_sessions_max);
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
         let cache_budget = CacheBudget::new(parts.tail_cache_bytes, threads);
         let mut lanes = Vec::with_capacity(threads);
@@ -362,6 +364,7 @@ impl Node {
                 open_files_max: parts.open_segments_per_shard,
                 connection_descriptors: connection_descriptors.clone(),
                 connections_per_ip: connections_per_ip.clone(),
+                fetch_session_slots: fetch_session_slots.clone(),
                 ended,
             };
             let name = format!("shard-{index}");

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::api::context::ApiContext;
+use crate::api::fetch_session_cache::{SessionCache, SessionSlots};
 use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ClusterWatch, ControllerCommand};
@@ -57,6 +58,7 @@ pub struct ShardSeat {
     pub open_files_max: usize,
     pub connection_descriptors: DescriptorShare,
     pub connections_per_ip: ConnectionsPerIp,
+    pub fetch_session_slots: SessionSlots,
     /// Told when the shard has stopped and its clients have their answers.
     pub ended: AnswerSender<()>,
 }
@@ -114,10 +116,16 @@ pub async fn run(seat: ShardSeat) {
         seat.connection_descriptors,
         seat.connections_per_ip,
     );
+    let fetch_sessions = SessionCache::new(
+        seat.fetch_session_slots,
+        crate::model::limits::FETCH_SESSION_BYTES_PER_SHARD_MAX,
+        shard.metrics().clone(),
+    );
 
     for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
         let context = ApiContext {
             is_tailing: Rc::default(),
+            fetch_session: fetch_sessions.connection(),
             shard: shard.clone(),
             controller: controller.clone(),
             cluster: seat.cluster.clone(),

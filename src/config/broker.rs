@@ -59,6 +59,7 @@ pub struct BrokerConfig {
     pub delete_topics: bool,
     pub disk_rates: DiskRates,
     pub fetch_max_bytes: usize,
+    pub fetch_sessions_max: usize,
     pub groups: GroupConfig,
     /// For clients: at least one on a broker, none on a node that is only a controller.
     pub listeners: Vec<Listener>,
@@ -208,6 +209,7 @@ impl BrokerConfig {
                 deletion: values.parsed("log.delete.bytes.per.second", parse_double)?,
             },
             fetch_max_bytes: values.number("fetch.max.bytes")?,
+            fetch_sessions_max: values.number("max.incremental.fetch.session.cache.slots")?,
             groups: GroupConfig {
                 initial_rebalance_delay_ms: values.number("group.initial.rebalance.delay.ms")?,
                 max_session_timeout_ms: values.number("group.max.session.timeout.ms")?,

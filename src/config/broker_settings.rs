@@ -379,6 +379,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .fixed(INFLATION_BOUND)
         .online()
         .doc("Default for the topic config max.decompressed.message.bytes."),
+    Setting::int("max.incremental.fetch.session.cache.slots", "1000")
+        .at_least(0)
+        .doc("Maximum number of incremental fetch sessions on this broker. A consumer that gets no \
+             session sends full fetches. 0 disables sessions."),
     Setting::int("max.request.partition.size.limit", "2000")
         .at_least(1)
         .doc("Maximum number of partitions in a DescribeTopicPartitions response."),

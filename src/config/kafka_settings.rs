@@ -84,7 +84,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         NoEffect,
         "background.threads delete.records.purgatory.purge.interval.requests fetch.purgatory.purge.interval.requests
          group.coordinator.background.threads group.coordinator.cached.buffer.max.bytes group.coordinator.threads
-         log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.threads max.incremental.fetch.session.cache.slots
+         log.cleaner.io.buffer.load.factor log.cleaner.io.buffer.size log.cleaner.threads
          num.io.threads num.network.threads num.recovery.threads.per.data.dir num.replica.alter.log.dirs.threads num.replica.fetchers
          offsets.load.buffer.size offsets.topic.compression.codec producer.purgatory.purge.interval.requests queued.max.requests
          socket.listen.backlog.size socket.receive.buffer.bytes socket.send.buffer.bytes",

@@ -49,6 +49,11 @@ catalogue! {
         JournalFull => ("journal_full", "Times that the journal filled up, so that acknowledgements had to wait for write-back"),
         DiskReadBytes => ("disk_read_bytes", "Bytes read from segments"),
         TailReadBytes => ("tail_read_bytes", "Bytes served to fetches from the tail cache"),
+        FetchSessionsDeclined => ("fetch_sessions_declined", "Fetches that asked for a new session and got none, because the slots or the \
+             memory for sessions were used up"),
+        FetchSessionEvictions => ("fetch_session_evictions", "Fetch sessions evicted at the limit of slots or memory"),
+        FetchSessionPartitionChecks => ("fetch_session_partition_checks", "Partitions that fetches in a session had to look at; idle \
+             partitions are skipped"),
         SegmentsSealed => ("segments_sealed", "Segments that were sealed and truncated to their exact length"),
         LogTruncations => ("log_truncations", "Log truncations while the broker was running"),
         IsrShrinks => ("isr_shrinks", "Followers removed from the ISR of partitions that this shard leads"),
@@ -83,6 +88,9 @@ catalogue! {
         ReplyBytesInFlight => ("reply_bytes_in_flight", "Bytes of unsent responses, plus bytes reserved for responses to requests in flight"),
         MeshQueueMessages => ("mesh_queue_messages", "Messages queued for other shards"),
         FetchesWaiting => ("fetches_waiting", "Fetch requests waiting for data"),
+        FetchSessions => ("fetch_sessions", "Incremental fetch sessions of this shard's connections"),
+        FetchSessionPartitions => ("fetch_session_partitions", "Partitions cached in fetch sessions"),
+        FetchSessionBytes => ("fetch_session_bytes", "Approximate memory used by fetch sessions"),
         AcksWaiting => ("acks_waiting", "Produce requests waiting to be acknowledged"),
         Partitions => ("partitions", "Partitions that this shard owns"),
         PartitionsNotOpen => ("partitions_not_open", "Partitions that this shard could not open, usually because the disk is full; they \

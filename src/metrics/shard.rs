@@ -35,7 +35,7 @@ impl ShardFigures {
             shard,
             writer: OnceLock::new(),
             counters: std::array::from_fn(|_| SingleWriterU64::default()),
-            gauges: Default::default(),
+            gauges: std::array::from_fn(|_| SingleWriterU64::default()),
             deleted_segments: Default::default(),
             deleted_bytes: Default::default(),
             latencies: Default::default(),

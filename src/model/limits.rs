@@ -38,6 +38,10 @@ pub const REPLY_BYTES_PER_CONNECTION_MAX: usize = 64 * 1024 * 1024;
 /// group); connections that do not take their replies are closed after `socket.request.timeout.ms`.
 pub const REPLY_BYTES_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
 
+/// Memory for the fetch sessions of one shard's connections. At the limit stale sessions are evicted. If none is stale, a new session is
+/// declined, and a session that grows is evicted.
+pub const FETCH_SESSION_BYTES_PER_SHARD_MAX: usize = 64 * 1024 * 1024;
+
 /// The most partitions one topic may have. More: INVALID_PARTITIONS.
 pub const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 

@@ -1,4 +1,4 @@
-//! Tracks the fetches (long polls) that wait for more committed bytes in a partition.
+//! Tracks the fetches (long polls) that wait for more committed bytes in a partition, and the fetch sessions that watch the partition.
 
 use crate::io::planted::Planted;
 
@@ -9,10 +9,13 @@ const FETCH_WAITERS_SWEEP_COUNT: usize = 64;
 /// A fetch that waits for bytes from this partition, and possibly from other partitions.
 pub trait WaitsForBytes {
     /// Counts `bytes` newly available bytes. Returns whether the fetch now has all the bytes that it waits for.
-    fn count(&self, bytes: u64) -> bool;
+    fn count(&mut self, bytes: u64) -> bool;
 
     /// Whether the fetch has stopped waiting.
     fn is_over(&self) -> bool;
+
+    /// The result of a fetch has changed in a way that does not end a long poll. Only a fetch session needs to know.
+    fn note_change(&mut self) {}
 }
 
 /// The long polls of one partition. Each advance of the high watermark costs one addition per poll. A poll is woken only when it has enough
@@ -63,6 +66,13 @@ impl<W: WaitsForBytes> FetchWaiters<W> {
             .filter(|_| !Planted::LongPollSleepsOn.is_here())
     }
 
+    /// Tells every waiter of a change that brings no bytes.
+    pub fn note_change(&mut self) {
+        for waiter in &mut self.waiting {
+            waiter.poll.note_change();
+        }
+    }
+
     /// Removes and returns all polls. Used when the partition goes away.
     pub fn fire_all(&mut self) -> impl Iterator<Item = W> {
         self.waiting.drain(..).map(|waiter| waiter.poll)
@@ -88,7 +98,7 @@ mod tests {
     }
 
     impl WaitsForBytes for Poll {
-        fn count(&self, bytes: u64) -> bool {
+        fn count(&mut self, bytes: u64) -> bool {
             let (lacks, counts) = &*self.0;
             lacks.set(lacks.get().saturating_sub(bytes));
             counts.set(counts.get() + 1);

@@ -141,6 +141,11 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         self.waiters.push(token, room_bytes);
     }
 
+    /// Tells the fetch sessions that watch the partition to look at it again. Wakes no fetch.
+    pub fn report_to_sessions(&mut self) {
+        self.waiters.note_change();
+    }
+
     /// Returns the acks and fetches that can complete, now that the local log is durable up to `durable` and the high watermark has
     /// advanced by `grown_bytes`.
     pub(super) fn advance(

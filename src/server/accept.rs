@@ -183,6 +183,7 @@ impl State {
             let state = self.clone();
             let context = ApiContext {
                 is_tailing: Rc::default(),
+                fetch_session: context.fetch_session.for_new_connection(),
                 client_host: peer.ip().to_canonical(),
                 ..context.clone()
             };

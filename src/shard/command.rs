@@ -19,6 +19,7 @@ use crate::record::InvalidBatch;
 use crate::shard::call::{CallSlot, ReplyTo};
 use crate::shard::disk_guard::Room;
 use crate::shard::long_poll::LongPoll;
+use crate::shard::session_watch::Watch;
 use crate::storage::producers::producer_state::ActiveProducer;
 use crate::storage::reading::reader::ReadError;
 
@@ -39,6 +40,8 @@ pub enum Command {
     Append(AppendRequest, ReplyTo<Vec<AppendReply>>),
     Read(ReadRequest, ReplyTo<Vec<ReadReply>>),
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
+    /// Answers for each item whether the owner keeps its watch.
+    Watch(Vec<WatchItem>, ReplyTo<Vec<bool>>),
     ListOffsets(Vec<ListOffsetsItem>, ReplyTo<Vec<ListOffsetsReply>>),
     EpochEnds(Vec<EpochEndItem>, ReplyTo<Vec<EpochEndReply>>),
     DeleteRecords(
@@ -184,6 +187,15 @@ pub struct ReadItem {
     pub current_epoch: LeaderEpoch,
     /// The leader epoch of the last record that the client has read, if it says so (KIP-595).
     pub last_fetched_epoch: LeaderEpoch,
+}
+
+/// A partition that a fetch session has found idle: the item's offset was the high watermark.
+#[derive(Debug)]
+pub struct WatchItem {
+    pub item: ReadItem,
+    /// The log start offset that the session has seen.
+    pub log_start: Offset,
+    pub watch: Weak<Watch>,
 }
 
 #[derive(Debug)]

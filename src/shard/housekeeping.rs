@@ -66,6 +66,7 @@ impl Housekeeping {
         parts.syncer.sync_what_is_due();
         parts.write_back.remove_gone();
         self.give_up_if_offline(parts);
+        parts.polls.report_lost_contact();
         parts.cache.free_excess();
         publish_gauges(parts);
         self.tell_of_refusals(context);

@@ -12,6 +12,7 @@ use std::sync::{Mutex, Weak};
 
 use crate::partition::fetch_waiters::WaitsForBytes;
 use crate::shard::call::ReplyTo;
+use crate::shard::session_watch::Watch;
 
 /// Held by the fetch as long as it waits; owners hold it weakly, so that one that ended is forgotten.
 #[derive(Debug)]
@@ -46,18 +47,21 @@ impl LongPoll {
     }
 }
 
-/// A long poll as an owner of one of its partitions holds it.
+/// What waits on a partition, as the partition's owner holds it.
 #[derive(Clone, Debug)]
-pub struct DataWaiter(Weak<LongPoll>);
+pub enum DataWaiter {
+    Poll(Weak<LongPoll>),
+    /// At the partition's first change, this becomes a waiter of the long poll that the session has at that moment.
+    Watch(Weak<Watch>),
+}
 
 impl DataWaiter {
-    pub fn of(poll: Weak<LongPoll>) -> Self {
-        Self(poll)
-    }
-
     /// What to answer so that the fetch goes on; `None` if it does already.
     pub fn take_reply(&self) -> Option<ReplyTo<()>> {
-        let poll = self.0.upgrade()?;
+        let poll = match self {
+            Self::Poll(poll) => poll.upgrade()?,
+            Self::Watch(watch) => watch.upgrade()?.report().upgrade()?,
+        };
         poll.missing_bytes.store(0, Ordering::Relaxed);
         poll.reply
             .lock()
@@ -67,12 +71,23 @@ impl DataWaiter {
 }
 
 impl WaitsForBytes for DataWaiter {
-    fn count(&self, bytes: u64) -> bool {
-        self.0.upgrade().is_some_and(|poll| poll.count(bytes))
+    fn count(&mut self, bytes: u64) -> bool {
+        self.note_change();
+        matches!(self, Self::Poll(poll) if poll.upgrade().is_some_and(|poll| poll.count(bytes)))
     }
 
     fn is_over(&self) -> bool {
-        self.0.upgrade().is_none_or(|poll| poll.is_over())
+        match self {
+            Self::Poll(poll) => poll.upgrade().is_none_or(|poll| poll.is_over()),
+            Self::Watch(watch) => watch.strong_count() == 0,
+        }
+    }
+
+    fn note_change(&mut self) {
+        if let Self::Watch(watch) = self {
+            let poll = watch.upgrade().map(|watch| watch.report());
+            *self = Self::Poll(poll.unwrap_or_default());
+        }
     }
 }
 
@@ -85,7 +100,7 @@ mod tests {
     fn the_owner_whose_bytes_complete_the_sum_tells_and_no_other() {
         let (reply, answer) = ReplyTo::outside();
         let poll = Arc::new(LongPoll::new(100, reply));
-        let owners = [(); 2].map(|()| DataWaiter(Arc::downgrade(&poll)));
+        let mut owners = [(); 2].map(|()| DataWaiter::Poll(Arc::downgrade(&poll)));
         assert!(!owners[0].count(60));
         assert!(owners[1].count(60));
         assert!(!owners[0].count(60) && owners[0].is_over());
@@ -97,7 +112,7 @@ mod tests {
     #[test]
     fn a_poll_that_nobody_waits_for_is_over() {
         let poll = Arc::new(LongPoll::new(100, ReplyTo::outside().0));
-        let owner = DataWaiter(Arc::downgrade(&poll));
+        let mut owner = DataWaiter::Poll(Arc::downgrade(&poll));
         drop(poll);
         assert!(owner.is_over() && !owner.count(1_000));
         assert!(owner.take_reply().is_none());

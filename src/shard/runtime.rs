@@ -133,6 +133,9 @@ impl Shard {
             Command::Append(request, reply) => parts.intake.append(request, reply),
             Command::Read(request, reply) => parts.reader.read(request, reply),
             Command::AwaitData(items, poll) => parts.polls.await_data(items, poll),
+            Command::Watch(items, reply) => {
+                self.answer_each(items, reply, async |parts, item| parts.polls.watch(item))
+            }
             Command::Groups(items, reply) => parts.groups.ask(items, reply),
             Command::ApplyMetadata(update, report) => parts.applier.push(update, report),
             Command::PreviewMetadata(image, reply) => {

@@ -21,7 +21,7 @@ use crate::produce::{
 };
 use crate::wire::{Client, frame_of};
 
-const TOPIC: &str = "fetched";
+pub const TOPIC: &str = "fetched";
 const FETCH_VERSION: i16 = 12;
 const FETCH_KEY: i16 = 1;
 const PRODUCE_VERSION: i16 = 9;
@@ -43,7 +43,7 @@ fn fetch_of(client: &mut Client, partitions: &[(i32, i64, i32)]) -> FetchRequest
     request
 }
 
-fn produce_to(client: &mut Client, partition: i32, value_bytes: usize) {
+pub fn produce_to(client: &mut Client, partition: i32, value_bytes: usize) {
     let value = vec![b'v'; value_bytes];
     let mut topic = topic_data(TOPIC, None);
     topic.partition_data = vec![
@@ -419,9 +419,10 @@ fn a_long_read_while_its_records_are_deleted_gives_batches_in_order_or_says_out_
 }
 
 #[test]
-fn session_epoch_0_or_minus_1_is_a_full_fetch_whatever_the_session_id() {
+fn without_session_slots_epoch_0_or_minus_1_is_a_full_fetch_whatever_the_session_id() {
     let data = new_directory();
-    let broker = Broker::start(data.path(), &[]);
+    let settings = ["max.incremental.fetch.session.cache.slots=0"];
+    let broker = Broker::start(data.path(), &settings);
     let mut client = broker.client();
     create_topic(&mut client, TOPIC, 1, &[]);
     produce_to(&mut client, 0, 10);

@@ -17,6 +17,7 @@ mod deleted_topics;
 mod descriptors;
 mod disk_full;
 mod disk_guard;
+mod fetch_sessions;
 mod fetches;
 mod groups;
 mod large_checks;

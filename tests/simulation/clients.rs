@@ -35,6 +35,9 @@ impl Clients {
         (0..plain).for_each(|_| spawn(producer::run_plain(load.clone())).detach());
         (0..idempotent).for_each(|_| spawn(producer::run_idempotent(load.clone())).detach());
         (0..consumers).for_each(|_| spawn(consumer::run(load.clone())).detach());
+        if consumers > 0 && load.uses_fetch_sessions() {
+            spawn(consumer::run_with_session(load.clone())).detach();
+        }
         (0..members).for_each(|_| spawn(member::run(load.clone())).detach());
         std::future::pending().await
     }

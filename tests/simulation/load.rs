@@ -21,6 +21,7 @@ pub struct Load(Rc<Inner>);
 
 struct Inner {
     address: SocketAddr,
+    uses_fetch_sessions: bool,
     ledger: RefCell<Ledger>,
     rng: RefCell<StdRng>,
     clock: Clock,
@@ -42,9 +43,10 @@ struct Inner {
 }
 
 impl Load {
-    pub fn new(address: SocketAddr, clock: Clock, seed: u64) -> Self {
+    pub fn new(address: SocketAddr, clock: Clock, seed: u64, uses_fetch_sessions: bool) -> Self {
         Self(Rc::new(Inner {
             address,
+            uses_fetch_sessions,
             ledger: RefCell::default(),
             rng: RefCell::new(StdRng::seed_from_u64(seed)),
             clock,
@@ -63,6 +65,10 @@ impl Load {
 
     pub fn client(&self, name: &str) -> Client {
         Client::new(self.0.address, name)
+    }
+
+    pub fn uses_fetch_sessions(&self) -> bool {
+        self.0.uses_fetch_sessions
     }
 
     pub fn with<T>(&self, work: impl FnOnce(&mut Ledger) -> T) -> T {

@@ -12,6 +12,7 @@ mod consumer;
 mod copies;
 mod counts;
 mod faults;
+mod fetch_session;
 mod inspection;
 mod ledger;
 mod load;

@@ -76,7 +76,12 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>, present: Clie
     let clients = world.add_node(1 << 20);
     world.begin_life(clients);
     let broker = Broker::new(node);
-    let load = Load::new(broker.address(), world.clock(clients), rng.random());
+    let load = Load::new(
+        broker.address(),
+        world.clock(clients),
+        rng.random(),
+        crate::fetch_session::are_used(seed, planted),
+    );
     let settings = settings(&mut rng);
     let mut scenario = Scenario {
         seed,

@@ -179,6 +179,13 @@ impl HostedPartition {
         Ok(self.replica.borrow().leader()?.epoch())
     }
 
+    /// The result of a fetch has changed, although the high watermark and the role have not.
+    pub fn report_to_sessions(&self) {
+        if let Ok(leader) = self.replica.borrow_mut().leader_mut() {
+            leader.report_to_sessions();
+        }
+    }
+
     pub fn follower(&self) -> Option<Follower> {
         self.replica.borrow().follower()
     }

@@ -1,11 +1,12 @@
-//! Registers a long poll with the partitions that this shard owns.
+//! Registers long polls and the watches of fetch sessions with the partitions that this shard owns.
 
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Weak;
 
 use crate::io::executor;
 use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::shard::command::{PartitionError, ReadItem};
+use crate::shard::command::{PartitionError, ReadItem, WatchItem};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
@@ -20,6 +21,7 @@ pub struct Polls {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
+    has_had_watches: Cell<bool>,
 }
 
 impl Polls {
@@ -32,27 +34,63 @@ impl Polls {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
+            has_had_watches: Cell::new(false),
         })
     }
 
     /// Tells `poll` once all its owners together have counted enough, or when a read of one of its partitions would fail or diverge.
     pub fn await_data(self: &Rc<Self>, items: Vec<ReadItem>, poll: Weak<LongPoll>) {
-        let waiter = DataWaiter::of(poll);
+        let mut waiter = DataWaiter::Poll(poll);
         if items.len() <= READ_ITEMS_PER_SLICE {
-            self.count_and_wait(&items, &waiter);
+            self.count_and_wait(&items, &mut waiter);
             return;
         }
         let polls = self.clone();
         executor::spawn_local(async move {
             for items in items.chunks(READ_ITEMS_PER_SLICE) {
-                polls.count_and_wait(items, &waiter);
+                polls.count_and_wait(items, &mut waiter);
                 executor::yield_if_needed().await;
             }
         })
         .detach();
     }
 
-    fn count_and_wait(&self, items: &[ReadItem], waiter: &DataWaiter) {
+    /// Keeps the watch until the partition changes. Returns false if the partition has changed since the session saw it idle.
+    pub fn watch(&self, watched: WatchItem) -> bool {
+        let item = &watched.item;
+        let Ok(partition) = self.table.led(item.partition) else {
+            return false;
+        };
+        let is_valid = matches!(check_position(&partition, item, &self.context), Ok(None));
+        let mut replica = partition.replica.borrow_mut();
+        let marks = (replica.high_watermark(), replica.log().start());
+        if !is_valid || marks != (item.offset, watched.log_start) {
+            return false;
+        }
+        self.has_had_watches.set(true);
+        let room_bytes = item.max_bytes.max(1) as u64;
+        replica
+            .leader_mut()
+            .expect("this shard leads the partition")
+            .wait_for_data(DataWaiter::Watch(watched.watch), room_bytes);
+        true
+    }
+
+    /// Ends the watches on leaders that are cut off, so that their consumers look for a successor. A lease expires without an event, so
+    /// this runs on every tick. It looks at partitions only while the shard has no lease.
+    pub fn report_lost_contact(&self) {
+        let context = &self.context;
+        if !self.has_had_watches.get() || context.is_unrivalled() || context.holds_lease() {
+            return;
+        }
+        for partition in self.table.all() {
+            if partition.leader_epoch().is_ok() && partition.check_in_contact(context).is_err() {
+                partition.report_to_sessions();
+            }
+        }
+    }
+
+    fn count_and_wait(&self, items: &[ReadItem], waiter: &mut DataWaiter) {
         for item in items {
             if waiter.is_over() {
                 return;
@@ -86,6 +124,7 @@ mod tests {
     use super::*;
     use crate::model::{LeaderEpoch, Offset, TopicPartition};
     use crate::shard::call::ReplyTo;
+    use crate::shard::session_watch::SessionChanges;
     use crate::shard::test_shard::TestShard;
     use std::sync::Arc;
 
@@ -121,6 +160,41 @@ mod tests {
                 last_fetched_epoch: epoch,
                 ..good
             }));
+        });
+    }
+
+    #[test]
+    fn a_watch_is_refused_if_the_partition_has_changed_and_else_reports_one_change() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            let changes = SessionChanges::default();
+            let watch_at = |key, offset, log_start| {
+                let watch = changes.watch(key);
+                let item = ReadItem {
+                    offset: Offset(offset),
+                    ..from_start(partition.partition)
+                };
+                let is_accepted = shard.parts.polls.watch(WatchItem {
+                    item,
+                    log_start: Offset(log_start),
+                    watch: Arc::downgrade(&watch),
+                });
+                is_accepted.then_some(watch)
+            };
+            let _kept = watch_at(1, 0, 0).unwrap();
+            drop(watch_at(2, 0, 0).unwrap());
+            shard.produce(&partition, 10).await.unwrap();
+            shard.produce(&partition, 10).await.unwrap();
+            assert_eq!(changes.take(Weak::new()), [1]);
+            assert!(watch_at(3, 1, 0).is_none() && watch_at(3, 2, 1).is_none());
+
+            let _kept = watch_at(4, 2, 0).unwrap();
+            let (reply, woken) = ReplyTo::outside();
+            let poll = Arc::new(LongPoll::new(1_000, reply));
+            assert!(changes.take(Arc::downgrade(&poll)).is_empty());
+            shard.elect(&partition, Some(TestShard::NODE)).await;
+            assert!(woken.is_ready());
+            assert_eq!(changes.take(Weak::new()), [4]);
         });
     }
 

@@ -145,6 +145,7 @@ impl Retention {
             replica.log_mut().raise_start(start);
             replica.log().start()
         };
+        partition.report_to_sessions();
         self.delete_due_segments(&partition);
         Ok(start)
     }
@@ -208,6 +209,7 @@ impl Retention {
             replica.log_mut().plan_start(start);
             replica.log_mut().raise_start(start);
             drop(replica);
+            partition.report_to_sessions();
             partition.changes.notify();
             self.delete_due_segments(partition);
         }
@@ -268,6 +270,7 @@ impl Retention {
             .borrow_mut()
             .log_mut()
             .drop_below(due.start());
+        partition.report_to_sessions();
         self.count_deleted(due.reasons(), &dropped);
         self.delete_files(partition, &dropped).await;
         true

@@ -176,8 +176,12 @@ impl Consumer {
                     .with_topic_id(self.load.id(self.topic))
                     .with_partitions(vec![asked]),
             ]);
-        let response = self.way.ask(16, &request).await?;
-        let answer = &response.responses[0].partitions[0];
+        let answer = if self.load.uses_fetch_sessions {
+            self.way.fetch_in_session(16, &request).await?
+        } else {
+            let mut response = self.way.ask(16, &request).await?;
+            response.responses.remove(0).partitions.remove(0)
+        };
         if answer.current_leader.leader_epoch > self.epoch && up_to(1) == 0 {
             (self.way, self.epoch) = (
                 Way::to(answer.current_leader.leader_id.0),

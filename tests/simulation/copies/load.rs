@@ -14,7 +14,9 @@ use corelog::io::random::up_to;
 use corelog::io::simulation::NodeId;
 use corelog::metadata::{MetadataImage, Partition};
 use corelog::model::{PartitionIndex, TopicId, TopicPartition};
+use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::MetadataRequest;
+use kafka_protocol::messages::fetch_response::PartitionData;
 use kafka_protocol::protocol::Request;
 use uuid::Uuid;
 
@@ -22,6 +24,8 @@ use super::history::History;
 use super::journal::Journals;
 use crate::broker::PORT;
 use crate::counts::Counts;
+use crate::fetch_session::FetchSession;
+use crate::ledger::Place;
 use crate::wire::{Client, Lost};
 
 /// Each has one partition.
@@ -65,6 +69,7 @@ pub struct Load {
     pub look_count: Cell<u64>,
     /// Whether topics may have a min.insync of 1.
     pub may_have_lone_copy: bool,
+    pub uses_fetch_sessions: bool,
     /// Nothing but planned changes happens, so that acks=1 loses nothing either.
     pub is_calm: Cell<bool>,
     /// There has been no controller majority for longer than a lease lasts, so acks=1 is as safe as acks=all.
@@ -86,6 +91,7 @@ impl Load {
         clock: Clock,
         image: Arc<MetadataImage>,
         may_have_lone_copy: bool,
+        uses_fetch_sessions: bool,
     ) -> Self {
         Self {
             brokers,
@@ -97,6 +103,7 @@ impl Load {
             fencing_count: Cell::new(0),
             look_count: Cell::new(0),
             may_have_lone_copy,
+            uses_fetch_sessions,
             is_calm: Cell::new(false),
             is_leaseless: Cell::new(false),
             deserted_at: RefCell::default(),
@@ -192,6 +199,7 @@ impl Load {
 pub struct Way {
     pub broker: i32,
     client: Client,
+    session: FetchSession,
 }
 
 impl Way {
@@ -202,7 +210,32 @@ impl Way {
                 SocketAddr::new(NodeId(broker as u16).address(), PORT),
                 "copies",
             ),
+            session: FetchSession::default(),
         }
+    }
+
+    /// Fetches the one partition of `request` in this connection's session. `None`: the connection has ended.
+    pub async fn fetch_in_session(
+        &mut self,
+        version: i16,
+        request: &FetchRequest,
+    ) -> Option<PartitionData> {
+        let (topic, asked) = (&request.topics[0], &request.topics[0].partitions[0]);
+        let place = Place {
+            topic: topic.topic_id,
+            partition: asked.partition,
+        };
+        let positions = [(place, asked.clone())].into();
+        let Self {
+            client, session, ..
+        } = self;
+        let answers = session.fetch(client, version, request, positions).await;
+        assert!(
+            !matches!(answers, Err(Lost::Silent)),
+            "a fetch in a session is not answered by {}",
+            self.broker
+        );
+        answers.ok()?.remove(&place)
     }
 
     /// `None`: the connection has ended.

@@ -88,6 +88,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         stage.world.clock(stage.client_host),
         view.image.clone(),
         stage.rng.random_bool(0.5),
+        crate::fetch_session::are_used(seed, planted),
     ));
     let mut scenario = Scenario {
         stage,

@@ -3,8 +3,10 @@ use crate::metadata::{LogEnd, NodeRecord, Registration};
 use crate::model::{BrokerEpoch, LeaderEpoch};
 use crate::partition::leader::Acks;
 use crate::shard::call::ReplyTo;
-use crate::shard::command::{AppendItem, AppendRequest, PartitionError};
+use crate::shard::command::{AppendItem, AppendRequest, PartitionError, ReadItem, WatchItem};
+use crate::shard::session_watch::SessionChanges;
 use crate::shard::test_shard::{TestShard, batch};
+use std::sync::Arc;
 use std::time::Duration;
 
 const FOLLOWER: NodeId = NodeId(2);
@@ -185,6 +187,33 @@ fn without_a_lease_a_silent_follower_sends_clients_away_until_it_reports_again()
         assert!(shard.offsets(&partition, 0).await.is_err());
         report(&feed, 0, None);
         assert!(shard.offsets(&partition, 0).await.is_ok());
+    });
+}
+
+#[test]
+fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
+    TestShard::run(async |shard| {
+        let (partition, feed) = followed(&shard).await;
+        let (polls, changes) = (&shard.parts.polls, SessionChanges::default());
+        let watch = changes.watch(7);
+        let watched = || WatchItem {
+            item: ReadItem {
+                partition: partition.partition,
+                offset: Offset(0),
+                max_bytes: 1,
+                current_epoch: LeaderEpoch::UNKNOWN,
+                last_fetched_epoch: LeaderEpoch::UNKNOWN,
+            },
+            log_start: Offset(0),
+            watch: Arc::downgrade(&watch),
+        };
+        assert!(polls.watch(watched()));
+        polls.report_lost_contact();
+        assert!(changes.take(Default::default()).is_empty());
+        (0..SILENT_PULSE_COUNT).for_each(|_| feed.pulse());
+        polls.report_lost_contact();
+        assert_eq!(changes.take(Default::default()), [7]);
+        assert!(!polls.watch(watched()));
     });
 }
 

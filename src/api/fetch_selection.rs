@@ -1,0 +1,146 @@
+//! The partitions that one fetch looks at, resolved against the metadata and grouped as its response lists them.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::context::ApiContext;
+use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::protocol::fetch_response;
+use crate::shard::command::ReadItem;
+
+/// From this version on topics are named by id.
+pub const TOPIC_IDS_FROM: i16 = 13;
+
+/// What a client asks of one partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Position {
+    pub index: PartitionIndex,
+    pub offset: Offset,
+    pub max_bytes: usize,
+    current_epoch: LeaderEpoch,
+    last_fetched_epoch: LeaderEpoch,
+}
+
+#[derive(Default)]
+pub struct Selection {
+    pub topics: Vec<TopicSlots>,
+    /// One for each slot that is not refused, in the same order.
+    pub asked: Vec<ReadItem>,
+    has_refusal: bool,
+}
+
+pub struct TopicSlots {
+    pub name: StrBytes,
+    pub id: TopicId,
+    pub slots: Vec<Slot>,
+}
+
+pub struct Slot {
+    pub index: PartitionIndex,
+    /// `None`: the next answer of those asked.
+    pub refused: Option<ResponseError>,
+}
+
+impl Position {
+    pub fn of(asked: &FetchPartition) -> Self {
+        Self {
+            index: PartitionIndex(asked.partition),
+            offset: Offset(asked.fetch_offset),
+            max_bytes: usize::try_from(asked.partition_max_bytes).unwrap_or(0),
+            current_epoch: LeaderEpoch(asked.current_leader_epoch),
+            last_fetched_epoch: LeaderEpoch(asked.last_fetched_epoch),
+        }
+    }
+
+    fn read_item(self, topic: TopicId) -> ReadItem {
+        ReadItem {
+            partition: TopicPartition {
+                topic,
+                partition: self.index,
+            },
+            offset: self.offset,
+            max_bytes: self.max_bytes,
+            current_epoch: self.current_epoch,
+            last_fetched_epoch: self.last_fetched_epoch,
+        }
+    }
+}
+
+impl Selection {
+    /// Every partition that a request names.
+    pub fn of_request(context: &ApiContext, version: i16, topics: Vec<FetchTopic>) -> Self {
+        let mut selection = Self::default();
+        for topic in topics {
+            let positions = topic.partitions.iter().map(Position::of);
+            let id = TopicId(topic.topic_id);
+            selection.add_topic(context, version, topic.topic.0, id, positions);
+        }
+        selection
+    }
+
+    /// `version` decides whether `name` or `id` identifies the topic.
+    pub fn add_topic(
+        &mut self,
+        context: &ApiContext,
+        version: i16,
+        name: StrBytes,
+        id: TopicId,
+        positions: impl Iterator<Item = Position>,
+    ) {
+        let found = if version >= TOPIC_IDS_FROM {
+            context.topic_by_id(id).ok_or(ResponseError::UnknownTopicId)
+        } else {
+            context
+                .topic(&name)
+                .ok_or(ResponseError::UnknownTopicOrPartition)
+        };
+        let slots = positions.map(|position| {
+            let index = position.index;
+            let refused = match &found {
+                Err(error) => Some(*error),
+                Ok(topic) if topic.partition(index).is_none() => {
+                    Some(ResponseError::UnknownTopicOrPartition)
+                }
+                Ok(topic) => {
+                    self.asked.push(position.read_item(topic.id));
+                    None
+                }
+            };
+            self.has_refusal |= refused.is_some();
+            Slot { index, refused }
+        });
+        let slots = slots.collect();
+        self.topics.push(TopicSlots { name, id, slots });
+    }
+
+    /// Whether the metadata lacks one of the partitions.
+    pub fn has_refusal(&self) -> bool {
+        self.has_refusal
+    }
+
+    /// The read item of each slot, or `None` for a slot that is refused.
+    pub fn items_by_slot(&self) -> Vec<Option<ReadItem>> {
+        let mut asked = self.asked.iter().copied();
+        let slots = self.topics.iter().flat_map(|topic| &topic.slots);
+        let items = slots.map(|slot| slot.refused.map_or_else(|| asked.next(), |_| None));
+        items.collect()
+    }
+
+    /// The size of a response that lists all partitions, without its records.
+    pub fn head_bytes_max(&self) -> usize {
+        let topics = self.topics.iter();
+        fetch_response::head_bytes_max(topics.map(|topic| (topic.name.len(), topic.slots.len())))
+    }
+
+    /// How many bytes can count towards `min_bytes`.
+    pub fn room_bytes(&self) -> u64 {
+        let rooms = self.asked.iter().map(|item| room_bytes(item.max_bytes));
+        rooms.sum()
+    }
+}
+
+/// A first batch is sent whatever its size, so even a partition with `max_bytes` 0 can count for one byte.
+pub fn room_bytes(max_bytes: usize) -> u64 {
+    max_bytes.max(1) as u64
+}

@@ -1,0 +1,303 @@
+//! The partitions of one incremental fetch session (KIP-227): what the client asks of each, and what the client was last told.
+//!
+//! A partition is either *active* or *watched*. A fetch looks only at the active partitions, so its cost follows what has changed.
+//!
+//! ```text
+//!            a fetch found it idle, and its owner accepted the watch
+//!   active  -------------------------------------------------------->  watched
+//!           <--------------------------------------------------------
+//!            the owner reported a change, or the request names it
+//! ```
+//!
+//! A partition is idle if the client's offset is its high watermark. So a partition stays active while it has an error or has records that
+//! the client has not moved past, and each response repeats them.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::messages::fetch_request::FetchRequest;
+use kafka_protocol::protocol::StrBytes;
+use slab::Slab;
+
+use crate::api::context::ApiContext;
+use crate::api::fetch_selection::{Position, Selection, room_bytes};
+use crate::api::owners::{Asked, ByOwner};
+use crate::io::clock::Monotonic;
+use crate::metrics::Counter;
+use crate::model::{Offset, PartitionIndex, TopicId};
+use crate::protocol::fetch_response::{FetchedPartition, FetchedTopic};
+use crate::shard::command::{Command, ReadItem, WatchItem};
+use crate::shard::long_poll::LongPoll;
+use crate::shard::session_watch::{SessionChanges, Watch};
+
+/// What a partition of a session counts as, plus the length of its topic's name. It covers the entry, the two trees, the watch and the
+/// owner's waiter, with the spare capacity of each.
+const SESSION_PARTITION_BYTES: usize = 384;
+
+/// While records flow, idle partitions are handed to their owners only this many at a time. Looking at a few more partitions costs less
+/// than a message to each owner after every fetch.
+const WATCH_BATCH_COUNT_MIN: usize = 32;
+
+/// A session looks at all its partitions this often. No known change needs that. It bounds the delay if an owner fails to report one.
+const FULL_CHECK_INTERVAL: Duration = Duration::from_secs(60);
+
+/// A topic as the client names it: one of the fields is empty.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct SessionTopic {
+    name: StrBytes,
+    id: TopicId,
+}
+
+struct Entry {
+    topic: Rc<SessionTopic>,
+    position: Position,
+    /// The high watermark and the log start offset that the client knows. `None` at first and after an error.
+    told: Option<(Offset, Offset)>,
+    /// Partitions are read in the order of their ranks.
+    rank: u64,
+    watch: Option<Arc<Watch>>,
+}
+
+pub struct SessionPartitions {
+    entries: Slab<Entry>,
+    keys: BTreeMap<(Rc<SessionTopic>, PartitionIndex), usize>,
+    /// The keys of the active partitions, by rank.
+    active: BTreeMap<u64, usize>,
+    /// The keys of the last selection, in its order.
+    selected: Vec<usize>,
+    next_rank: u64,
+    changes: SessionChanges,
+    /// The keys whose watches were sent to the owners. These partitions stay active until the owners have accepted.
+    offered: Option<(Vec<usize>, Asked<bool>)>,
+    fully_checked_at: Monotonic,
+    room_bytes: u64,
+    memory_bytes: usize,
+}
+
+/// The most memory that `request` can add to a session.
+pub fn memory_bytes_max(request: &FetchRequest) -> usize {
+    let topics = request.topics.iter();
+    let sizes = topics.map(|topic| topic.partitions.len() * entry_bytes(&topic.topic));
+    sizes.sum()
+}
+
+fn entry_bytes(topic_name: &str) -> usize {
+    SESSION_PARTITION_BYTES + topic_name.len()
+}
+
+impl SessionTopic {
+    /// Copies the name, because a slice would keep the request's whole buffer in memory.
+    fn new(name: &str, id: TopicId) -> Rc<Self> {
+        let name = StrBytes::from_string(name.to_owned());
+        Rc::new(Self { name, id })
+    }
+}
+
+impl SessionPartitions {
+    pub fn new(now: Monotonic) -> Self {
+        Self {
+            entries: Slab::new(),
+            keys: BTreeMap::new(),
+            active: BTreeMap::new(),
+            selected: Vec::new(),
+            next_rank: 0,
+            changes: SessionChanges::default(),
+            offered: None,
+            fully_checked_at: now,
+            room_bytes: 0,
+            memory_bytes: 0,
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Includes the space that forgotten partitions have left in the slab.
+    pub fn memory_bytes(&self) -> usize {
+        let vacant_count = self.entries.capacity().saturating_sub(2 * self.count() + 4);
+        self.memory_bytes + vacant_count * size_of::<Entry>()
+    }
+
+    /// How many bytes of all partitions can count towards `min_bytes`.
+    pub fn room_bytes(&self) -> u64 {
+        self.room_bytes
+    }
+
+    /// Starts a fetch: adds or updates the partitions that `request` names, and then removes those that it forgets.
+    pub async fn update(&mut self, request: &FetchRequest, now: Monotonic) {
+        self.collect_watches().await;
+        for asked in &request.topics {
+            let topic = SessionTopic::new(&asked.topic, TopicId(asked.topic_id));
+            for partition in &asked.partitions {
+                self.set(&topic, Position::of(partition));
+            }
+        }
+        for forgotten in &request.forgotten_topics_data {
+            let topic = SessionTopic::new(&forgotten.topic, TopicId(forgotten.topic_id));
+            for index in &forgotten.partitions {
+                self.forget(&topic, PartitionIndex(*index));
+            }
+        }
+        if now.since(self.fully_checked_at) >= FULL_CHECK_INTERVAL {
+            self.fully_checked_at = now;
+            for (key, entry) in &mut self.entries {
+                entry.watch = None;
+                self.active.insert(entry.rank, key);
+            }
+        }
+        self.take_changes(Weak::new());
+    }
+
+    /// Activates the partitions whose owners have reported a change, and returns whether there were any. Later changes count towards `poll`.
+    pub fn take_changes(&mut self, poll: Weak<LongPoll>) -> bool {
+        let changed = self.changes.take(poll);
+        for &key in &changed {
+            // The partition may have been forgotten. If another one has its key by now, that one gets a needless look.
+            if let Some(entry) = self.entries.get_mut(key) {
+                entry.watch = None;
+                self.active.insert(entry.rank, key);
+            }
+        }
+        !changed.is_empty()
+    }
+
+    /// The active partitions, in the order in which they are read.
+    pub fn select(&mut self, context: &ApiContext, version: i16) -> Selection {
+        self.selected = self.active.values().copied().collect();
+        let entries = &self.entries;
+        let is_same_topic =
+            |one: &usize, other: &usize| entries[*one].topic == entries[*other].topic;
+        let mut selection = Selection::default();
+        for keys in self.selected.chunk_by(is_same_topic) {
+            let topic = &entries[keys[0]].topic;
+            let positions = keys.iter().map(|key| entries[*key].position);
+            selection.add_topic(context, version, topic.name.clone(), topic.id, positions);
+        }
+        selection
+    }
+
+    /// Ends a fetch. `topics` has the results of the last selection, and `items` has their read items. Removes the results that the client
+    /// knows already.
+    pub fn retain_news(
+        &mut self,
+        context: &ApiContext,
+        topics: &mut Vec<FetchedTopic<Bytes>>,
+        items: Vec<Option<ReadItem>>,
+    ) {
+        let selected = std::mem::take(&mut self.selected);
+        let metrics = context.shard.metrics();
+        metrics.count(Counter::FetchSessionPartitionChecks, selected.len() as u64);
+        let mut slots = selected.into_iter().zip(items);
+        let (mut idle, mut has_any_records) = (Vec::new(), false);
+        for topic in topics.iter_mut() {
+            topic.partitions.retain(|fetched| {
+                let (key, item) = slots.next().expect("each result has a slot");
+                let entry = &mut self.entries[key];
+                let marks = marks_of(fetched);
+                let was_told = std::mem::replace(&mut entry.told, marks);
+                let has_records = fetched.records.iter().any(|piece| !piece.is_empty());
+                if has_records {
+                    has_any_records = true;
+                    self.move_to_end(key);
+                } else if let Some((item, (high_watermark, log_start))) = item.zip(marks)
+                    && item.offset == high_watermark
+                {
+                    idle.push((key, item, log_start));
+                }
+                has_records || marks.is_none() || marks != was_told
+            });
+        }
+        topics.retain(|topic| !topic.partitions.is_empty());
+        if idle.len() >= WATCH_BATCH_COUNT_MIN || !idle.is_empty() && !has_any_records {
+            self.offer_watches(context, idle);
+        }
+    }
+
+    fn set(&mut self, topic: &Rc<SessionTopic>, position: Position) {
+        let slot = self.keys.entry((topic.clone(), position.index));
+        let key = *slot.or_insert_with(|| {
+            self.next_rank += 1;
+            self.room_bytes += room_bytes(position.max_bytes);
+            self.memory_bytes += entry_bytes(&topic.name);
+            self.entries.insert(Entry {
+                topic: topic.clone(),
+                position,
+                told: None,
+                rank: self.next_rank,
+                watch: None,
+            })
+        });
+        let entry = &mut self.entries[key];
+        self.room_bytes -= room_bytes(entry.position.max_bytes);
+        self.room_bytes += room_bytes(position.max_bytes);
+        entry.position = position;
+        entry.watch = None;
+        self.active.insert(entry.rank, key);
+    }
+
+    fn forget(&mut self, topic: &Rc<SessionTopic>, index: PartitionIndex) {
+        if let Some(key) = self.keys.remove(&(topic.clone(), index)) {
+            let entry = self.entries.remove(key);
+            self.active.remove(&entry.rank);
+            self.room_bytes -= room_bytes(entry.position.max_bytes);
+            self.memory_bytes -= entry_bytes(&topic.name);
+        }
+    }
+
+    /// A partition that has returned records is read after all others, so that `max_bytes` starves none of them.
+    fn move_to_end(&mut self, key: usize) {
+        self.next_rank += 1;
+        let rank = std::mem::replace(&mut self.entries[key].rank, self.next_rank);
+        self.active.remove(&rank);
+        self.active.insert(self.next_rank, key);
+    }
+
+    /// The response does not wait for the owners. If the mesh is full, the partitions stay active and a later fetch tries again.
+    fn offer_watches(&mut self, context: &ApiContext, idle: Vec<(usize, ReadItem, Offset)>) {
+        let (shard, router) = (&context.shard, context.shard.router());
+        if !router.is_ready() {
+            return;
+        }
+        let (mut keys, mut by_owner) = (Vec::with_capacity(idle.len()), ByOwner::default());
+        for (key, item, log_start) in idle {
+            let watch = self.entries[key].watch.insert(self.changes.watch(key));
+            let watched = WatchItem {
+                item,
+                log_start,
+                watch: Arc::downgrade(watch),
+            };
+            by_owner.push(router, item.partition, keys.len(), watched);
+            keys.push(key);
+        }
+        let asked =
+            by_owner.ask(|owner, items| shard.call(owner, |reply| Command::Watch(items, reply)));
+        self.offered = Some((keys, asked));
+    }
+
+    /// Must run before the reported changes are taken, because a watch may have ended since its owner accepted it.
+    async fn collect_watches(&mut self) {
+        let Some((keys, asked)) = self.offered.take() else {
+            return;
+        };
+        let mut accepted = vec![None; keys.len()];
+        asked.collect_into(&mut accepted).await;
+        for (key, is_accepted) in keys.into_iter().zip(accepted) {
+            let entry = &mut self.entries[key];
+            if is_accepted == Some(true) {
+                self.active.remove(&entry.rank);
+            } else {
+                entry.watch = None;
+            }
+        }
+    }
+}
+
+/// The high watermark and the log start offset. `None` for an error or a diverging epoch, which every response repeats.
+fn marks_of(fetched: &FetchedPartition<Bytes>) -> Option<(Offset, Offset)> {
+    (fetched.error_code == 0 && fetched.diverging_epoch.is_none())
+        .then_some((fetched.high_watermark, fetched.log_start_offset))
+}

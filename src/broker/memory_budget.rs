@@ -15,9 +15,9 @@ use crate::config::BrokerConfig;
 use crate::io::memory_limit::MemoryLimit;
 use crate::metrics::BudgetPart;
 use crate::model::limits::{
-    GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD, INFLATED_BATCH_BYTES_MAX,
-    READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN, REPLY_BYTES_PER_SHARD_MAX,
-    REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
+    FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD,
+    INFLATED_BATCH_BYTES_MAX, READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN,
+    REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
 };
 use crate::shard::memory_share::MemoryShare;
 
@@ -72,7 +72,7 @@ struct Elastic {
 struct Wishes {
     margin_bytes: u64,
     fixed_bytes: u64,
-    elastic: [Elastic; 13],
+    elastic: [Elastic; 14],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -165,6 +165,7 @@ impl MemoryBudget {
             requests,
             copies,
             replies,
+            fetch_sessions,
             touched_ahead,
             groups,
             cleaner_keys,
@@ -186,6 +187,7 @@ impl MemoryBudget {
                 request_bytes: requests / shard_count / REQUEST_COST as usize,
                 copy_bytes: copies / shard_count / COPY_COST,
                 reply_bytes: replies / shard_count,
+                fetch_session_bytes: fetch_sessions / shard_count,
                 group_bytes: groups / shard_count,
                 cleaner_key_bytes: cleaner_keys / shard_count,
                 inflate_window_bytes: inflating / shard_count / INFLATE_WINDOWS_PER_SHARD,
@@ -213,6 +215,7 @@ impl MemoryBudget {
             ),
             ("copies", of_shards(COPY_COST * self.share.copy_bytes)),
             ("replies", of_shards(self.share.reply_bytes)),
+            ("fetch_sessions", of_shards(self.share.fetch_session_bytes)),
             ("touched_ahead", self.touched_ahead_bytes as u64),
             ("groups", of_shards(self.share.group_bytes)),
             ("cleaner_keys", of_shards(self.share.cleaner_key_bytes)),
@@ -300,6 +303,7 @@ impl Wishes {
             ),
             of_shards(0, COPY_COST * COPY_BYTES_PER_SHARD_MAX),
             of_shards(8 * MIB, REPLY_BYTES_PER_SHARD_MAX),
+            of_shards(0, FETCH_SESSION_BYTES_PER_SHARD_MAX),
             of_process(8 * MIB, TOUCHED_AHEAD_BYTES_MAX as u64),
             of_shards(8 * MIB, 0).up_to(group_bytes.min(limit_bytes / 8)),
             // It may be set to more while the broker runs.

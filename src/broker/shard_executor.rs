@@ -118,7 +118,7 @@ pub async fn run(seat: ShardSeat) {
     );
     let fetch_sessions = SessionCache::new(
         seat.fetch_session_slots,
-        crate::model::limits::FETCH_SESSION_BYTES_PER_SHARD_MAX,
+        shard.memory().fetch_session_bytes,
         shard.metrics().clone(),
     );
 

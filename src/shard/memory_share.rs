@@ -16,6 +16,8 @@ pub struct MemoryShare {
     pub copy_bytes: usize,
     /// Replies that are not sent yet.
     pub reply_bytes: usize,
+    /// Fetch sessions. At the limit consumers send full fetches.
+    pub fetch_session_bytes: usize,
     /// Consumer groups. At the limit a commit or a join that needs more is refused.
     pub group_bytes: usize,
     /// What one batch may take while it is inflated (`InflateBounds`); more is refused to a producer.

@@ -110,6 +110,7 @@ impl TestShard {
                 request_bytes: plenty,
                 copy_bytes: plenty,
                 reply_bytes: plenty,
+                fetch_session_bytes: plenty,
                 group_bytes: plenty,
                 inflate_window_bytes: plenty,
                 cleaner_key_bytes: plenty,

@@ -67,6 +67,7 @@ impl Housekeeping {
         parts.syncer.sync_what_is_due();
         parts.write_back.remove_gone();
         self.give_up_if_offline(parts);
+        parts.polls.report_lost_contact();
         context.cache().evict_excess();
         context.pool().trim();
         publish_gauges(parts);

@@ -18,6 +18,7 @@ mod deleted_topics;
 mod descriptors;
 mod disk_full;
 mod disk_guard;
+mod fetch_sessions;
 mod fetches;
 mod groups;
 mod large_checks;

@@ -115,11 +115,17 @@ impl Reader {
             }
             step => {
                 let reader = self.clone();
-                executor::spawn_local(async move {
+                let needs_disk =
+                    matches!(&step, Step::Needs(read) if matches!(read.plan, ReadPlan::Disk(_)));
+                let rest = async move {
                     let replies = reader.complete(reading, step).await;
                     reader.context.router().answer(reply, replies);
-                })
-                .detach();
+                };
+                if needs_disk {
+                    executor::spawn_bulk(rest).detach();
+                } else {
+                    executor::spawn_local(rest).detach();
+                }
             }
         }
     }

@@ -73,6 +73,8 @@ class Cases:
 
     def reads(self, broker: Broker) -> None:
         for partitions in (100, 1):
+            # Some machines reclaim idle page cache within a minute, which would make Kafka read from disk.
+            self.load.run(broker, f"{replaying(partitions)} --replay-once --duration {RUN_S_MAX}s")
             read = self.load.run(broker, f"{replaying(partitions)} {self.window()}")["reads"][0]
             self.results.add(f"read {TITLES[partitions]} from the start", broker, read_rows(read))
         flags = f"{producing(100)} --consumers 0 --rate 100MB/s --warmup 0s --duration 1s --read-duration {self.seconds}s"

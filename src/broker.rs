@@ -33,8 +33,8 @@ use crate::io::dir_lock::{DirLock, DirLockError};
 use crate::io::executor::ExecutorError;
 use crate::io::file_error::FileError;
 use crate::io::net::{self, NetError};
+use crate::io::page_toucher;
 use crate::io::periodic_thread::PeriodicThread;
-use crate::io::{page_allocator, page_toucher};
 use crate::metrics::MetricsRegistry;
 use crate::server::per_ip::UnresolvedOverride;
 use crate::storage::cache::CacheBudget;
@@ -134,11 +134,11 @@ impl Broker {
             page_toucher::is_ahead,
         );
         let memory_watch = (shard_count > 0).then(|| {
-            page_allocator::limit_parked(memory.parked_bytes);
             page_toucher::start();
             let targets = memory_watch::Targets {
                 reserve_bytes: memory.margin_bytes as usize,
                 ahead_bytes_max: memory.touched_ahead_bytes,
+                parked_bytes_max: memory.parked_bytes,
             };
             memory_watch::start(cache.clone(), targets)
         });

@@ -8,6 +8,9 @@
 //! Every component that grows with the load has a preferred size and a minimum size with which a broker still works. The cache is served
 //! first, from up to two thirds of the memory above the minimums. If the other preferred sizes do not all fit into the rest, it is divided
 //! proportionally. On a large machine every component therefore gets its preferred size, and in a small container all components shrink.
+//!
+//! Four components refuse clients at their limits: requests, groups, decompression and connections. They are rarely full, so they may use
+//! more than their parts: as much as they would get if nothing were cached. The cache then shrinks (`memory_watch`).
 
 use std::path::PathBuf;
 
@@ -18,6 +21,7 @@ use crate::model::limits::{
     FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD,
     INFLATED_BATCH_BYTES_MAX, READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN,
     REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
+    TOUCHED_AHEAD_BYTES_MIN,
 };
 use crate::shard::memory_share::MemoryShare;
 
@@ -32,7 +36,7 @@ const CACHE_PART: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 16 * MIB;
 
 /// Freed memory of one shard that waits until its whole huge page can be renewed (see `io::page_allocator`).
-const PARKED_BYTES_PER_SHARD_MAX: usize = 256 * 1024 * 1024;
+const PARKED_BYTES_PER_SHARD_MAX: u64 = 256 * MIB;
 
 /// Memory of one shard for records that are not in their segments yet. More memory makes the segment writes of many partitions larger.
 const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
@@ -68,6 +72,28 @@ const INFLATE_PART: u64 = 8;
 /// A received request is in a buffer of up to twice its size, and its batches are copied once before they are written.
 const REQUEST_COST: u64 = 2;
 
+/// The metric labels of [`Wishes::elastic`], in its order. The first `CACHING_PART_COUNT` parts only make the broker faster.
+const ELASTIC_NAMES: [&str; 14] = [
+    "parked_pages",
+    "write_back",
+    "fetch_sessions",
+    "read_blocks",
+    "free_chunks",
+    "free_buffers",
+    "copies",
+    "replies",
+    "touched_ahead",
+    "cleaner_keys",
+    "requests",
+    "groups",
+    "inflating",
+    "connections",
+];
+const CACHING_PART_COUNT: usize = 3;
+
+/// Parked pages and pre-faulted pages each take at most this part of the cache's size, so that a small cache makes a small broker.
+const CACHE_RESERVE_PART: u64 = 4;
+
 /// The parts as they are where there is enough, and where there is least.
 #[derive(Clone, Copy, Debug)]
 struct Elastic {
@@ -80,7 +106,7 @@ struct Wishes {
     margin_bytes: u64,
     fixed_bytes: u64,
     cache: Elastic,
-    elastic: [Elastic; 14],
+    elastic: [Elastic; ELASTIC_NAMES.len()],
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -88,7 +114,6 @@ pub struct MemoryBudget {
     pub limit: MemoryLimit,
     /// What no component uses. The cache shrinks to keep this much available.
     pub margin_bytes: u64,
-    fixed_bytes: u64,
     /// The caches of all shards.
     pub tail_cache_bytes: usize,
     /// Memory made resident in advance.
@@ -100,7 +125,7 @@ pub struct MemoryBudget {
     pub connections: usize,
     /// Whether every part has what it takes where memory is plenty.
     pub is_plenty: bool,
-    shard_count: usize,
+    parts: Vec<BudgetPart>,
 }
 
 /// The limit leaves too little for a broker.
@@ -166,33 +191,39 @@ impl MemoryBudget {
         let cache_bytes = cache
             .wanted_bytes
             .min(cache.least_bytes + above_least * 2 / 3);
-        let above_least = above_least - (cache_bytes - cache.least_bytes);
-        let least_bytes: u64 = elastic.iter().map(|it| it.least_bytes).sum();
-        let wanted_bytes: u64 = elastic.iter().map(|it| it.wanted_bytes).sum();
-        let wanted_above = wanted_bytes - least_bytes;
-        let given = elastic.map(|part| part.given(above_least, wanted_above));
+        let is_cache_whole = cache_bytes == cache.wanted_bytes;
+        let beside_cache = above_least - (cache_bytes - cache.least_bytes);
+        let wanted_above: u64 = elastic.iter().map(|it| it.above_bytes()).sum();
+        let given = elastic.map(|part| part.given(beside_cache, wanted_above));
         let [
             parked,
             write_back,
+            fetch_sessions,
             read_blocks,
             free_chunks,
             free_buffers,
-            requests,
             copies,
             replies,
-            fetch_sessions,
             touched_ahead,
-            groups,
             cleaner_keys,
-            inflating,
-            connections,
-        ] = given.map(|bytes| usize::try_from(bytes).unwrap_or(usize::MAX));
+            ..,
+        ] = given.map(to_usize);
+        let uncached_above: u64 = elastic[CACHING_PART_COUNT..]
+            .iter()
+            .map(|it| it.above_bytes())
+            .sum();
+        let [.., requests, groups, inflating, connections] =
+            elastic.map(|part| to_usize(part.given(above_least, uncached_above)));
+        let process = [
+            ("margin", margin_bytes),
+            ("process", fixed_bytes),
+            ("tail_cache", cache_bytes),
+        ];
         let shard_count = demand.shard_count;
         Ok(Self {
             limit,
             margin_bytes,
-            fixed_bytes,
-            tail_cache_bytes: usize::try_from(cache_bytes).unwrap_or(usize::MAX),
+            tail_cache_bytes: to_usize(cache_bytes),
             parked_bytes: parked,
             touched_ahead_bytes: touched_ahead,
             share: MemoryShare {
@@ -209,42 +240,17 @@ impl MemoryBudget {
                 inflate_window_bytes: inflating / shard_count / INFLATE_WINDOWS_PER_SHARD,
             },
             connections: connections / RECV_BUF_BYTES_MIN,
-            is_plenty: above_least >= wanted_above && cache_bytes == cache.wanted_bytes,
-            shard_count,
+            is_plenty: is_cache_whole && beside_cache >= wanted_above,
+            parts: process
+                .into_iter()
+                .chain(ELASTIC_NAMES.into_iter().zip(given))
+                .collect(),
         })
     }
 
-    /// What each part may take in the whole process; their sum is at most the limit.
+    /// What is reserved for each part in the whole process. The sum is at most the limit.
     pub fn parts(&self) -> Vec<BudgetPart> {
-        let of_shards = |bytes: usize| (bytes * self.shard_count) as u64;
-        vec![
-            ("margin", self.margin_bytes),
-            ("process", self.fixed_bytes),
-            ("tail_cache", self.tail_cache_bytes as u64),
-            ("write_back", of_shards(self.share.write_back_bytes)),
-            ("read_blocks", of_shards(self.share.read_blocks_bytes)),
-            ("free_chunks", of_shards(self.share.free_chunks_bytes)),
-            ("free_buffers", of_shards(self.share.free_buffers_bytes)),
-            (
-                "requests",
-                REQUEST_COST * of_shards(self.share.request_bytes),
-            ),
-            ("copies", of_shards(COPY_COST * self.share.copy_bytes)),
-            ("replies", of_shards(self.share.reply_bytes)),
-            ("fetch_sessions", of_shards(self.share.fetch_session_bytes)),
-            ("touched_ahead", self.touched_ahead_bytes as u64),
-            ("parked_pages", self.parked_bytes as u64),
-            ("groups", of_shards(self.share.group_bytes)),
-            ("cleaner_keys", of_shards(self.share.cleaner_key_bytes)),
-            (
-                "inflating",
-                of_shards(INFLATE_WINDOWS_PER_SHARD * self.share.inflate_window_bytes),
-            ),
-            (
-                "connections",
-                (self.connections * RECV_BUF_BYTES_MIN) as u64,
-            ),
-        ]
+        self.parts.clone()
     }
 
     /// In one line, for people.
@@ -303,6 +309,7 @@ impl Wishes {
             wanted_bytes,
         };
         let tail_cache_wanted = demand.tail_cache_bytes.unwrap_or(limit_bytes / CACHE_PART);
+        let reserve_bytes = tail_cache_wanted / CACHE_RESERVE_PART;
         let group_bytes = GROUP_BYTES_PER_PARTITION_MAX as u64 * demand.offsets_partition_count;
         let windows = INFLATE_WINDOWS_PER_SHARD as u64;
         let inflating_wanted = (shards * windows * INFLATED_BATCH_BYTES_MAX as u64)
@@ -310,22 +317,28 @@ impl Wishes {
             .max(shards * windows * INFLATE_WINDOW_BYTES_MIN);
         let connection_bytes = demand.connections_max * RECV_BUF_BYTES_MIN as u64;
         let elastic = [
-            of_shards(0, PARKED_BYTES_PER_SHARD_MAX),
+            of_process(0, reserve_bytes.min(shards * PARKED_BYTES_PER_SHARD_MAX)),
             of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
+            of_shards(0, FETCH_SESSION_BYTES_PER_SHARD_MAX),
             of_shards(4 * MIB, READ_BLOCKS_BYTES_MAX_PER_SHARD),
             of_shards(MIB, CHUNK_POOL_FREE_BYTES_MAX),
             of_shards(4 * MIB, RECV_POOL_BYTES_PER_SHARD),
+            of_shards(0, COPY_COST * COPY_BYTES_PER_SHARD_MAX),
+            of_shards(8 * MIB, REPLY_BYTES_PER_SHARD_MAX),
+            of_process(
+                8 * MIB,
+                reserve_bytes.clamp(
+                    TOUCHED_AHEAD_BYTES_MIN as u64,
+                    TOUCHED_AHEAD_BYTES_MAX as u64,
+                ),
+            ),
+            // It may be set to more while the broker runs.
+            of_shards(2 * MIB, 0).up_to(demand.cleaner_key_bytes.max(limit_bytes / 16)),
             of_shards(
                 REQUEST_COST * 8 * MIB,
                 REQUEST_COST as usize * REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
             ),
-            of_shards(0, COPY_COST * COPY_BYTES_PER_SHARD_MAX),
-            of_shards(8 * MIB, REPLY_BYTES_PER_SHARD_MAX),
-            of_shards(0, FETCH_SESSION_BYTES_PER_SHARD_MAX),
-            of_process(8 * MIB, TOUCHED_AHEAD_BYTES_MAX as u64),
             of_shards(8 * MIB, 0).up_to(group_bytes.min(limit_bytes / 8)),
-            // It may be set to more while the broker runs.
-            of_shards(2 * MIB, 0).up_to(demand.cleaner_key_bytes.max(limit_bytes / 16)),
             of_shards(windows * INFLATE_WINDOW_BYTES_MIN, 0).up_to(inflating_wanted),
             of_process(4 * MIB, connection_bytes),
         ]
@@ -357,6 +370,10 @@ impl Wishes {
 }
 
 impl Elastic {
+    fn above_bytes(self) -> u64 {
+        self.wanted_bytes - self.least_bytes
+    }
+
     fn up_to(self, wanted_bytes: u64) -> Self {
         Self {
             wanted_bytes,
@@ -377,10 +394,14 @@ impl Elastic {
         if above_least >= wanted_above {
             return self.wanted_bytes;
         }
-        let own_above = u128::from(self.wanted_bytes - self.least_bytes);
+        let own_above = u128::from(self.above_bytes());
         let given_above = own_above * u128::from(above_least) / u128::from(wanted_above);
         self.least_bytes + u64::try_from(given_above).expect("a share is no larger than the total")
     }
+}
+
+fn to_usize(bytes: u64) -> usize {
+    usize::try_from(bytes).unwrap_or(usize::MAX)
 }
 
 fn told_source(limit: &MemoryLimit) -> String {
@@ -459,6 +480,23 @@ mod tests {
     }
 
     #[test]
+    fn a_larger_cache_does_not_lower_the_limits_that_refuse_clients() {
+        // Connections and group memory of e9d3564, whose cache was a sixteenth.
+        for (gib, connections, group_mib) in [(1, 1_620, 38), (2, 3_470, 122), (4, 6_130, 406)] {
+            let asking = Demand {
+                connections_max: 10_000,
+                ..demand(2)
+            };
+            let budget = MemoryBudget::divide(limit(gib * GIB), asking).unwrap();
+            assert!(budget.connections >= connections, "{budget:?}");
+            assert!(
+                2 * budget.share.group_bytes as u64 >= group_mib * MIB,
+                "{budget:?}"
+            );
+        }
+    }
+
+    #[test]
     fn too_little_is_refused_with_what_is_needed() {
         let refused = MemoryBudget::divide(limit(100 * MIB), demand(2)).unwrap_err();
         let told = refused.to_string();
@@ -483,7 +521,7 @@ mod tests {
         assert!(window_bytes < INFLATED_BATCH_BYTES_MAX, "{window_bytes}");
         let parts = small.parts();
         let part = parts.iter().find(|(name, _)| *name == "inflating").unwrap();
-        assert!(part.1 >= (2 * INFLATE_WINDOWS_PER_SHARD * window_bytes) as u64);
+        assert!(part.1 >= 2 * INFLATE_WINDOWS_PER_SHARD as u64 * INFLATE_WINDOW_BYTES_MIN);
     }
 
     #[test]

@@ -13,6 +13,9 @@ use crate::storage::cache::CacheBudget;
 /// The cache keeps this much under any pressure.
 const CACHE_BYTES_MIN: usize = 16 << 20;
 
+/// With less room for parked pages, lent memory is renewed in small pages, which costs more than lending saves.
+const PARKED_BYTES_FOR_LENDING_MIN: usize = 32 << 20;
+
 /// The next check comes before a process that allocates at this rate could reach the reserve.
 const ALLOCATION_BYTES_PER_MS: usize = 4 << 20;
 const INTERVAL_MS_MIN: u64 = 10;
@@ -22,6 +25,7 @@ const INTERVAL_MS_MAX: u64 = 500;
 pub struct Targets {
     pub reserve_bytes: usize,
     pub ahead_bytes_max: usize,
+    pub parked_bytes_max: usize,
 }
 
 /// What was found at one check.
@@ -44,6 +48,7 @@ struct Plan {
 /// The watch lasts as long as the result. `None`: the broker runs without one.
 pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
     page_allocator::limit_ahead(targets.ahead_bytes_max);
+    page_allocator::limit_parked(targets.parked_bytes_max);
     let (available, mut is_short) = (AvailableMemory::of_this_process(), false);
     let step = move || check(&available, &cache, targets, &mut is_short);
     let started = PeriodicThread::start("memory-watch", step);
@@ -68,6 +73,10 @@ fn check(
     };
     let plan = plan(usage, targets);
     page_allocator::limit_ahead(plan.ahead_bytes);
+    let has_room = plan.cache_bytes >= cache.size_bytes() && plan.return_bytes == 0;
+    page_allocator::allow_lending(
+        has_room && targets.parked_bytes_max >= PARKED_BYTES_FOR_LENDING_MIN,
+    );
     cache.set_limit(plan.cache_bytes);
     page_allocator::return_spare(plan.return_bytes);
     if !*is_short && plan.cache_bytes < usage.cache_bytes.min(cache.size_bytes()) {
@@ -122,6 +131,7 @@ mod tests {
         let targets = Targets {
             reserve_bytes: 100 * MIB,
             ahead_bytes_max: 50 * MIB,
+            parked_bytes_max: 0,
         };
         let plan = plan(usage, targets);
         [plan.return_bytes, plan.ahead_bytes, plan.cache_bytes].map(|bytes| bytes / MIB)

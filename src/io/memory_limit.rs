@@ -64,19 +64,19 @@ impl AvailableMemory {
 }
 
 fn unreclaimable_bytes(hierarchy: Hierarchy, directory: &Path) -> Option<u64> {
-    let (usage, page_cache) = match hierarchy {
+    let (usage, caches): (_, &[&str]) = match hierarchy {
         Hierarchy::V1 => (
             "memory.usage_in_bytes",
-            ["total_active_file", "total_inactive_file"],
+            &["total_active_file", "total_inactive_file"],
         ),
-        Hierarchy::V2 => ("memory.current", ["active_file", "inactive_file"]),
+        Hierarchy::V2 => (
+            "memory.current",
+            &["active_file", "inactive_file", "slab_reclaimable"],
+        ),
     };
     let stat = fs::read_to_string(directory.join("memory.stat")).ok()?;
-    let page_cache_bytes = page_cache
-        .iter()
-        .filter_map(|name| field(&stat, name))
-        .sum();
-    Some(limit_in(&directory.join(usage))?.saturating_sub(page_cache_bytes))
+    let reclaimable_bytes = caches.iter().filter_map(|name| field(&stat, name)).sum();
+    Some(limit_in(&directory.join(usage))?.saturating_sub(reclaimable_bytes))
 }
 
 /// The number that follows `name` at the start of a line.
@@ -174,7 +174,7 @@ mod tests {
         write("memory.current", "8000\n");
         write(
             "memory.stat",
-            "anon 5000\ninactive_file 700\nactive_file 300\n",
+            "anon 5000\ninactive_file 700\nactive_file 200\nslab_reclaimable 100\n",
         );
         assert_eq!(available(Hierarchy::V2), Some(2_000));
 

@@ -13,7 +13,7 @@
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use crate::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
@@ -26,6 +26,8 @@ mod region;
 
 #[global_allocator]
 static ALLOCATOR: PageAllocator = PageAllocator::new();
+
+static MAY_LEND: AtomicBool = AtomicBool::new(true);
 
 struct PageAllocator {
     blocks: Mutex<Blocks>,
@@ -70,9 +72,16 @@ pub(super) fn touch_ahead() -> bool {
     ALLOCATOR.add_resident_page()
 }
 
+/// Lent bytes keep their whole huge page in memory until the client reads them, so nothing should be lent while memory is short.
+pub fn allow_lending(is_allowed: bool) {
+    MAY_LEND.store(is_allowed, Ordering::Relaxed);
+}
+
 /// Whether [`lend`] takes these bytes.
 pub(super) fn is_lendable(bytes: &[u8]) -> bool {
-    huge_page_of(bytes.as_ptr() as usize).is_some() && region::can_discard_blocks()
+    MAY_LEND.load(Ordering::Relaxed)
+        && huge_page_of(bytes.as_ptr() as usize).is_some()
+        && region::can_discard_blocks()
 }
 
 /// Notes that the kernel may refer to these bytes even after they are freed. Their owner must not change them, and must ask [`is_lent`]

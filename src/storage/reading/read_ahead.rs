@@ -140,13 +140,16 @@ impl ReadAhead {
                 block_with(key, part.start..part.start.plus(1));
             }
         }
-        if self.retention == Retention::Transient {
-            (first.saturating_sub(2)..first)
-                .for_each(|number| cache.forget_if_transient(key_of(number)));
-        } else if blocks.0.iter().any(|block| block.is_loading()) {
-            metrics.count(Counter::CacheMisses, 1);
-        } else {
-            metrics.count(Counter::CacheBlockHits, 1);
+        if self.retention == Retention::Kept {
+            let is_miss = blocks.0.iter().any(|block| block.is_loading());
+            metrics.count(
+                if is_miss {
+                    Counter::CacheMisses
+                } else {
+                    Counter::CacheBlockHits
+                },
+                1,
+            );
         }
         let mut run = ByteRun::starting_at(wanted.start);
         for block in &mut blocks.0 {
@@ -164,10 +167,32 @@ impl ReadAhead {
         Ok((run, blocks))
     }
 
-    /// Notes that the reader took `batches`, which have the right CRCs.
-    pub fn on_intact(&self, blocks: &SourceBlocks, batches: &Range<FilePosition>) {
+    /// Notes that the reader took `batches`, which have the right CRCs. The file's readable bytes end at `file_end`.
+    pub fn on_intact(
+        &self,
+        blocks: &SourceBlocks,
+        batches: &Range<FilePosition>,
+        file_end: FilePosition,
+    ) {
         for block in blocks.0.iter().filter(|block| block.overlaps(batches)) {
             self.shared.cache.on_read(block, batches);
+        }
+        let (Retention::Transient, Some(first), Some(last)) =
+            (self.retention, blocks.0.first(), blocks.0.last())
+        else {
+            return;
+        };
+        // The next read starts at an index entry, which may lie in any block of this one.
+        let (segment, first) = (first.key().segment, first.key().number);
+        let kept_from = if batches.end >= file_end {
+            last.key().number + 1
+        } else {
+            first
+        };
+        for number in first.saturating_sub(2)..kept_from {
+            self.shared
+                .cache
+                .forget_if_transient(BlockKey { segment, number });
         }
     }
 

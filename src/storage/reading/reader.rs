@@ -87,7 +87,7 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
                         position: start,
                     });
                 }
-                ahead.on_intact(&blocks, &(start..end));
+                ahead.on_intact(&blocks, &(start..end), file_end);
                 return Ok(run.cut(start, end));
             }
             Selection::Nothing => break,

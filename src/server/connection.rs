@@ -11,7 +11,7 @@ use futures_lite::future;
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::dispatch;
-use crate::api::reply::{Reply, RequestId};
+use crate::api::reply::RequestId;
 use crate::api::reply_budget::ReplySize;
 use crate::io::executor;
 use crate::io::net::{Connection, NetError, Reader, Writer};
@@ -27,9 +27,6 @@ use crate::server::roster::{Entry, Presence, Sending};
 
 /// How long replies may still be sent on a connection whose client sends nothing more. What is then not answered never is.
 const REPLIES_AFTER_END_MS: u64 = 30_000;
-
-/// Responses of this size are sent from the bulk queue, so that consumers that are catching up do not delay producers.
-const BULK_REPLY_BYTES_MIN: usize = 512 * 1024;
 
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
@@ -204,20 +201,7 @@ async fn send_replies(
             ready.push(next);
         }
         presence.sending.begins();
-        let replies = ready.iter().filter_map(|it| it.reply.as_ref().ok());
-        let is_bulk = replies.map(Reply::len).sum::<usize>() >= BULK_REPLY_BYTES_MIN;
-        let sent;
-        if is_bulk {
-            let presence = presence.clone();
-            let sending = executor::spawn_bulk(async move {
-                let sent = send(&mut writer, &ready, &presence.sending).await;
-                (writer, ready, sent)
-            });
-            (writer, ready, sent) = sending.await;
-        } else {
-            sent = send(&mut writer, &ready, &presence.sending).await;
-        }
-        let closes = sent?;
+        let closes = send(&mut writer, &ready, &presence.sending).await?;
         presence.sending.ended();
         let now = context.shard.clock().monotonic();
         for Completed {

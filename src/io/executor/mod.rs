@@ -3,7 +3,6 @@
 //! Every executor has:
 //!
 //! - A foreground queue, which is preempted after `PREEMPT_AFTER_MS` and which other threads can wake immediately.
-//! - A bulk queue with the same share, for large responses and for fetches from disk.
 //! - A background queue, which gets a tenth of the foreground queue's CPU share.
 //! - A timer that is always armed. Without it, glommio 0.9 can sleep forever while tasks are runnable (see `tick`).
 
@@ -18,7 +17,7 @@ mod time;
 
 pub(in crate::io) use outside_work::on_blocking_thread;
 pub use runtime::block_on;
-pub use task::{Task, spawn_background, spawn_bulk, spawn_local, yield_if_needed, yield_now};
+pub use task::{Task, spawn_background, spawn_local, yield_if_needed, yield_now};
 pub use thread::{Core, ExecutorError, ExecutorThread, available_cores, spawn, spawn_small};
 pub use tick::next_tick;
 pub use time::{Elapsed, sleep, timeout};

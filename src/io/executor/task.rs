@@ -1,4 +1,4 @@
-//! Tasks and the three queues that they run in.
+//! Tasks and the two queues that they run in.
 
 use std::cell::Cell;
 use std::future::Future;
@@ -25,7 +25,6 @@ thread_local! {
 #[derive(Clone, Copy)]
 pub(super) struct Queues {
     foreground: TaskQueueHandle,
-    bulk: TaskQueueHandle,
     background: TaskQueueHandle,
 }
 
@@ -36,12 +35,10 @@ impl Queues {
         let at_once = Latency::Matters(Duration::from_millis(PREEMPT_AFTER_MS));
         let foreground =
             executor.create_task_queue(Shares::Static(FOREGROUND_SHARES), at_once, "foreground");
-        let bulk = executor.create_task_queue(Shares::Static(FOREGROUND_SHARES), at_once, "bulk");
         let background =
             executor.create_task_queue(Shares::Static(BACKGROUND_SHARES), at_once, "background");
         QUEUES.set(Some(Self {
             foreground,
-            bulk,
             background,
         }));
         QueuesGuard
@@ -114,16 +111,6 @@ pub fn spawn_local<T: 'static>(future: impl Future<Output = T> + 'static) -> Tas
         return Task(Handle::Simulated(simulation::spawn(future, true)));
     }
     Task(Handle::Real(glommio::spawn_local(future)))
-}
-
-/// Starts a task in the queue for long work that a client waits for. That queue has the same share as the foreground, so however many
-/// such tasks there are, a small request waits for one time slice and not for one of each. The task starts later.
-pub fn spawn_bulk<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
-    #[cfg(feature = "simulation")]
-    if simulation::here().is_some() {
-        return Task(Handle::Simulated(simulation::spawn(future, false)));
-    }
-    spawn_into(Queues::here().bulk, future)
 }
 
 /// Starts a task in the queue for what may wait: preparing segments, retention, statistics. Its first turn comes

@@ -115,17 +115,11 @@ impl Reader {
             }
             step => {
                 let reader = self.clone();
-                let needs_disk =
-                    matches!(&step, Step::Needs(read) if matches!(read.plan, ReadPlan::Disk(_)));
-                let rest = async move {
+                executor::spawn_local(async move {
                     let replies = reader.complete(reading, step).await;
                     reader.context.router().answer(reply, replies);
-                };
-                if needs_disk {
-                    executor::spawn_bulk(rest).detach();
-                } else {
-                    executor::spawn_local(rest).detach();
-                }
+                })
+                .detach();
             }
         }
     }

@@ -49,6 +49,7 @@ struct Plan {
 pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
     page_allocator::limit_ahead(targets.ahead_bytes_max);
     page_allocator::limit_parked(targets.parked_bytes_max);
+    page_allocator::allow_lending(false);
     let (available, mut is_short) = (AvailableMemory::of_this_process(), false);
     let step = move || check(&available, &cache, targets, &mut is_short);
     let started = PeriodicThread::start("memory-watch", step);
@@ -73,7 +74,7 @@ fn check(
     };
     let plan = plan(usage, targets);
     page_allocator::limit_ahead(plan.ahead_bytes);
-    let has_room = plan.cache_bytes >= cache.size_bytes() && plan.return_bytes == 0;
+    let has_room = usage.available_bytes >= targets.reserve_bytes.saturating_mul(2);
     page_allocator::allow_lending(
         has_room && targets.parked_bytes_max >= PARKED_BYTES_FOR_LENDING_MIN,
     );

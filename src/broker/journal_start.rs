@@ -78,9 +78,7 @@ pub fn restart(
         return Ok(Vec::new());
     }
     let prepare = || {
-        let partition_count = recovered.partitions.len();
-        let size_bytes =
-            rings::ring_bytes(data, config.journal_bytes, shard_count, partition_count)?;
+        let size_bytes = rings::ring_bytes(data, config.journal_bytes, shard_count)?;
         if size_bytes == 0 && config.journal_bytes != Some(0) {
             tracing::warn!(
                 "the journal would be too small: until the next start the broker runs without one, so small batches are slower"

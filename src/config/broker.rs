@@ -65,9 +65,10 @@ pub struct BrokerConfig {
     pub listeners: Vec<Listener>,
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
-    /// For each shard. `None`: it depends on the partition count and the free space.
+    /// For each shard. `None`: it depends on the free space.
     pub journal_bytes: Option<u64>,
     pub journal_bypass_bytes: u64,
+    pub journal_syncfs_partition_count: usize,
     pub flush_ahead_bytes: u64,
     /// `None`: a sixteenth of the machine's memory.
     pub log_tail_cache_bytes: Option<u64>,
@@ -231,6 +232,7 @@ impl BrokerConfig {
             flush_ahead_bytes: values.number("log.flush.ahead.bytes")?,
             journal_bytes: values.optional_number("log.journal.bytes")?,
             journal_bypass_bytes: values.number("log.journal.bypass.bytes")?,
+            journal_syncfs_partition_count: values.number("log.journal.syncfs.partitions")?,
             log_tail_cache_bytes: values.optional_number("log.tail.cache.bytes")?,
             metadata_snapshot_interval_bytes: values
                 .number("metadata.log.max.record.bytes.between.snapshots")?,

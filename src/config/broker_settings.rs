@@ -251,13 +251,16 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Default for the topic config segment.index.bytes."),
     Setting::long("log.journal.bypass.bytes", "24576").at_least(8192).bytes().doc(
-        "A partition that has this many new bytes writes them to its segment instead of the journal. Values above 262144, or above \
-         1/16 of log.journal.bytes, are lowered to that limit. Kafka has no such config.",
+        "A partition that has this many new bytes writes them to its segment instead of the journal. With flush.messages=1 the \
+         threshold is 8 times as high. It is at most 262144, and at most 1/16 of log.journal.bytes. Kafka has no such config.",
     ),
     Setting::long("log.journal.bytes", "").unset().at_least(0).bytes().doc(
         "The size of each shard's journal, in which the small batches of all partitions share one disk write. Below 262144 the broker runs \
-         without a journal. Unset: 256 MiB plus 128 KiB per partition of the shard, at most 1 GiB, and at most 2 % of the free space for \
-         all shards together. Kafka has no such config.",
+         without a journal. Unset: 1 GiB, but at most 2 % of the free space for all shards together. Kafka has no such config.",
+    ),
+    Setting::int("log.journal.syncfs.partitions", "256").at_least(1).doc(
+        "If freeing journal space requires syncing at least this many partitions, the shard syncs the whole file system once instead. \
+         Raise it if other programs write much to that file system. Kafka has no such config.",
     ),
     Setting::long("log.message.timestamp.after.max.ms", "3600000")
         .at_least(0)

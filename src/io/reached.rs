@@ -10,6 +10,8 @@ pub enum Reached {
     /// Acks had to wait for write-back to free memory.
     WriteBackMemoryFull,
     JournalRevoked,
+    /// One syncfs replaced the fdatasyncs that freeing the journal needs.
+    FileSystemSynced,
     /// Journal entries were written into a partition's segments.
     JournalReplayed,
     /// A start found entries in the rings of another number of shards.
@@ -27,12 +29,13 @@ pub enum Reached {
 }
 
 impl Reached {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
         Self::WriteBackMemoryFull,
         Self::JournalRevoked,
+        Self::FileSystemSynced,
         Self::JournalReplayed,
         Self::ReplayedWithOtherShardCount,
         Self::EntriesHeld,

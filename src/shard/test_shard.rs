@@ -57,6 +57,7 @@ pub struct TestShard {
 impl TestShard {
     pub const NODE: NodeId = NodeId(1);
     pub const RING_BYTES: u64 = 1 << 20;
+    pub const SYNCFS_PARTITION_COUNT: usize = 4;
     pub const CACHE_BYTES: usize = 2 << 20;
     /// A value of which a segment holds one.
     pub const LARGE_BYTES: usize = 600_000;
@@ -70,7 +71,12 @@ impl TestShard {
     }
 
     async fn start(disk: TestDisk, image: Arc<MetadataImage>) -> Self {
-        let settings = [("node.id", "1"), ("log.segment.bytes", "1048576")];
+        let syncfs_count = Self::SYNCFS_PARTITION_COUNT.to_string();
+        let settings = [
+            ("node.id", "1"),
+            ("log.segment.bytes", "1048576"),
+            ("log.journal.syncfs.partitions", &syncfs_count),
+        ];
         let metrics = MetricsRegistry::new(1);
         let plenty = 8 << 20;
         let data = Path::new(DATA);

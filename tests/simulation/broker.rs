@@ -77,9 +77,15 @@ impl Setup {
         } else {
             1 << 30
         };
+        let syncfs_partition_count = if tail_cache_bytes == 256 << 10 {
+            1
+        } else {
+            256
+        };
         let journal = [
             ("log.journal.bytes", ring_bytes),
             ("log.journal.bypass.bytes", bypass_bytes),
+            ("log.journal.syncfs.partitions", syncfs_partition_count),
             ("log.cleaner.io.busy.bytes.per.second", background_rate),
             ("log.delete.bytes.per.second", background_rate),
             (

@@ -45,6 +45,10 @@ impl PartitionList {
         Some(first)
     }
 
+    pub fn count(&self) -> usize {
+        self.members.borrow().len()
+    }
+
     pub fn first(&self) -> Option<Rc<HostedPartition>> {
         self.members.borrow().front().cloned()
     }

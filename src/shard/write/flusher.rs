@@ -29,6 +29,9 @@ use crate::storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 #[cfg(test)]
 mod tests;
 
+/// With `flush.messages=1`, a write that bypasses the journal also needs an fdatasync of its own, so the journal pays for larger writes.
+const SYNCED_BYPASS_FACTOR: u64 = 8;
+
 pub struct Flusher {
     context: Rc<ShardContext>,
     queue: Rc<WriteQueue>,
@@ -40,8 +43,8 @@ pub struct Flusher {
     activity: Rc<Activity>,
     /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
     unjournaled: PartitionList,
-    /// From this many new bytes on, a partition bypasses the journal. Any smaller entry fits into a block.
-    bypass_bytes: u64,
+    /// Any smaller entry fits into a block.
+    entry_bytes_max: u64,
 }
 
 /// The parts that a [`Flusher`] uses.
@@ -69,7 +72,7 @@ impl Flusher {
             syncer: parts.syncer,
             activity: parts.activity,
             unjournaled: PartitionList::new(|places| &places.unjournaled),
-            bypass_bytes: context.config().journal_bypass_bytes.min(entry_bytes_max),
+            entry_bytes_max,
         })
     }
 
@@ -122,8 +125,9 @@ impl Flusher {
     fn visit(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if uncovered_bytes(partition) > 0 {
             if !self.covers_without_journal(partition) {
+                let bypass_bytes = self.bypass_bytes(partition);
                 let mut replica = partition.replica.borrow_mut();
-                replica.log_mut().bypass_full_chunks(self.bypass_bytes);
+                replica.log_mut().bypass_full_chunks(bypass_bytes);
                 self.unjournaled.add(partition);
             }
             partition.streams.call();
@@ -132,6 +136,20 @@ impl Flusher {
             partition.streams.call();
         }
         self.start_awaited_writes(partition);
+    }
+
+    /// From this many new bytes on, the partition bypasses the journal.
+    fn bypass_bytes(&self, partition: &HostedPartition) -> u64 {
+        let syncs_every_ack = partition.config.get().flush_message_count == 1;
+        let factor = if syncs_every_ack {
+            SYNCED_BYPASS_FACTOR
+        } else {
+            1
+        };
+        let configured_bytes = self.context.config().journal_bypass_bytes;
+        configured_bytes
+            .saturating_mul(factor)
+            .min(self.entry_bytes_max)
     }
 
     /// False if the partition's new bytes must wait for the journal or for memory.
@@ -165,7 +183,8 @@ impl Flusher {
                 else {
                     break;
                 };
-                let entry_bytes = ENTRY_HEAD_BYTES + new_bytes.min(self.bypass_bytes) as usize;
+                let bypass_bytes = self.bypass_bytes(&partition);
+                let entry_bytes = ENTRY_HEAD_BYTES + new_bytes.min(bypass_bytes) as usize;
                 if block.size_bytes() + entry_bytes > journal.ring().block_bytes_max() {
                     journal.submit(
                         std::mem::take(&mut block),
@@ -176,7 +195,7 @@ impl Flusher {
                 }
                 // Without an entry, the partition has a segment write to wait for, whose completion brings it back.
                 let mut replica = partition.replica.borrow_mut();
-                if let Some(part) = replica.log_mut().take_for_journal(self.bypass_bytes) {
+                if let Some(part) = replica.log_mut().take_for_journal(bypass_bytes) {
                     block.append(partition.partition, part.segment, part.bytes);
                     ranges.push((partition.clone(), part.range));
                     self.write_back.on_journaled(&partition);

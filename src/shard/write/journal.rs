@@ -141,6 +141,11 @@ impl Journal {
         self.sync_unless(is_synced).await
     }
 
+    /// Runs an fdatasync that starts after this call.
+    pub async fn sync_now(&self) -> Result<(), PartitionError> {
+        self.sync_unless(|| false).await
+    }
+
     /// One fdatasync runs at a time, and none after a failure.
     async fn sync_unless(&self, is_synced: impl Fn() -> bool) -> Result<(), PartitionError> {
         let _turn = self.syncs.take().await;
@@ -187,7 +192,7 @@ impl Journal {
         let mut page = self.context.pool().take(bytes.len());
         page.append(&bytes);
         self.write(&page.freeze(), position).await?;
-        self.sync_unless(|| false).await?;
+        self.sync_now().await?;
         self.ring.borrow_mut().on_freed(tail);
         self.queue.wake();
         self.changes.notify();

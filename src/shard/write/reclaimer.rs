@@ -1,9 +1,10 @@
-//! Frees the journal. Once half of the ring is used, a round moves everything in it into synced segments, while the other half fills.
+//! Frees the journal. Once enough of the ring is used, a round moves everything in it into synced segments, while the rest fills.
 //!
 //! ```text
 //! note the ring's head
-//!   -> for the partitions with entries, a group at a time: write back, then fdatasync
-//!     -> write and sync a ring header whose tail is that head
+//!   -> write back the partitions with entries, a group at a time
+//!     -> sync their segments: one fdatasync each, or one syncfs if there are many
+//!       -> write and sync a ring header whose tail is that head
 //! ```
 
 use std::rc::Rc;
@@ -12,17 +13,26 @@ use std::time::Duration;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::io::turns::Turns;
+use crate::model::Offset;
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::write::journal::Journal;
 use crate::shard::write::queue::WriteQueue;
-use crate::shard::write::syncer::{FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX, Syncer};
+use crate::shard::write::syncer::Syncer;
 use crate::shard::write::write_back::WriteBack;
 use crate::storage::appender::Urgency;
 use crate::storage::journal::ring::{Ring, RingProgress};
 
 /// After this time the ring's header reports the newest blocks as written. Until then, replay takes their loss for a torn tail.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);
+
+/// A round starts when the ring holds this much, plus `ROUND_BYTES_PER_PARTITION` for each partition with entries, or is half full. A round
+/// costs one write for each partition, so many partitions need long rounds. Short rounds leave less to replay after a crash.
+const ROUND_BYTES_MIN: u64 = 128 * 1024 * 1024;
+const ROUND_BYTES_PER_PARTITION: u64 = 256 * 1024;
+
+/// The other partitions of a round continue to gather bytes until these are written.
+const WRITE_BACKS_QUEUED_MAX: usize = 64;
 
 pub struct Reclaimer {
     journal: Rc<Journal>,
@@ -59,10 +69,12 @@ impl Reclaimer {
 
     /// Waits until more blocks are written or synced than `reported`, and stores a header. Returns what that header reports at least.
     async fn step(&self, reported: RingProgress) -> Result<RingProgress, PartitionError> {
-        let is_half_full = |ring: &Ring| ring.used_bytes() >= ring.size_bytes() / 2;
-        let has_news = |ring: &Ring| ring.progress() != reported || is_half_full(ring);
+        let is_due = |ring: &Ring| {
+            ring.used_bytes() >= round_bytes(ring.size_bytes(), self.write_back.journaled_count())
+        };
+        let has_news = |ring: &Ring| ring.progress() != reported || is_due(ring);
         self.journal.until(has_news).await?;
-        let filled = executor::timeout(HEADER_INTERVAL, self.journal.until(is_half_full)).await;
+        let filled = executor::timeout(HEADER_INTERVAL, self.journal.until(is_due)).await;
         let progress = self.journal.ring().progress();
         if filled.is_ok() {
             self.reclaim().await?;
@@ -84,34 +96,50 @@ impl Reclaimer {
     async fn reclaim(&self) -> Result<(), PartitionError> {
         let _turn = self.headers.take().await;
         let (head, partitions) = (self.journal.ring().head(), self.write_back.take_journaled());
-        for group in partitions.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
-            self.move_to_segments(group).await;
+        let mut written = Vec::with_capacity(partitions.len());
+        for group in partitions.chunks(WRITE_BACKS_QUEUED_MAX) {
+            written.extend(self.move_to_segments(group).await);
+        }
+        if !Planted::JournalFreedEarly.is_here() {
+            self.syncer.sync_many_segments(&written).await;
         }
         // This fails if an error above has taken the log directory offline.
         self.journal.store_header(head).await
     }
 
-    /// A partition that is closed meanwhile needs nothing: it was deleted, or synced for a truncation.
-    async fn move_to_segments(&self, group: &[Rc<HostedPartition>]) {
+    /// Returns the offset up to which each partition's segments hold its log. A partition that is closed meanwhile needs nothing: it was
+    /// deleted, or synced for a truncation.
+    async fn move_to_segments(
+        &self,
+        group: &[Rc<HostedPartition>],
+    ) -> Vec<(Rc<HostedPartition>, Offset)> {
         let mut ends = Vec::with_capacity(group.len());
         for partition in group {
-            ends.push(partition.replica.borrow().log().end().offset);
+            let end = partition.replica.borrow().log().end().offset;
+            ends.push((partition.clone(), end));
             self.queue.write_back(partition, Urgency::Background);
         }
-        // All writes come first, so that one commit of the file system serves all syncs.
-        for (partition, end) in group.iter().zip(&ends) {
+        for (partition, end) in &ends {
             let _closed = partition.until_in_segment(*end).await;
         }
-        if Planted::JournalFreedEarly.is_here() {
-            return;
-        }
-        let sync = |(partition, end): (&Rc<HostedPartition>, _)| {
-            let (syncer, partition) = (self.syncer.clone(), partition.clone());
-            executor::spawn_local(async move { syncer.sync_segments(&partition, end).await })
-        };
-        let syncs: Vec<_> = group.iter().zip(ends).map(sync).collect();
-        for sync in syncs {
-            let _closed = sync.await;
-        }
+        ends
+    }
+}
+
+/// How much of a ring is used before a round starts.
+fn round_bytes(ring_bytes: u64, partition_count: usize) -> u64 {
+    (ROUND_BYTES_MIN + ROUND_BYTES_PER_PARTITION * partition_count as u64).min(ring_bytes / 2)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_round_grows_with_its_partitions_up_to_half_of_the_ring() {
+        const MIB: u64 = 1024 * 1024;
+        assert_eq!(round_bytes(1024 * MIB, 4), 129 * MIB);
+        assert_eq!(round_bytes(1024 * MIB, 5_000), 512 * MIB);
+        assert_eq!(round_bytes(MIB, 1), MIB / 2);
     }
 }

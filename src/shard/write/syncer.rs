@@ -11,6 +11,7 @@ use crate::io::clock::Monotonic;
 use crate::io::disk::{DiskError, OpenMode};
 use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
+use crate::io::reached::Reached;
 use crate::io::{blocking, dir, executor};
 use crate::metrics::Counter;
 use crate::model::Offset;
@@ -29,7 +30,7 @@ use crate::storage::log::SegmentKey;
 use crate::storage::marks::SyncPlan;
 
 /// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
-pub const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
+const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
 
 /// Takes the place of `log.flush.ahead.bytes` during a paced catch-up, whose writes would otherwise fill the device's cache.
 const CATCH_UP_SYNC_AHEAD_BYTES: u64 = 256 * 1024;
@@ -276,6 +277,63 @@ impl Syncer {
             if self.sync(partition, plan, BlockSequence::default()).await? == Synced::Later {
                 executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
             }
+        }
+    }
+
+    /// [`Self::sync_segments`] for each partition. It also completes if a partition is closed or the log directory goes offline.
+    pub async fn sync_many_segments(self: &Rc<Self>, ends: &[(Rc<HostedPartition>, Offset)]) {
+        if ends.len() >= self.context.config().journal_syncfs_partition_count {
+            self.sync_file_system(ends.iter().map(|(partition, _)| partition))
+                .await;
+        }
+        for group in ends.chunks(FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX) {
+            let begin = |(partition, end): (Rc<HostedPartition>, Offset)| {
+                let syncer = self.clone();
+                executor::spawn_local(async move { syncer.sync_segments(&partition, end).await })
+            };
+            let syncs: Vec<_> = group.iter().cloned().map(begin).collect();
+            for sync in syncs {
+                let _closed = sync.await;
+            }
+        }
+    }
+
+    /// Syncs what the segments of `partitions` hold now with one syncfs. After a shortage they are still unsynced.
+    async fn sync_file_system<'a>(
+        self: &Rc<Self>,
+        partitions: impl Iterator<Item = &'a Rc<HostedPartition>>,
+    ) {
+        let (log_dir, Some(journal)) = (self.context.log_dir(), &self.journal) else {
+            return;
+        };
+        if log_dir.failure().is_some() {
+            return;
+        }
+        let plan = |partition: &'a Rc<HostedPartition>| {
+            let plan = partition.replica.borrow().log().marks().plan_segment_sync();
+            (partition, plan, partition.new_names.mark())
+        };
+        let plans: Vec<_> = partitions.map(plan).collect();
+        let path = log_dir.path().to_owned();
+        if let Err(error) = blocking::run(move || dir::sync_file_system(&path)).await {
+            if error.shortage().is_none() {
+                self.context.metrics().count(Counter::DiskErrors, 1);
+                log_dir.fail(&error);
+            }
+            return;
+        }
+        // syncfs need not flush the device's cache if no metadata changed, and before Linux 5.17 it hid some errors.
+        if journal.sync_now().await.is_err() {
+            return;
+        }
+        Reached::FileSystemSynced.count();
+        for (partition, plan, names) in plans {
+            if partition.check_usable().is_ok() {
+                partition.new_names.on_synced(names);
+                partition.replica.borrow_mut().log_mut().on_synced(plan);
+                self.advance(partition);
+            }
+            executor::yield_if_needed().await;
         }
     }
 

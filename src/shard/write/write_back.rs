@@ -83,6 +83,10 @@ impl WriteBack {
         self.journaled.add(partition);
     }
 
+    pub fn journaled_count(&self) -> usize {
+        self.journaled.count()
+    }
+
     /// The partitions that were journaled since the last call, oldest first.
     pub fn take_journaled(&self) -> Vec<Rc<HostedPartition>> {
         self.journaled.take()

@@ -16,10 +16,7 @@ use crate::model::limits::PAGE_BYTES;
 /// It cannot collide with a partition directory, whose name ends in a number.
 const RINGS_DIRECTORY: &str = "__journal";
 
-/// The default size of a ring is this, plus `BYTES_PER_PARTITION` for each partition of its shard, up to `DEFAULT_BYTES_MAX`. Freeing half
-/// of a ring costs one write and one fdatasync for each partition in it.
-const BASE_BYTES: u64 = 256 * 1024 * 1024;
-const BYTES_PER_PARTITION: u64 = 128 * 1024;
+/// A ring cannot grow while the broker runs, so the default has room for thousands of partitions that are created later.
 const DEFAULT_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 
 /// By default, all rings together take at most this part of the free space.
@@ -53,7 +50,6 @@ pub fn ring_bytes(
     data: &Path,
     configured_bytes: Option<u64>,
     shard_count: u16,
-    partition_count: usize,
 ) -> Result<u64, FileError> {
     let shard_count = u64::from(shard_count);
     let bytes = if let Some(bytes) = configured_bytes {
@@ -61,9 +57,8 @@ pub fn ring_bytes(
     } else {
         let space = FileSystemSpace::of(data).map_err(FileError::of("measure", data))?;
         let own_bytes: u64 = existing_rings(data)?.iter().map(|ring| ring.1).sum();
-        let wanted_bytes = BASE_BYTES + BYTES_PER_PARTITION * partition_count as u64 / shard_count;
         let allowed_bytes = (space.free_bytes + own_bytes) / FREE_SPACE_DIVISOR / shard_count;
-        wanted_bytes.min(DEFAULT_BYTES_MAX).min(allowed_bytes)
+        DEFAULT_BYTES_MAX.min(allowed_bytes)
     };
     let aligned_bytes = bytes - bytes % PAGE_BYTES as u64;
     Ok(if aligned_bytes < RING_BYTES_MIN {

@@ -10,6 +10,7 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::test_shard::TestShard;
 use crate::shard::write::caching::Caching;
 use crate::shard::write::queue::WriteQueue;
+use crate::storage::appender::Urgency;
 
 #[test]
 fn the_batches_of_one_turn_share_a_write() {
@@ -240,4 +241,50 @@ fn a_lookup_by_time_does_not_read_a_batch_whose_last_page_is_not_durable() {
         let end = partition.replica.borrow().confirmed_end().position;
         assert_eq!(views.last().unwrap().readable.end(), end);
     });
+}
+
+#[test]
+fn with_flush_messages_1_larger_batches_use_the_journal() {
+    TestShard::run(async |shard| {
+        let unsynced = shard.create("unsynced", &[]).await;
+        let synced = shard.create("synced", &[("flush.messages", "1")]).await;
+        for (partition, is_journaled) in [(unsynced, false), (synced, true)] {
+            let before = shard.figures.counter(Counter::JournalWriteBytes);
+            shard.produce(&partition, 40_000).await.unwrap();
+            let journal_bytes = shard.figures.counter(Counter::JournalWriteBytes) - before;
+            assert_eq!(journal_bytes > 40_000, is_journaled);
+        }
+    });
+}
+
+#[test]
+fn a_syncfs_advances_the_synced_marks_only_if_it_succeeds() {
+    for sync_fails in [0.0, 1.0] {
+        TestShard::run(async move |shard| {
+            let mut ends = Vec::new();
+            for index in 0..TestShard::SYNCFS_PARTITION_COUNT {
+                let partition = shard.create(&format!("t{index}"), &[]).await;
+                shard.produce(&partition, 10).await.unwrap();
+                partition
+                    .replica
+                    .borrow_mut()
+                    .log_mut()
+                    .write_back(Urgency::Awaited);
+                shard.parts.flusher.mark_dirty(&partition);
+                partition.until_in_segment(Offset(1)).await.unwrap();
+                ends.push((partition, Offset(1)));
+            }
+            shard.disk.set_faults(DiskFaults {
+                sync_fails,
+                ..DiskFaults::default()
+            });
+            shard.parts.syncer.sync_many_segments(&ends).await;
+            let is_offline = shard.parts.context.log_dir().failure().is_some();
+            assert_eq!(is_offline, sync_fails > 0.0);
+            for (partition, end) in ends {
+                let synced = partition.replica.borrow().log().marks().segment_synced();
+                assert_eq!(synced.offset == end, !is_offline);
+            }
+        });
+    }
 }

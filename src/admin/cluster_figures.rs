@@ -40,7 +40,7 @@ const OF_CLUSTER: &[Figure<OfCluster>] = &[
     (
         "corelog_feature_level",
         "The finalized feature level of the cluster",
-        |it| it.image.nodes().feature_level().into(),
+        |it| it.image.level().number().into(),
     ),
     (
         "corelog_brokers",

@@ -8,6 +8,7 @@ use rustc_hash::FxHashMap;
 
 use super::cluster_id::ClusterId;
 use super::delta::{MetadataDelta, TopicChange};
+use super::level::ClusterLevel;
 use super::nodes::{Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
 use super::record::{CopiesRecord, MetadataRecord, PartitionRecord};
@@ -108,6 +109,10 @@ impl MetadataImage {
     #[must_use]
     pub fn at_version(self, version: ImageVersion) -> Self {
         Self { version, ..self }
+    }
+
+    pub fn level(&self) -> ClusterLevel {
+        self.nodes.level()
     }
 
     pub fn nodes(&self) -> &Nodes {

@@ -8,6 +8,7 @@
 mod cluster_id;
 mod delta;
 mod image;
+mod level;
 mod member;
 mod nodes;
 mod partition;
@@ -20,13 +21,14 @@ mod update;
 pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
+pub use level::ClusterLevel;
 pub use member::{DirectoryId, Member, Seat};
-pub use nodes::{FEATURE_LEVEL, NodeRecord, Nodes, UnfittingNode};
+pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};
 pub use petition::{IsrChange, Petition, Wish};
 pub use record::{
     CopiesRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError,
-    decode_records, encode_records,
+    decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};
 pub use topic::Topic;

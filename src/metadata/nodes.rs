@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::level::ClusterLevel;
 use super::member::{Member, Seat};
 use super::partition::Loss;
 use super::record::MetadataRecord;
@@ -9,12 +10,9 @@ use super::registration::Registration;
 use crate::model::limits::MEMBERS_MAX;
 use crate::model::{BrokerEpoch, NodeId};
 
-/// The highest feature level that this program supports. A level defines which records may be in the log, and what applying them does.
-pub const FEATURE_LEVEL: u16 = 1;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Nodes {
-    feature_level: u16,
+    level: ClusterLevel,
     controller: Option<NodeId>,
     members: BTreeMap<NodeId, Member>,
     brokers: BTreeMap<NodeId, Registration>,
@@ -39,7 +37,8 @@ pub enum NodeRecord {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnfittingNode {
     #[error(
-        "the cluster has feature level {0}; this release supports levels up to {FEATURE_LEVEL}"
+        "the cluster has feature level {0}; this release supports levels up to {newest}",
+        newest = ClusterLevel::NEWEST
     )]
     FeatureLevel(u16),
     #[error("node {0} has the directory id of another node")]
@@ -79,8 +78,8 @@ impl Nodes {
         self.brokers.get_mut(&node).expect("it is a broker").ending = ending;
     }
 
-    pub fn feature_level(&self) -> u16 {
-        self.feature_level
+    pub fn level(&self) -> ClusterLevel {
+        self.level
     }
 
     /// The most recently elected controller. It may have failed since.
@@ -141,11 +140,9 @@ impl Nodes {
         let had_voter = self.voters().next().is_some();
         let mut changed = None;
         match record {
-            NodeRecord::FeatureLevelFinalized(level @ ..=FEATURE_LEVEL) => {
-                self.feature_level = *level
-            }
-            NodeRecord::FeatureLevelFinalized(level) => {
-                return Err(UnfittingNode::FeatureLevel(*level));
+            NodeRecord::FeatureLevelFinalized(number) => {
+                self.level = ClusterLevel::from_number(*number)
+                    .ok_or(UnfittingNode::FeatureLevel(*number))?;
             }
             NodeRecord::ControllerElected(node) => self.controller = Some(*node),
             NodeRecord::MemberSet(member) => {
@@ -184,7 +181,7 @@ impl Nodes {
     }
 
     pub(super) fn to_records(&self) -> impl Iterator<Item = MetadataRecord> {
-        [NodeRecord::FeatureLevelFinalized(self.feature_level)]
+        [NodeRecord::FeatureLevelFinalized(self.level.number())]
             .into_iter()
             .chain(self.controller.map(NodeRecord::ControllerElected))
             .chain(self.members().cloned().map(NodeRecord::MemberSet))

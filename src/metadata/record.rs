@@ -3,6 +3,7 @@
 use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
+use super::level::ClusterLevel;
 use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
 use crate::io::archive;
@@ -10,8 +11,8 @@ use crate::model::{NodeId, Offset, TopicPartition};
 
 /// One change to the metadata. The metadata log consists of batches of these records. A snapshot is one batch that builds the whole image.
 ///
-/// The archived layout is the file format. Changing or adding a record needs a new `RECORD_LAYOUT_VERSION`, and the old layout must stay
-/// readable. A test pins the bytes.
+/// The archived layout is the file format. Existing variants never change, and a test pins their bytes. A new variant goes last, boxes its
+/// fields, and names the layout of an unreleased [`ClusterLevel`] in `layout_version`.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum MetadataRecord {
     /// The first record in a cluster's metadata log.
@@ -85,6 +86,21 @@ pub struct CopiesRecord {
 }
 
 impl MetadataRecord {
+    /// The oldest layout that has this record. [`ClusterLevel::layout_version`] says which layouts a cluster may write.
+    pub fn layout_version(&self) -> u8 {
+        match self {
+            Self::ClusterFormed { .. }
+            | Self::TopicCreated { .. }
+            | Self::TopicDeleted { .. }
+            | Self::PartitionsAdded { .. }
+            | Self::TopicSettingsReplaced { .. }
+            | Self::BrokerSettingsReplaced { .. }
+            | Self::ProducerIdsAllocated { .. } => 1,
+            Self::PartitionChanged { .. } => 2,
+            Self::CopiesSet { .. } | Self::Node(_) => 3,
+        }
+    }
+
     /// The records that set the state of partition `id` to `partition`.
     pub fn setting(
         id: TopicPartition,
@@ -114,9 +130,14 @@ impl MetadataRecord {
     }
 }
 
-/// The version of the archived layout of `MetadataRecord`, stored with the records in every frame. Each version adds record types, and
-/// existing types keep their bytes.
-pub const RECORD_LAYOUT_VERSION: u8 = 3;
+/// The newest version of the archived layout of `MetadataRecord`. Each version adds record types, and existing types keep their bytes.
+pub const RECORD_LAYOUT_VERSION: u8 = ClusterLevel::NEWEST.layout_version();
+
+/// The oldest layout that holds all of `records`. It is stored with the records, so an older release reads every batch that it understands.
+pub fn layout_version_of(records: &[MetadataRecord]) -> u8 {
+    let versions = records.iter().map(MetadataRecord::layout_version);
+    versions.max().unwrap_or(1)
+}
 
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {

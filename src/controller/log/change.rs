@@ -6,8 +6,8 @@
 //! ```
 
 use crate::metadata::{
-    ApplyError, FEATURE_LEVEL, ImageVersion, Member, MetadataImage, MetadataRecord, NodeRecord,
-    RECORD_LAYOUT_VERSION, RecordError, UnfittingNode, decode_records, encode_records,
+    ApplyError, ClusterLevel, ImageVersion, Member, MetadataImage, MetadataRecord, NodeRecord,
+    RecordError, UnfittingNode, decode_records, encode_records, layout_version_of,
 };
 use crate::peer::Snapshot;
 
@@ -37,7 +37,7 @@ pub enum BadChange {
 impl Change {
     pub fn encode(&self) -> Vec<u8> {
         [
-            &[RECORD_LAYOUT_VERSION][..],
+            &[layout_version_of(&self.records)][..],
             &self.id.to_le_bytes(),
             &encode_records(&self.records),
         ]
@@ -99,7 +99,7 @@ pub fn founded(
     image: &MetadataImage,
     voters: impl IntoIterator<Item = Member>,
 ) -> Result<Snapshot, ApplyError> {
-    let mut records = vec![NodeRecord::FeatureLevelFinalized(FEATURE_LEVEL).into()];
+    let mut records = vec![NodeRecord::FeatureLevelFinalized(ClusterLevel::NEWEST.number()).into()];
     records.extend(
         voters
             .into_iter()

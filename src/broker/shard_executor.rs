@@ -148,7 +148,7 @@ pub async fn run(seat: ShardSeat) {
 
 async fn serve_followers(shard: Rc<Shard>, mut streams: ForeignReceiver<ShardStream>) {
     while let Some(stream) = streams.recv().await {
-        shard.feed(stream);
+        shard.serve_follower(stream);
     }
 }
 

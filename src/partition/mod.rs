@@ -6,11 +6,11 @@
 //! After a crash: the high watermark restarts from the last checkpoint.
 
 pub mod checked_batch;
-pub mod confirmation;
-pub mod confirmed_end;
+pub mod durable_end;
 pub mod fetch_waiters;
 pub mod follower;
 pub mod followers;
+pub mod high_watermark;
 pub mod leader;
 pub mod pending_acks;
 pub mod replica;

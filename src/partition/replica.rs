@@ -6,10 +6,10 @@ use crate::io::clock::Monotonic;
 use crate::metadata::LogEnd;
 use crate::model::{LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
-use crate::partition::confirmation::Confirmation;
-use crate::partition::confirmed_end::ConfirmedEnd;
+use crate::partition::durable_end::DurableEnd;
 use crate::partition::fetch_waiters::WaitsForBytes;
 use crate::partition::follower::Follower;
+use crate::partition::high_watermark::HighWatermark;
 use crate::partition::leader::{Acks, Leader, Leadership, Progress};
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::{Admission, Ahead, Extent, Log};
@@ -21,8 +21,8 @@ const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
-    durable: Confirmation,
-    confirmed_end: ConfirmedEnd,
+    durable: DurableEnd,
+    confirmed_end: HighWatermark,
     role: Role<A, W>,
 }
 
@@ -90,11 +90,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         high_watermark: LogMark,
         flush_messages: u64,
     ) -> Self {
-        let mut confirmed_end = ConfirmedEnd::new(high_watermark);
+        let mut confirmed_end = HighWatermark::new(high_watermark);
         confirmed_end.on_appended(log.end());
         Self {
             role: Role::Resigned,
-            durable: Confirmation::new(flush_messages, log.end().offset),
+            durable: DurableEnd::new(flush_messages, log.end().offset),
             confirmed_end,
             log,
             producers,

@@ -7,7 +7,6 @@
 //! After a crash: no state here survives.
 
 mod acceptor;
-pub mod copy_message;
 mod flow;
 pub mod frame;
 mod hello;
@@ -16,6 +15,7 @@ mod local;
 mod message;
 mod network;
 mod refusal;
+pub mod replication_message;
 mod shard_stream;
 mod stream;
 

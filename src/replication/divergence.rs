@@ -6,7 +6,7 @@ use std::ops::Range;
 use crate::io::planted::Planted;
 use crate::metadata::LogEnd;
 use crate::model::Offset;
-use crate::peer::copy_message::{Cut, Position};
+use crate::peer::replication_message::{Cut, Position};
 use crate::storage::leader_epochs::LeaderEpochs;
 
 /// The leader's verdict on the log of a follower that subscribes.

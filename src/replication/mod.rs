@@ -1,4 +1,4 @@
-//! The rules for streaming batches from a leader's log to a follower's log. `shard::copies` moves the bytes according to these rules.
+//! The rules for streaming batches from a leader's log to a follower's log. `shard::replication` moves the bytes according to these rules.
 //!
 //! Owns: finding where two logs diverge, limiting the data in flight, and deciding what a leader may send from its disk and what a follower
 //! accepts.

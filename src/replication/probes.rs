@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use crate::model::{LeaderEpoch, Offset, TopicPartition};
 use crate::partition::followers::ProbeRound;
-use crate::peer::copy_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
+use crate::peer::replication_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 
 /// The subscriptions that one probe covers: at most one per partition.
 pub type Probed = FxHashMap<TopicPartition, (Ticket, ProbeRound)>;
@@ -80,7 +80,7 @@ impl Probes {
 mod tests {
     use super::*;
     use crate::model::{PartitionIndex, TopicId};
-    use crate::peer::copy_message::wants_receipt;
+    use crate::peer::replication_message::wants_receipt;
 
     fn request(probes: &mut Probes, index: i32) {
         let ticket = Ticket {

@@ -8,7 +8,7 @@
 //! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
-//! `write`, `read`, `upkeep`, `groups`, `lifecycle`, `copies`.
+//! `write`, `read`, `upkeep`, `groups`, `lifecycle`, `replication`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -16,7 +16,6 @@ mod attention;
 pub mod call;
 pub mod command;
 pub mod context;
-mod copies;
 pub mod disk_guard;
 mod disk_scheduler;
 mod groups;
@@ -33,6 +32,7 @@ mod paid_until;
 mod parts;
 pub mod placement;
 mod read;
+mod replication;
 mod reply_group;
 mod retention_clock;
 pub mod router;

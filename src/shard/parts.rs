@@ -4,10 +4,6 @@ use std::rc::Rc;
 
 use crate::shard::command::PartitionError;
 use crate::shard::context::{ShardContext, ShardSetup};
-use crate::shard::copies::cutter::Cutter;
-use crate::shard::copies::feeds::Feeds;
-use crate::shard::copies::review::Review;
-use crate::shard::copies::sources::Sources;
 use crate::shard::groups::host::GroupHost;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
@@ -20,6 +16,10 @@ use crate::shard::lifecycle::truncator::Truncator;
 use crate::shard::read::lookups::Lookups;
 use crate::shard::read::polls::Polls;
 use crate::shard::read::reader::Reader;
+use crate::shard::replication::follower::fetchers::ReplicaFetchers;
+use crate::shard::replication::follower::truncations::Truncations;
+use crate::shard::replication::isr::review::IsrReview;
+use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::upkeep::cleaner::Cleaner;
 use crate::shard::upkeep::remover::Remover;
 use crate::shard::upkeep::retention::Retention;
@@ -66,10 +66,10 @@ pub struct Parts {
     pub hosting: Rc<Hosting>,
     pub truncator: Rc<Truncator>,
     pub applier: Rc<MetadataApplier>,
-    pub cutter: Rc<Cutter>,
-    pub feeds: Rc<Feeds>,
-    pub sources: Rc<Sources>,
-    pub review: Rc<Review>,
+    pub truncations: Rc<Truncations>,
+    pub follower_connections: Rc<FollowerConnections>,
+    pub fetchers: Rc<ReplicaFetchers>,
+    pub review: Rc<IsrReview>,
 }
 
 impl Parts {
@@ -122,10 +122,22 @@ impl Parts {
         let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
         let truncator = Truncator::new(&context, &table, &checkpointer, journal.as_ref(), &hosting);
         let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
-        let cutter = Cutter::new(&context, &table, &hosting, &truncator);
-        let feeds = Feeds::new(&context, &table, &replies);
-        let sources = Sources::new(&context, &table, &intake, &cutter, &feeds);
-        let review = Review::new(&context, &table, &replies, &retention, &feeds);
+        let truncations = Truncations::new(&context, &table, &hosting, &truncator);
+        let follower_connections = FollowerConnections::new(&context, &table, &replies);
+        let fetchers = ReplicaFetchers::new(
+            &context,
+            &table,
+            &intake,
+            &truncations,
+            &follower_connections,
+        );
+        let review = IsrReview::new(
+            &context,
+            &table,
+            &replies,
+            &retention,
+            &follower_connections,
+        );
         Rc::new(Self {
             context,
             table,
@@ -152,9 +164,9 @@ impl Parts {
             hosting,
             truncator,
             applier,
-            cutter,
-            feeds,
-            sources,
+            truncations,
+            follower_connections,
+            fetchers,
             review,
         })
     }

@@ -16,7 +16,6 @@ use crate::peer::ShardStream;
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{Command, Message, PartitionError, UnopenedPartition};
 use crate::shard::context::ShardSetup;
-use crate::shard::copies::scrubber::Scrubber;
 use crate::shard::hosted::table::Occasion;
 use crate::shard::housekeeping::{Housekeeping, evict_on_demand};
 use crate::shard::lifecycle::opening::RecoveredPartition;
@@ -25,6 +24,7 @@ use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
 use crate::shard::parts::Parts;
 use crate::shard::read::lookups::Lookups;
+use crate::shard::replication::repair::scrubber::Scrubber;
 use crate::shard::router::Router;
 use crate::shard::upkeep::disk_watch::DiskWatch;
 use crate::shard::write::high_watermark_saver::HighWatermarkSaver;
@@ -69,8 +69,8 @@ impl Shard {
         executor::spawn_local(Housekeeping::default().run(parts.clone())).detach();
         executor::spawn_local(evict_on_demand(parts.context.clone())).detach();
         executor::spawn_background(parts.cleaner.clone().run()).detach();
-        executor::spawn_local(parts.cutter.clone().run()).detach();
-        executor::spawn_local(parts.sources.clone().run()).detach();
+        executor::spawn_local(parts.truncations.clone().run()).detach();
+        executor::spawn_local(parts.fetchers.clone().run()).detach();
         executor::spawn_local(parts.review.clone().run()).detach();
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
         executor::spawn_local(parts.preallocation.clone().run()).detach();
@@ -111,8 +111,8 @@ impl Shard {
     }
 
     /// Takes the connection of a follower.
-    pub fn feed(&self, stream: ShardStream) {
-        executor::spawn_local(self.parts.feeds.clone().serve(stream)).detach();
+    pub fn serve_follower(&self, stream: ShardStream) {
+        executor::spawn_local(self.parts.follower_connections.clone().serve(stream)).detach();
     }
 
     /// Takes what another core sent.
@@ -169,7 +169,7 @@ impl Shard {
             Command::HandOver(reply) => {
                 let parts = parts.clone();
                 executor::spawn_local(async move {
-                    parts.review.hand_overs().leave().await;
+                    parts.review.transfers().leave().await;
                     parts.context.router().answer(reply, ());
                 })
                 .detach();

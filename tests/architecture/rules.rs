@@ -185,20 +185,37 @@ const SHARD_FOLDERS: [&str; 7] = [
     "upkeep",
     "groups",
     "lifecycle",
-    "copies",
+    "replication",
 ];
 
+/// The folders of `src/shard/replication/`; each uses only those before it.
+const REPLICATION_FOLDERS: [&str; 4] = ["repair", "leader", "follower", "isr"];
+
 fn shard_folders(source: Source<'_>) -> Vec<Violation> {
-    let is_own = |folder: &&str| source.path.starts_with(&format!("src/shard/{folder}/"));
-    let Some(own) = SHARD_FOLDERS.iter().position(is_own) else {
+    let mut violations = folder_order(source, &["shard"], &SHARD_FOLDERS);
+    violations.extend(folder_order(
+        source,
+        &["shard", "replication"],
+        &REPLICATION_FOLDERS,
+    ));
+    violations
+}
+
+/// Finds imports of a later folder of the module `parent`, or of the files that wire the folders together.
+fn folder_order(source: Source<'_>, parent: &[&str], folders: &[&str]) -> Vec<Violation> {
+    let directory = format!("src/{}", parent.join("/"));
+    let is_own = |folder: &&str| source.path.starts_with(&format!("{directory}/{folder}/"));
+    let Some(own) = folders.iter().position(is_own) else {
         return Vec::new();
     };
-    let is_later = |name: &&str| {
-        SHARD_FOLDERS[own + 1..].contains(name) || ["parts", "runtime"].contains(name)
-    };
+    let is_later =
+        |name: &&str| folders[own + 1..].contains(name) || ["parts", "runtime"].contains(name);
     named_paths(&tokens(source.product_text()), "crate")
         .iter()
-        .filter(|path| matches!(&path.parts[..], [_, "shard", name, ..] if is_later(name)))
+        .filter(|path| {
+            let inside = path.parts[1..].strip_prefix(parent);
+            inside.and_then(<[_]>::first).is_some_and(is_later)
+        })
         .map(|path| source.violation(path.line, "a part of the shard uses a later one"))
         .collect()
 }

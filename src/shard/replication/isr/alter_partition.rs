@@ -11,13 +11,13 @@ use crate::metadata::{Nodes, Partition, Petition, Wish};
 use crate::model::TopicPartition;
 use crate::shard::context::ShardContext;
 
-pub struct Petitions {
+pub struct AlterPartitionQueue {
     context: Rc<ShardContext>,
     wanted: RefCell<BTreeMap<TopicPartition, Petition>>,
     came: Signal,
 }
 
-impl Petitions {
+impl AlterPartitionQueue {
     pub fn new(context: &Rc<ShardContext>) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),

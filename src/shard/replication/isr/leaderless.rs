@@ -15,13 +15,13 @@ use crate::shard::hosted::partition::HostedPartition;
 /// same time, the broker logs a warning for the operator.
 const OTHERS_AWAITED: Duration = Duration::from_secs(2);
 
-pub struct Vacancies {
+pub struct LeaderlessPartitions {
     me: NodeId,
     /// When each partition was first seen without a leader. The value becomes `None` after `OTHERS_AWAITED`.
     since: RefCell<FxHashMap<TopicPartition, Option<Monotonic>>>,
 }
 
-impl Vacancies {
+impl LeaderlessPartitions {
     pub fn new(me: NodeId) -> Self {
         Self {
             me,

@@ -9,7 +9,7 @@ use crate::io::event::Signal;
 use crate::io::executor;
 use crate::io::turns::Turn;
 use crate::model::{LeaderEpoch, Offset};
-use crate::peer::copy_message::{Cut, Span};
+use crate::peer::replication_message::{Cut, Span};
 use crate::replication::divergence;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -21,7 +21,7 @@ use crate::storage::recovery::truncation::TruncationError;
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
 const CUTS_AT_ONCE_MAX: usize = 64;
 
-pub struct Cutter {
+pub struct Truncations {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     hosting: Rc<Hosting>,
@@ -45,7 +45,7 @@ enum Left {
     NothingAt(Offset),
 }
 
-impl Cutter {
+impl Truncations {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,

@@ -12,7 +12,7 @@ use crate::metadata::LogEnd;
 use crate::model::{
     BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
 };
-use crate::peer::copy_message::{
+use crate::peer::replication_message::{
     Cut, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Position, Report, Ticket, wants_receipt,
 };
 use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
@@ -20,11 +20,11 @@ use crate::replication::run_check::{BadRun, RunCheck};
 use crate::replication::window::WINDOW_BYTES_MAX;
 use crate::shard::attention::Attention;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::arrivals::Arrivals;
-use crate::shard::copies::cutter::Cutter;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::placement;
+use crate::shard::replication::follower::inbox::Inbox;
+use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::write::intake::Intake;
 use crate::storage::copied_run::CopiedRun;
 
@@ -34,23 +34,23 @@ const RECONNECT_PAUSE_MAX: Duration = Duration::from_millis(250);
 
 /// Identifies one shard of a leader broker in one broker epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct LeadingShard {
+pub struct LeaderShard {
     node: NodeId,
     life: BrokerEpoch,
     shard: ShardId,
 }
 
-pub struct Source {
+pub struct ReplicaFetcher {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     intake: Rc<Intake>,
-    cutter: Rc<Cutter>,
-    leader: LeadingShard,
+    truncations: Rc<Truncations>,
+    leader: LeaderShard,
     /// The partitions that follow this leader shard. The value is `None` while the partition is not ready to subscribe or there is no
     /// connection.
     members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
     due: Rc<Attention>,
-    /// The subscription counter, which all sources of this shard share.
+    /// The subscription counter, which all fetchers of this shard share.
     ticket_count: Rc<Cell<u64>>,
     window_bytes: Cell<usize>,
     owes_pulse: Cell<bool>,
@@ -67,7 +67,7 @@ struct Subscription {
     acknowledged: Offset,
 }
 
-impl LeadingShard {
+impl LeaderShard {
     /// Returns `None` unless this replica is a follower.
     pub fn of(partition: &HostedPartition, context: &ShardContext) -> Option<Self> {
         let image = context.newest_image();
@@ -80,20 +80,20 @@ impl LeadingShard {
     }
 }
 
-impl Source {
+impl ReplicaFetcher {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         intake: &Rc<Intake>,
-        cutter: &Rc<Cutter>,
+        truncations: &Rc<Truncations>,
         ticket_count: &Rc<Cell<u64>>,
-        leader: LeadingShard,
+        leader: LeaderShard,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             intake: intake.clone(),
-            cutter: cutter.clone(),
+            truncations: truncations.clone(),
             leader,
             members: RefCell::default(),
             due: Rc::default(),
@@ -126,7 +126,7 @@ impl Source {
                     pause = RECONNECT_PAUSE_MIN;
                     self.owed_receipt_count.set(0);
                     self.pulse();
-                    let LeadingShard { node, life, .. } = self.leader;
+                    let LeaderShard { node, life, .. } = self.leader;
                     let disconnects = self.context.cluster().disconnects();
                     disconnects.on_connected(node, life);
                     let end = flow
@@ -178,7 +178,7 @@ impl Source {
     fn member(&self, id: TopicPartition) -> Option<Rc<HostedPartition>> {
         self.table
             .get(id)
-            .filter(|it| LeadingShard::of(it, &self.context) == Some(self.leader))
+            .filter(|it| LeaderShard::of(it, &self.context) == Some(self.leader))
     }
 
     /// Some events end a subscription without waking the send task, so this rechecks the subscriptions on each heartbeat.
@@ -248,7 +248,9 @@ impl Source {
                 end: it.received,
                 high_watermark,
             }),
-            Some(offset) => FromFollower::AskRefill(Cutter::span_of_damage(&it.partition, offset)),
+            Some(offset) => {
+                FromFollower::AskRefill(Truncations::span_of_damage(&it.partition, offset))
+            }
         };
         Some((it.ticket, asked))
     }
@@ -276,7 +278,7 @@ impl Source {
             return None;
         }
         if Planted::TruncateToHighWatermark.is_here() && replica.high_watermark() < end.offset {
-            self.cutter.obey(
+            self.truncations.obey(
                 &partition,
                 Cut::Diverged(LogEnd {
                     offset: replica.high_watermark(),
@@ -302,9 +304,9 @@ impl Source {
 
     async fn receive(self: Rc<Self>, inflow: Inflow) -> UntilEnd {
         let request_bytes_max = self.context.config().request_max_bytes;
-        let mut arrivals = Arrivals::new(inflow, self.context.pool(), request_bytes_max);
+        let mut inbox = Inbox::new(inflow, self.context.pool(), request_bytes_max);
         loop {
-            let delivery = arrivals.delivery().await?;
+            let delivery = inbox.delivery().await?;
             for &(ticket, item) in &delivery {
                 match item {
                     FromLeader::Cut(cut) => self.take_cut(ticket, cut),
@@ -314,7 +316,7 @@ impl Source {
                         ..
                     } => {
                         if size_bytes > 0 {
-                            self.take_run(ticket, &mut arrivals).await?;
+                            self.take_run(ticket, &mut inbox).await?;
                         }
                         self.with(ticket, |it| {
                             if size_bytes > 0 && it.received.offset > high_watermark {
@@ -342,11 +344,11 @@ impl Source {
     fn take_cut(&self, ticket: Ticket, cut: Cut) {
         if let Some(partition) = self.with(ticket, |it| it.partition.clone()) {
             self.members.borrow_mut().insert(ticket.partition, None);
-            self.cutter.obey(&partition, cut);
+            self.truncations.obey(&partition, cut);
         }
     }
 
-    async fn take_run(&self, ticket: Ticket, arrivals: &mut Arrivals) -> Result<(), StreamEnd> {
+    async fn take_run(&self, ticket: Ticket, inbox: &mut Inbox) -> Result<(), StreamEnd> {
         let expected = self.with(ticket, |it| {
             let check = RunCheck::new(it.received.offset, it.received.epoch..=ticket.leader_epoch);
             (check, it.partition.replica.borrow().log().end().position)
@@ -355,7 +357,7 @@ impl Source {
         let no_epoch = LeaderEpoch::UNKNOWN..=LeaderEpoch::UNKNOWN;
         let (check, end) =
             expected.unwrap_or_else(|| (RunCheck::new(Offset::ZERO, no_epoch), FilePosition::ZERO));
-        if let Some(run) = arrivals.batches(check, end).await? {
+        if let Some(run) = inbox.batches(check, end).await? {
             // The follower role may have ended while the bytes were arriving.
             self.with(ticket, |it| self.append(it, run));
         }
@@ -432,20 +434,20 @@ mod tests {
                 })
                 .await;
 
-            let leader = LeadingShard::of(&partition, &parts.context).unwrap();
-            let source = Source::new(
+            let leader = LeaderShard::of(&partition, &parts.context).unwrap();
+            let fetcher = ReplicaFetcher::new(
                 &parts.context,
                 &parts.table,
                 &parts.intake,
-                &parts.cutter,
+                &parts.truncations,
                 &Rc::default(),
                 leader,
             );
-            source.add(&partition);
+            fetcher.add(&partition);
             let asked_from = || {
-                source.pulse();
-                std::iter::from_fn(|| source.due.take()).find_map(|id| {
-                    match source.news_of(id)? {
+                fetcher.pulse();
+                std::iter::from_fn(|| fetcher.due.take()).find_map(|id| {
+                    match fetcher.news_of(id)? {
                         (_, FromFollower::AskRefill(span)) => Some(span.from),
                         _ => None,
                     }
@@ -473,16 +475,16 @@ mod tests {
                 .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
                 .await;
             shard.elect(&partition, Some(NodeId(2))).await;
-            let leader = LeadingShard::of(&partition, &parts.context).unwrap();
-            let source = Source::new(
+            let leader = LeaderShard::of(&partition, &parts.context).unwrap();
+            let fetcher = ReplicaFetcher::new(
                 &parts.context,
                 &parts.table,
                 &parts.intake,
-                &parts.cutter,
+                &parts.truncations,
                 &Rc::default(),
                 leader,
             );
-            let subscribes = || source.subscribe(partition.clone()).is_some();
+            let subscribes = || fetcher.subscribe(partition.clone()).is_some();
             let meet_full_disk = || {
                 partition
                     .health

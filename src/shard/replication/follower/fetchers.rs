@@ -6,37 +6,37 @@ use std::rc::Rc;
 
 use crate::io::executor;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::cutter::Cutter;
-use crate::shard::copies::feeds::Feeds;
-use crate::shard::copies::source::{LeadingShard, Source};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::follower::fetcher::{LeaderShard, ReplicaFetcher};
+use crate::shard::replication::follower::truncations::Truncations;
+use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::write::intake::Intake;
 
-pub struct Sources {
+pub struct ReplicaFetchers {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     intake: Rc<Intake>,
-    cutter: Rc<Cutter>,
-    feeds: Rc<Feeds>,
+    truncations: Rc<Truncations>,
+    follower_connections: Rc<FollowerConnections>,
     ticket_count: Rc<Cell<u64>>,
-    all: RefCell<BTreeMap<LeadingShard, Rc<Source>>>,
+    all: RefCell<BTreeMap<LeaderShard, Rc<ReplicaFetcher>>>,
 }
 
-impl Sources {
+impl ReplicaFetchers {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         intake: &Rc<Intake>,
-        cutter: &Rc<Cutter>,
-        feeds: &Rc<Feeds>,
+        truncations: &Rc<Truncations>,
+        follower_connections: &Rc<FollowerConnections>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             intake: intake.clone(),
-            cutter: cutter.clone(),
-            feeds: feeds.clone(),
+            truncations: truncations.clone(),
+            follower_connections: follower_connections.clone(),
             ticket_count: Rc::default(),
             all: RefCell::default(),
         })
@@ -46,9 +46,9 @@ impl Sources {
     pub async fn run(self: Rc<Self>) {
         loop {
             let id = self.context.new_roles().next().await;
-            self.feeds.on_new_role(id);
+            self.follower_connections.on_new_role(id);
             if let Some(partition) = self.table.get(id)
-                && let Some(leader) = LeadingShard::of(&partition, &self.context)
+                && let Some(leader) = LeaderShard::of(&partition, &self.context)
             {
                 self.add(&partition, leader);
             }
@@ -56,26 +56,26 @@ impl Sources {
         }
     }
 
-    fn add(self: &Rc<Self>, partition: &HostedPartition, leader: LeadingShard) {
-        if let Some(source) = self.all.borrow().get(&leader) {
-            return source.add(partition);
+    fn add(self: &Rc<Self>, partition: &HostedPartition, leader: LeaderShard) {
+        if let Some(fetcher) = self.all.borrow().get(&leader) {
+            return fetcher.add(partition);
         }
-        let source = Source::new(
+        let fetcher = ReplicaFetcher::new(
             &self.context,
             &self.table,
             &self.intake,
-            &self.cutter,
+            &self.truncations,
             &self.ticket_count,
             leader,
         );
-        source.add(partition);
-        self.all.borrow_mut().insert(leader, source.clone());
+        fetcher.add(partition);
+        self.all.borrow_mut().insert(leader, fetcher.clone());
         self.share_memory();
-        let sources = self.clone();
+        let fetchers = self.clone();
         executor::spawn_local(async move {
-            source.run().await;
-            sources.all.borrow_mut().remove(&leader);
-            sources.share_memory();
+            fetcher.run().await;
+            fetchers.all.borrow_mut().remove(&leader);
+            fetchers.share_memory();
         })
         .detach();
     }

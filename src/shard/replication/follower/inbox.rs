@@ -11,10 +11,10 @@ use crate::io::chunk::ChunkPool;
 use crate::io::recv::RecvPool;
 use crate::model::FilePosition;
 use crate::model::limits::RECV_BUF_BYTES_MIN;
-use crate::peer::copy_message::{Delivery, FromLeader, Ticket};
+use crate::peer::replication_message::{Delivery, FromLeader, Ticket};
 use crate::peer::{Inflow, Refusal, StreamEnd};
 use crate::replication::run_check::{BadRun, RunCheck};
-use crate::shard::copies::arriving_run::ArrivingRun;
+use crate::shard::replication::follower::partial_run::PartialRun;
 use crate::storage::copied_run::CopiedRun;
 
 /// A run of at least this size is received directly into the chunks that will be written. Smaller runs are received together and then
@@ -34,7 +34,7 @@ const RUN_OVERHEAD_BYTES: usize = 4 * 1024 * 1024;
 /// The default of `socket.request.max.bytes`. A follower with a lower value still replicates what leaders accept by default.
 const BATCH_BYTES_ALWAYS_ACCEPTED: usize = 100 * 1024 * 1024;
 
-pub struct Arrivals {
+pub struct Inbox {
     inflow: Inflow,
     /// A run is held in memory until it is complete. A leader that announces a larger one is disconnected.
     run_bytes_max: usize,
@@ -45,7 +45,7 @@ pub struct Arrivals {
     /// The bytes of the next small runs, already read from the socket.
     received: Bytes,
     /// The run that has arrived only in part. A connection has at most one such run.
-    begun: Option<(Ticket, ArrivingRun)>,
+    begun: Option<(Ticket, PartialRun)>,
 }
 
 #[derive(Clone, Copy)]
@@ -66,7 +66,7 @@ impl Announced {
     }
 }
 
-impl Arrivals {
+impl Inbox {
     /// `request_bytes_max` limits the size of a batch. The topic's `max.message.bytes` cannot serve as the limit, because it may have been
     /// lowered since the batch was written.
     pub fn new(inflow: Inflow, chunks: &ChunkPool, request_bytes_max: usize) -> Self {
@@ -140,7 +140,7 @@ impl Arrivals {
             Some(_) if item.is_whole() => return Err(out_of_turn()),
             Some(begun) => begun,
             None if self.begun.is_some() && !item.is_whole() => return Err(out_of_turn()),
-            None => (item.ticket, ArrivingRun::new(check, end, item.run_bytes)),
+            None => (item.ticket, PartialRun::new(check, end, item.run_bytes)),
         };
         if ticket != item.ticket || item.size_bytes > run.missing_bytes() {
             return Err(out_of_turn());
@@ -203,7 +203,7 @@ mod tests {
     async fn taken_count(shard: &TestShard, items: &[(i32, u64, u32, u32)]) -> usize {
         let context = &shard.parts.context;
         let (mut outflow, inflow) = Flow::example(context.metrics()).await;
-        let mut arrivals = Arrivals::new(inflow, context.pool(), 1024);
+        let mut inbox = Inbox::new(inflow, context.pool(), 1024);
         for (count, &(index, number, size_bytes, run_bytes)) in items.iter().enumerate() {
             let partition = TopicPartition {
                 topic: TopicId::ZERO,
@@ -231,12 +231,12 @@ mod tests {
                     .await
                     .is_ok()
             );
-            if let Err(end) = arrivals.delivery().await {
+            if let Err(end) = inbox.delivery().await {
                 assert!(matches!(end, StreamEnd::Refused(Refusal::Size(_))));
                 return count;
             }
             let check = RunCheck::new(Offset::ZERO, leader_epoch..=leader_epoch);
-            if let Err(end) = arrivals.batches(check, FilePosition::ZERO).await {
+            if let Err(end) = inbox.batches(check, FilePosition::ZERO).await {
                 assert!(matches!(end, StreamEnd::Refused(_)));
                 return count;
             }

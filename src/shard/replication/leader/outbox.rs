@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use crate::model::{FilePosition, Offset};
-use crate::peer::copy_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
+use crate::peer::replication_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 use crate::replication::window::Lane;
 use crate::storage::reading::byte_run::ByteRun;
 

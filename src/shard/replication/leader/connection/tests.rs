@@ -42,7 +42,7 @@ fn subscribe(
     partition: &HostedPartition,
     id: SubscriptionId,
     end: Offset,
-) -> Rc<Feed> {
+) -> Rc<FollowerConnection> {
     let (parts, broker) = (&shard.parts, Registration::example(FOLLOWER, None));
     let follower = Identity {
         cluster: None,
@@ -66,10 +66,12 @@ fn subscribe(
         },
         high_watermark: end,
     };
-    let feed = Feed::new(&parts.context, &parts.table, &parts.replies, follower);
-    feed.take(ticket, FromFollower::Subscribe(position))
+    let connection =
+        FollowerConnection::new(&parts.context, &parts.table, &parts.replies, follower);
+    connection
+        .take(ticket, FromFollower::Subscribe(position))
         .unwrap();
-    feed
+    connection
 }
 
 #[test]
@@ -80,11 +82,14 @@ fn a_process_that_has_registered_twice_subscribes_in_its_second_life() {
             life: BrokerEpoch(2),
             number: 0,
         };
-        let feed = subscribe(&shard, &partition, id, Offset::ZERO);
-        assert!(feed.subscriptions.borrow().is_empty());
+        let connection = subscribe(&shard, &partition, id, Offset::ZERO);
+        assert!(connection.subscriptions.borrow().is_empty());
         register(&shard, id.life).await;
-        feed.pulse();
-        assert_eq!(feed.subscriptions.borrow()[&partition.partition].id, id);
+        connection.pulse();
+        assert_eq!(
+            connection.subscriptions.borrow()[&partition.partition].id,
+            id
+        );
     });
 }
 
@@ -105,32 +110,38 @@ fn a_log_that_the_follower_has_cut_since_does_not_pass_for_what_its_leader_has_l
 }
 
 /// Creates a partition whose follower has subscribed with an empty log. A test shard has no controller, and therefore no lease.
-async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<Feed>) {
+async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<FollowerConnection>) {
     let partition = replicated(shard).await;
     let id = SubscriptionId {
         life: BrokerEpoch(1),
         number: 0,
     };
-    let feed = subscribe(shard, &partition, id, Offset::ZERO);
-    (partition, feed)
+    let connection = subscribe(shard, &partition, id, Offset::ZERO);
+    (partition, connection)
 }
 
 /// Delivers a report from the follower for its only subscription.
-fn report(feed: &Feed, receipt_count: u32, item: Option<FromFollower>) {
-    let ticket = feed.subscriptions.borrow().values().next().unwrap().ticket;
+fn report(connection: &FollowerConnection, receipt_count: u32, item: Option<FromFollower>) {
+    let ticket = connection
+        .subscriptions
+        .borrow()
+        .values()
+        .next()
+        .unwrap()
+        .ticket;
     let report = Report {
         window_bytes: 1 << 20,
         has_clients: false,
         receipt_count,
         items: item.map(|item| (ticket, item)).into_iter().collect(),
     };
-    feed.take_report(report).unwrap();
+    connection.take_report(report).unwrap();
 }
 
 #[test]
 fn without_a_lease_acks_1_waits_for_the_whole_isr() {
     TestShard::run(async |shard| {
-        let (partition, feed) = followed(&shard).await;
+        let (partition, connection) = followed(&shard).await;
         let request = AppendRequest {
             items: vec![AppendItem {
                 partition: partition.partition,
@@ -142,11 +153,11 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
         };
         let (reply, replies) = ReplyTo::outside();
         shard.parts.intake.append(request, reply);
-        feed.send_live(partition.partition);
+        connection.send_live(partition.partition);
         shard.pass(1).await;
         assert!(!replies.is_ready());
-        feed.send_live(partition.partition);
-        report(&feed, 0, Some(FromFollower::Acknowledge(Offset(1))));
+        connection.send_live(partition.partition);
+        report(&connection, 0, Some(FromFollower::Acknowledge(Offset(1))));
         assert!(replies.await.unwrap()[0].is_ok());
     });
 }
@@ -154,12 +165,12 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
 #[test]
 fn a_leader_check_passes_with_a_receipt_unless_the_follower_has_left_the_epoch() {
     TestShard::run(async |shard| {
-        let (partition, feed) = followed(&shard).await;
+        let (partition, connection) = followed(&shard).await;
         for item in [None, Some(FromFollower::Cancel)] {
             let check = partition.begin_leader_check().unwrap();
-            feed.send_live(partition.partition);
-            feed.probes.borrow_mut().take_message().unwrap();
-            report(&feed, 1, item);
+            connection.send_live(partition.partition);
+            connection.probes.borrow_mut().take_message().unwrap();
+            report(&connection, 1, item);
             assert_eq!(check.outcome().await.is_ok(), item.is_none());
         }
     });
@@ -168,11 +179,11 @@ fn a_leader_check_passes_with_a_receipt_unless_the_follower_has_left_the_epoch()
 #[test]
 fn a_report_without_a_receipt_passes_no_leader_check() {
     TestShard::run(async |shard| {
-        let (partition, feed) = followed(&shard).await;
+        let (partition, connection) = followed(&shard).await;
         let check = partition.begin_leader_check().unwrap();
-        feed.send_live(partition.partition);
-        feed.probes.borrow_mut().take_message().unwrap();
-        report(&feed, 0, None);
+        connection.send_live(partition.partition);
+        connection.probes.borrow_mut().take_message().unwrap();
+        report(&connection, 0, None);
         assert!(check.outcome().await.is_err());
     });
 }
@@ -180,12 +191,12 @@ fn a_report_without_a_receipt_passes_no_leader_check() {
 #[test]
 fn without_a_lease_a_silent_follower_sends_clients_away_until_it_reports_again() {
     TestShard::run(async |shard| {
-        let (partition, feed) = followed(&shard).await;
-        (0..SILENT_PULSE_COUNT).for_each(|_| feed.pulse());
+        let (partition, connection) = followed(&shard).await;
+        (0..SILENT_PULSE_COUNT).for_each(|_| connection.pulse());
         let refused = shard.produce(&partition, 10).await;
         assert!(matches!(refused, Err(PartitionError::NotLeader)));
         assert!(shard.offsets(&partition, 0).await.is_err());
-        report(&feed, 0, None);
+        report(&connection, 0, None);
         assert!(shard.offsets(&partition, 0).await.is_ok());
     });
 }
@@ -193,7 +204,7 @@ fn without_a_lease_a_silent_follower_sends_clients_away_until_it_reports_again()
 #[test]
 fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
     TestShard::run(async |shard| {
-        let (partition, feed) = followed(&shard).await;
+        let (partition, connection) = followed(&shard).await;
         let (polls, changes) = (&shard.parts.polls, SessionChanges::default());
         let watch = changes.watch(7);
         let watched = || WatchItem {
@@ -210,7 +221,7 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
         assert!(polls.watch(watched()));
         polls.report_lost_contact();
         assert!(changes.take(Default::default()).is_empty());
-        (0..SILENT_PULSE_COUNT).for_each(|_| feed.pulse());
+        (0..SILENT_PULSE_COUNT).for_each(|_| connection.pulse());
         polls.report_lost_contact();
         assert_eq!(changes.take(Default::default()), [7]);
         assert!(!polls.watch(watched()));
@@ -220,7 +231,7 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
 #[test]
 fn without_a_lease_a_leadership_transfer_holds_no_batches() {
     TestShard::run(async |shard| {
-        let (partition, feed) = followed(&shard).await;
+        let (partition, connection) = followed(&shard).await;
         let now = shard.parts.context.clock().monotonic();
         partition
             .replica
@@ -233,8 +244,8 @@ fn without_a_lease_a_leadership_transfer_holds_no_batches() {
         assert!(matches!(held.await, Err(PartitionError::NotLeader)));
         let produced = shard.produce(&partition, 10);
         shard.pass(1).await;
-        feed.send_live(partition.partition);
-        report(&feed, 0, Some(FromFollower::Acknowledge(Offset(1))));
+        connection.send_live(partition.partition);
+        report(&connection, 0, Some(FromFollower::Acknowledge(Offset(1))));
         assert_eq!(produced.await.unwrap(), Offset::ZERO);
     });
 }

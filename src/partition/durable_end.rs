@@ -10,7 +10,7 @@ use crate::model::Offset;
 /// unset                 an ack waits for the completed O_DIRECT write only, to the journal or the segment
 /// ```
 #[derive(Debug)]
-pub struct Confirmation {
+pub struct DurableEnd {
     flush_messages: u64,
     confirmed: Offset,
 }
@@ -23,7 +23,7 @@ pub struct Confirmed {
     pub needs_sync: bool,
 }
 
-impl Confirmation {
+impl DurableEnd {
     pub fn new(flush_messages: u64, confirmed: Offset) -> Self {
         assert!(flush_messages > 0, "flush.messages is at least 1");
         Self {
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn without_flush_messages_a_completed_write_confirms() {
-        let mut confirmation = Confirmation::new(u64::MAX, Offset(0));
+        let mut confirmation = DurableEnd::new(u64::MAX, Offset(0));
         assert_eq!(
             confirmation.advance(Offset(9), Offset(0)),
             Confirmed {
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn with_flush_messages_1_only_a_sync_confirms() {
-        let mut confirmation = Confirmation::new(1, Offset(0));
+        let mut confirmation = DurableEnd::new(1, Offset(0));
         assert_eq!(
             confirmation.advance(Offset(9), Offset(0)),
             Confirmed {
@@ -93,7 +93,7 @@ mod tests {
 
     #[test]
     fn the_write_that_reaches_flush_messages_waits_and_nothing_goes_back() {
-        let mut confirmation = Confirmation::new(10, Offset(0));
+        let mut confirmation = DurableEnd::new(10, Offset(0));
         assert_eq!(confirmation.advance(Offset(9), Offset(0)).up_to, Offset(9));
         assert_eq!(
             confirmation.advance(Offset(11), Offset(0)),

@@ -11,7 +11,7 @@ use crate::storage::copied_run::CopiedRun;
 /// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
 const MAKING_WAY_CHUNK_BYTES: usize = 256 * 1024;
 
-pub struct ArrivingRun {
+pub struct PartialRun {
     check: RunCheck,
     /// The first bytes of the run, which fill up the log's last page. `head_bytes` is the free space in that page.
     head: Vec<u8>,
@@ -20,7 +20,7 @@ pub struct ArrivingRun {
     missing_bytes: usize,
 }
 
-impl ArrivingRun {
+impl PartialRun {
     /// Starts a run for a log whose active segment ends at `end`.
     pub fn new(check: RunCheck, end: FilePosition, run_bytes: usize) -> Self {
         Self {

@@ -12,13 +12,13 @@ use crate::model::{LogMark, Offset};
 const UNCONFIRMED_ENDS_MAX: usize = 4096;
 
 #[derive(Debug)]
-pub struct ConfirmedEnd {
+pub struct HighWatermark {
     end: LogMark,
     /// The ends of the uncommitted batches, oldest first.
     unconfirmed: VecDeque<LogMark>,
 }
 
-impl ConfirmedEnd {
+impl HighWatermark {
     /// Starts tracking a log that is committed up to `end`.
     pub fn new(end: LogMark) -> Self {
         Self {
@@ -73,7 +73,7 @@ mod tests {
 
     #[test]
     fn only_whole_confirmed_batches_count() {
-        let mut end = ConfirmedEnd::new(mark(0, 100, 5));
+        let mut end = HighWatermark::new(mark(0, 100, 5));
         end.on_appended(mark(0, 150, 6));
         end.on_appended(mark(0, 300, 9));
         assert_eq!(end.advance(Offset(5)), 0);
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn bytes_are_counted_into_the_next_segment_and_no_further() {
-        let mut end = ConfirmedEnd::new(mark(0, 100, 5));
+        let mut end = HighWatermark::new(mark(0, 100, 5));
         end.on_appended(mark(5, 40, 6));
         assert_eq!(end.advance(Offset(6)), 40);
         end.on_appended(mark(5, 80, 7));

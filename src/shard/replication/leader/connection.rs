@@ -1,6 +1,6 @@
 //! The leader's end of a replication connection. It tracks the subscriptions of one follower shard and sends their batches.
 //!
-//! Three tasks share a `Feed`. One receives reports, one sends messages, and a background task reads the backlog of lagging subscriptions.
+//! Three tasks share a `FollowerConnection`. One receives reports, one sends messages, and a background task reads the backlog of lagging subscriptions.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -13,7 +13,9 @@ use crate::io::{archive, executor};
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use crate::model::{NodeId, Offset, TopicPartition};
 use crate::partition::followers::{Followers, ProbeRound, SubscriptionId};
-use crate::peer::copy_message::{Cut, FromFollower, Position, Report, Ticket, wants_receipt};
+use crate::peer::replication_message::{
+    Cut, FromFollower, Position, Report, Ticket, wants_receipt,
+};
 use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
 use crate::replication::divergence;
 use crate::replication::divergence::Verdict;
@@ -22,13 +24,13 @@ use crate::replication::receipts::Receipts;
 use crate::replication::window::{InFlight, Lane, Window};
 use crate::shard::attention::Attention;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::backlog;
-use crate::shard::copies::outbox::{Message, Outbox, Pace};
-use crate::shard::copies::refills::{Checked, Refills};
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::backlog;
+use crate::shard::replication::leader::outbox::{Message, Outbox, Pace};
+use crate::shard::replication::repair::requests::{Checked, RepairRequests};
 use crate::storage::log::ReadPlace;
 use crate::storage::reading::byte_run::ByteRun;
 
@@ -38,7 +40,7 @@ const RUN_BYTES_MAX: usize = 1024 * 1024;
 /// A follower reports at every heartbeat of the connection. After so many heartbeats without a report it counts as unreachable.
 const SILENT_PULSE_COUNT: u32 = 5;
 
-pub struct Feed {
+pub struct FollowerConnection {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
@@ -46,7 +48,7 @@ pub struct Feed {
     /// Subscriptions whose leader epoch or broker epoch is newer than this shard's metadata.
     early: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
     subscriptions: RefCell<FxHashMap<TopicPartition, Subscription>>,
-    refills: Refills,
+    repairs: RepairRequests,
     window: Rc<Window>,
     receipts: RefCell<Receipts>,
     probes: RefCell<Probes>,
@@ -84,7 +86,7 @@ struct Subscription {
     lane: Lane,
 }
 
-impl Feed {
+impl FollowerConnection {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
@@ -98,7 +100,7 @@ impl Feed {
             follower,
             early: RefCell::default(),
             subscriptions: RefCell::default(),
-            refills: Refills::default(),
+            repairs: RepairRequests::default(),
             window: Rc::default(),
             receipts: RefCell::default(),
             probes: RefCell::default(),
@@ -174,7 +176,7 @@ impl Feed {
         if self.pulse_count.take() >= SILENT_PULSE_COUNT {
             self.set_silent(false);
         }
-        if self.early.borrow().len() + self.refills.count() > PARTITIONS_PER_CLUSTER_MAX
+        if self.early.borrow().len() + self.repairs.count() > PARTITIONS_PER_CLUSTER_MAX
             || self.outbox.borrow().overflows()
         {
             return Err(Refusal::body(
@@ -200,7 +202,7 @@ impl Feed {
             }
             FromFollower::AskRefill(span) => {
                 self.cancel(id);
-                self.refills.ask(ticket, span);
+                self.repairs.ask(ticket, span);
                 // Defer requests for unknown partitions. Otherwise they would pile up in `behind` while catch-up is stalled.
                 match self.table.get(id) {
                     Some(_) => self.behind.call(id),
@@ -338,7 +340,7 @@ impl Feed {
     }
 
     fn cancel(&self, id: TopicPartition) {
-        self.refills.cancel(id);
+        self.repairs.cancel(id);
         self.early.borrow_mut().remove(&id);
         if let Some(it) = self.subscriptions.borrow_mut().remove(&id) {
             self.end(it);
@@ -432,7 +434,7 @@ impl Feed {
                 .then(|| self.behind.take())
                 .flatten()
             {
-                Some(id) if self.refills.has(id) => self.check_refill(id).await,
+                Some(id) if self.repairs.has(id) => self.check_repair(id).await,
                 Some(id) => {
                     let is_sent = self.send_backlog(id).await.is_some();
                     if !is_sent {
@@ -448,9 +450,9 @@ impl Feed {
         }
     }
 
-    async fn check_refill(&self, id: TopicPartition) {
+    async fn check_repair(&self, id: TopicPartition) {
         let checked = async {
-            self.refills
+            self.repairs
                 .check(&self.context, &*self.table.get(id)?)
                 .await
         };
@@ -559,7 +561,7 @@ impl Feed {
             {
                 Some(it) if it.lane == Lane::Backlog => self.behind.call(id),
                 Some(it) => self.tell(it, None),
-                None if self.refills.has(id) => self.behind.call(id),
+                None if self.repairs.has(id) => self.behind.call(id),
                 None => {}
             }
         }

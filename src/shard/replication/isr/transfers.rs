@@ -21,10 +21,10 @@ use crate::metadata::{Partition, Wish};
 use crate::model::NodeId;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::feeds::Feeds;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::leader::connections::FollowerConnections;
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
 const DRAIN_MAX: Duration = Duration::from_millis(50);
@@ -35,26 +35,26 @@ const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
 /// How long a controlled shutdown waits for its leadership transfers.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
 
-pub struct HandOvers {
+pub struct LeadershipTransfers {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    feeds: Rc<Feeds>,
+    follower_connections: Rc<FollowerConnections>,
     /// A round-robin counter that spreads the partitions of a full disk over the followers.
     shed_count: Cell<usize>,
     is_leaving: Cell<bool>,
     balanced_at: Cell<Monotonic>,
 }
 
-impl HandOvers {
+impl LeadershipTransfers {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
-        feeds: &Rc<Feeds>,
+        follower_connections: &Rc<FollowerConnections>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            feeds: feeds.clone(),
+            follower_connections: follower_connections.clone(),
             shed_count: Cell::new(0),
             is_leaving: Cell::new(false),
             balanced_at: Cell::new(context.clock().monotonic()),
@@ -230,12 +230,12 @@ impl HandOvers {
 
     /// Both `has_room` and `lacks_room` return false for a follower that is not connected.
     fn has_room(&self, partition: &HostedPartition, follower: NodeId) -> bool {
-        let room = self.feeds.room_of(follower);
+        let room = self.follower_connections.room_of(follower);
         room.is_some_and(|room| can_lead(room, partition))
     }
 
     fn lacks_room(&self, partition: &HostedPartition, follower: NodeId) -> bool {
-        let room = self.feeds.room_of(follower);
+        let room = self.follower_connections.room_of(follower);
         room.is_some_and(|room| !can_lead(room, partition))
     }
 
@@ -353,9 +353,13 @@ mod tests {
                 ("withdraws", 1, 3, false, [None, Some(3), Some(3)]),
             ] {
                 let partition = led(&shard, name, complete).await;
-                let hand_overs = HandOvers::new(context, &shard.parts.table, &shard.parts.feeds);
-                hand_overs.is_leaving.set(is_leaving);
-                hand_overs.begin(&partition, Some(NodeId(to)));
+                let transfers = LeadershipTransfers::new(
+                    context,
+                    &shard.parts.table,
+                    &shard.parts.follower_connections,
+                );
+                transfers.is_leaving.set(is_leaving);
+                transfers.begin(&partition, Some(NodeId(to)));
                 let image = context.newest_image();
                 let state = image.partition(partition.partition).unwrap();
                 for (time, successor) in [Duration::ZERO, DRAIN_MAX, SUCCESSOR_WAIT_MAX]
@@ -364,7 +368,7 @@ mod tests {
                 {
                     executor::sleep(time).await;
                     let wish = successor.map(NodeId).map(Wish::HandOver);
-                    assert_eq!(hand_overs.wish(&partition, state), wish, "{name}");
+                    assert_eq!(transfers.wish(&partition, state), wish, "{name}");
                 }
             }
         });
@@ -374,9 +378,12 @@ mod tests {
     fn a_broker_that_stops_and_is_made_leader_anew_waits_for_all_its_followers() {
         TestShard::run(async |shard| {
             let partition = led(&shard, "t", 2).await;
-            let hand_overs =
-                HandOvers::new(&shard.parts.context, &shard.parts.table, &shard.parts.feeds);
-            let mut left = pin!(hand_overs.leave());
+            let transfers = LeadershipTransfers::new(
+                &shard.parts.context,
+                &shard.parts.table,
+                &shard.parts.follower_connections,
+            );
+            let mut left = pin!(transfers.leave());
             assert!(executor::timeout(DRAIN_MAX, &mut left).await.is_err());
             shard.elect(&partition, Some(TestShard::NODE)).await;
             report(&shard, &partition, 2, Offset(1));

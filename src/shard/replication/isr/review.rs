@@ -11,55 +11,55 @@ use crate::model::TopicPartition;
 use crate::partition::leader::Acks;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::feeds::Feeds;
-use crate::shard::copies::hand_overs::HandOvers;
-use crate::shard::copies::petitions::Petitions;
-use crate::shard::copies::vacancies::Vacancies;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::isr::alter_partition::AlterPartitionQueue;
+use crate::shard::replication::isr::leaderless::LeaderlessPartitions;
+use crate::shard::replication::isr::transfers::LeadershipTransfers;
+use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::upkeep::retention::Retention;
 
 const ROUND: Duration = Duration::from_millis(250);
 
-pub struct Review {
+pub struct IsrReview {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     retention: Rc<Retention>,
-    vacancies: Vacancies,
-    feeds: Rc<Feeds>,
-    petitions: Rc<Petitions>,
-    hand_overs: Rc<HandOvers>,
+    leaderless: LeaderlessPartitions,
+    follower_connections: Rc<FollowerConnections>,
+    alter_partition: Rc<AlterPartitionQueue>,
+    transfers: Rc<LeadershipTransfers>,
 }
 
-impl Review {
+impl IsrReview {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         replies: &Rc<Replies>,
         retention: &Rc<Retention>,
-        feeds: &Rc<Feeds>,
+        follower_connections: &Rc<FollowerConnections>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             replies: replies.clone(),
             retention: retention.clone(),
-            vacancies: Vacancies::new(context.me()),
-            feeds: feeds.clone(),
-            petitions: Petitions::new(context),
-            hand_overs: HandOvers::new(context, table, feeds),
+            leaderless: LeaderlessPartitions::new(context.me()),
+            follower_connections: follower_connections.clone(),
+            alter_partition: AlterPartitionQueue::new(context),
+            transfers: LeadershipTransfers::new(context, table, follower_connections),
         })
     }
 
-    pub fn hand_overs(&self) -> &Rc<HandOvers> {
-        &self.hand_overs
+    pub fn transfers(&self) -> &Rc<LeadershipTransfers> {
+        &self.transfers
     }
 
     /// Runs as long as the shard does.
     pub async fn run(self: Rc<Self>) {
-        executor::spawn_local(self.petitions.clone().run()).detach();
+        executor::spawn_local(self.alter_partition.clone().run()).detach();
         // Start the periodic check only on first demand, so that a shard without replicated partitions never wakes for it.
         self.context.reviews().wait().await;
         executor::spawn_local(self.clone().go_rounds()).detach();
@@ -74,8 +74,8 @@ impl Review {
             executor::sleep(ROUND).await;
 
             self.context.renew_lease();
-            self.hand_overs.balance();
-            self.vacancies.forget_filled(&self.context.newest_image());
+            self.transfers.balance();
+            self.leaderless.forget_filled(&self.context.newest_image());
             let mut replicated = self.table.all();
             replicated.retain(|it| it.is_replicated.get());
 
@@ -111,7 +111,7 @@ impl Review {
                     partition.health.forget_damage_below(start);
                 }
                 let wish = match state.leader {
-                    None => self.vacancies.wish(
+                    None => self.leaderless.wish(
                         &partition,
                         state,
                         nodes,
@@ -122,7 +122,7 @@ impl Review {
                 };
                 let loss = self
                     .loss(&partition, state)
-                    .filter(|_| is_dispensable && self.hand_overs.may_withdraw(&partition));
+                    .filter(|_| is_dispensable && self.transfers.may_withdraw(&partition));
                 (wish, loss)
             }
             None => match self.table.loss_of_pending(id) {
@@ -132,7 +132,8 @@ impl Review {
             },
         };
         let withdrawal = loss.map(Wish::Withdraw);
-        self.petitions.set(id, state, nodes, withdrawal.or(wish));
+        self.alter_partition
+            .set(id, state, nodes, withdrawal.or(wish));
     }
 
     /// The loss for which this replica must withdraw, if the controller or the leader still relies on the replica but should not.
@@ -175,7 +176,7 @@ impl Review {
         if high_watermark < own {
             self.replies.advance(partition);
         }
-        self.end_vain_waits(partition);
+        self.fail_pending_acks(partition);
         // After an unclean election, an intact log may start above the log start offset in the metadata. Raise that offset, or every
         // replica would appear damaged at its next startup.
         let own_start = partition
@@ -186,13 +187,13 @@ impl Review {
         let start = own_start
             .max(Some(partition.wanted_start.get()))
             .filter(|it| *it > state.log_start);
-        self.hand_overs
+        self.transfers
             .wish(partition, state)
             .or(change.map(Wish::ChangeIsr))
             .or(start.map(Wish::RaiseStart))
     }
 
-    fn end_vain_waits(&self, partition: &HostedPartition) {
+    fn fail_pending_acks(&self, partition: &HostedPartition) {
         let now = self.context.clock().monotonic();
         let has_lease = partition.has_lease(&self.context);
         let contact = partition.check_in_contact(&self.context);
@@ -230,7 +231,10 @@ impl Review {
     }
 
     fn publish_gauges(&self, replicated: &[Rc<HostedPartition>]) {
-        let (now, heard_at) = (self.context.clock().monotonic(), self.feeds.last_heard());
+        let (now, heard_at) = (
+            self.context.clock().monotonic(),
+            self.follower_connections.last_heard(),
+        );
         let [
             mut short_count,
             mut too_short_count,

@@ -8,21 +8,21 @@ use crate::io::clock::Monotonic;
 use crate::model::{NodeId, TopicPartition};
 use crate::peer::ShardStream;
 use crate::shard::context::ShardContext;
-use crate::shard::copies::feed::Feed;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::leader::connection::FollowerConnection;
 
-pub struct Feeds {
+pub struct FollowerConnections {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
-    open: RefCell<Vec<Rc<Feed>>>,
+    open: RefCell<Vec<Rc<FollowerConnection>>>,
     /// When each broker last reported on a connection that has since closed.
     heard_at: RefCell<BTreeMap<NodeId, Monotonic>>,
 }
 
-impl Feeds {
+impl FollowerConnections {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
@@ -40,11 +40,14 @@ impl Feeds {
     /// Completes when the connection has ended.
     pub async fn serve(self: Rc<Self>, stream: ShardStream) {
         let serve = async |follower, flow| {
-            let feed = Feed::new(&self.context, &self.table, &self.replies, follower);
-            self.open.borrow_mut().push(feed.clone());
-            let end = feed.run(flow).await;
-            self.open.borrow_mut().retain(|it| !Rc::ptr_eq(it, &feed));
-            self.heard_at.borrow_mut().extend(feed.last_heard());
+            let connection =
+                FollowerConnection::new(&self.context, &self.table, &self.replies, follower);
+            self.open.borrow_mut().push(connection.clone());
+            let end = connection.run(flow).await;
+            self.open
+                .borrow_mut()
+                .retain(|it| !Rc::ptr_eq(it, &connection));
+            self.heard_at.borrow_mut().extend(connection.last_heard());
             end
         };
         stream
@@ -64,7 +67,7 @@ impl Feeds {
     /// The disk guard level that the broker last reported. `None` while the broker has no connection to this shard.
     pub fn room_of(&self, node: NodeId) -> Option<Room> {
         let open = self.open.borrow();
-        let rooms = open.iter().map(|feed| feed.follower_room());
+        let rooms = open.iter().map(|connection| connection.follower_room());
         rooms
             .filter(|(of, _)| *of == node)
             .map(|(_, room)| room)

@@ -12,9 +12,9 @@ use crate::io::executor;
 use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{Offset, TopicPartition};
 use crate::shard::context::ShardContext;
-use crate::shard::copies::backlog;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::paid_until::Background;
+use crate::shard::replication::backlog;
 use crate::storage::log::LogId;
 
 /// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.

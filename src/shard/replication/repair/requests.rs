@@ -7,13 +7,13 @@ use rustc_hash::FxHashMap;
 
 use crate::model::limits::READ_BLOCK_BYTES;
 use crate::model::{Offset, TopicPartition};
-use crate::peer::copy_message::{Cut, Span, Ticket};
+use crate::peer::replication_message::{Cut, Span, Ticket};
 use crate::shard::context::ShardContext;
-use crate::shard::copies::backlog;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::replication::backlog;
 
 #[derive(Default)]
-pub struct Refills {
+pub struct RepairRequests {
     asked: RefCell<FxHashMap<TopicPartition, Asked>>,
 }
 
@@ -29,7 +29,7 @@ pub enum Checked {
     Wholly(Ticket, Cut),
 }
 
-impl Refills {
+impl RepairRequests {
     pub fn ask(&self, ticket: Ticket, span: Span) {
         self.asked.borrow_mut().insert(
             ticket.partition,

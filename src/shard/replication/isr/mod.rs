@@ -1,0 +1,18 @@
+//! Decides which partition changes this shard's replicas request from the controller.
+//!
+//! ```text
+//! review             checks the ISR, fails pending acks that cannot succeed, and chooses the request
+//!   transfers          transfers leadership
+//!   leaderless         handles partitions without a leader
+//!   alter_partition    sends the requests to the controller
+//! ```
+//!
+//! Owns: the pending request of each partition, and the progress of a controlled shutdown.
+//! Must never know: record batches or sockets.
+//! Runs on: the shard's core.
+//! After a crash: no state survives. The next review repeats every request that is still needed.
+
+mod alter_partition;
+mod leaderless;
+pub mod review;
+pub mod transfers;

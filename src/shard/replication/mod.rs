@@ -1,0 +1,22 @@
+//! Replicates partitions from leader shards to follower shards. The rules are in `crate::replication`; this folder does the I/O.
+//!
+//! Each part uses only the parts before it:
+//!
+//! ```text
+//! backlog    reads older batches of a log, and detects damage
+//! repair     finds damaged replicas, and checks that the leader can restore them
+//! leader     the connections from followers: sends batches and counts acknowledgements
+//! follower   the connections to leaders: subscribes, appends, acknowledges and truncates
+//! isr        ISR changes, leadership transfers and elections, as requests to the controller
+//! ```
+//!
+//! Owns: the connections between shards, and all requests from a replica to the controller.
+//! Must never know: clients.
+//! Runs on: the shard's core.
+//! After a crash: no state here survives. A follower subscribes again from the end of its log.
+
+mod backlog;
+pub(super) mod follower;
+pub(super) mod isr;
+pub(super) mod leader;
+pub(super) mod repair;

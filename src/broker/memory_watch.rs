@@ -74,10 +74,7 @@ fn check(
     };
     let plan = plan(usage, targets);
     page_allocator::limit_ahead(plan.ahead_bytes);
-    let has_room = usage.available_bytes >= targets.reserve_bytes.saturating_mul(2);
-    page_allocator::allow_lending(
-        has_room && targets.parked_bytes_max >= PARKED_BYTES_FOR_LENDING_MIN,
-    );
+    page_allocator::allow_lending(may_lend(usage.available_bytes, targets));
     cache.set_limit(plan.cache_bytes);
     page_allocator::return_spare(plan.return_bytes);
     if !*is_short && plan.cache_bytes < usage.cache_bytes.min(cache.size_bytes()) {
@@ -92,6 +89,11 @@ fn check(
         tracing::info!("memory is available again: the cache may grow to its full size");
     }
     plan.interval
+}
+
+fn may_lend(available_bytes: usize, targets: Targets) -> bool {
+    available_bytes >= targets.reserve_bytes.saturating_mul(2)
+        && targets.parked_bytes_max >= PARKED_BYTES_FOR_LENDING_MIN
 }
 
 fn plan(usage: Usage, targets: Targets) -> Plan {
@@ -153,6 +155,18 @@ mod tests {
     fn evicted_bytes_that_are_not_returned_yet_cause_no_further_eviction() {
         assert_eq!(plan_mib(10, 90, 250)[2], 250);
         assert_eq!(plan_mib(100, 0, 250), [0, 0, 250]);
+    }
+
+    #[test]
+    fn pages_are_lent_only_with_twice_the_reserve_available_and_room_to_park_them() {
+        let targets = |parked_bytes_max| Targets {
+            reserve_bytes: 100 * MIB,
+            ahead_bytes_max: 0,
+            parked_bytes_max,
+        };
+        assert!(may_lend(200 * MIB, targets(32 * MIB)));
+        assert!(!may_lend(199 * MIB, targets(32 * MIB)));
+        assert!(!may_lend(1_000 * MIB, targets(31 * MIB)));
     }
 
     #[test]

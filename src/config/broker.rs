@@ -207,6 +207,10 @@ impl BrokerConfig {
                     .parsed("log.cleaner.io.busy.bytes.per.second", parse_double)?,
                 scrubbing: values.parsed("replica.scrub.bytes.per.second", parse_double)?,
                 deletion: values.parsed("log.delete.bytes.per.second", parse_double)?,
+                leader_throttle: values
+                    .parsed("leader.replication.throttled.rate", parse_double)?,
+                follower_throttle: values
+                    .parsed("follower.replication.throttled.rate", parse_double)?,
             },
             fetch_max_bytes: values.number("fetch.max.bytes")?,
             fetch_sessions_max: values.number("max.incremental.fetch.session.cache.slots")?,

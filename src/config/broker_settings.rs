@@ -110,6 +110,9 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .bytes()
         .doc("Maximum size of a fetch response. The first batch is always returned whole, even if \
              it is larger."),
+    Setting::long("follower.replication.throttled.rate", "9223372036854775807").at_least(0).bytes().online().doc(
+        "Bytes per second that this broker receives for its replicas in follower.replication.throttled.replicas that are out of sync.",
+    ),
     Setting::list("group.coordinator.rebalance.protocols", "classic")
         .fixed("Corelog implements only the classic group protocol")
         .doc("The enabled consumer group protocols. Kafka's default also includes consumer and \
@@ -143,6 +146,9 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Interval between checks for partitions to return to their preferred leader. See \
              auto.leader.rebalance.enable."),
+    Setting::long("leader.replication.throttled.rate", "9223372036854775807").at_least(0).bytes().online().doc(
+        "Bytes per second that this broker sends from its replicas in leader.replication.throttled.replicas to out-of-sync followers.",
+    ),
     Setting::string("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         .check(Check::Form(listener::check_protocol_map))
         .doc("Security protocol of each listener name, as NAME:PLAINTEXT. Required if listeners \
@@ -461,6 +467,9 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Time for which a partition remembers an idempotent producer, counted from the \
              timestamp of the producer's last batch."),
+    Setting::long("replica.alter.log.dirs.io.max.bytes.per.second", "9223372036854775807").low().at_least(0).bytes().online().doc(
+        "Has no effect, because a broker has one log directory. kafka-reassign-partitions sets and deletes it with the other throttles.",
+    ),
     Setting::long("replica.catchup.busy.bytes.per.second", "9223372036854775807").at_least(10000000).bytes().online().doc(
         "Bytes per second that this broker writes for catch-up while clients are active, over all shards. On a throttled volume, set it to \
          80 % of the bandwidth that clients leave. Catch-up exceeds it if it would not gain on the leader. Kafka has no such config.",

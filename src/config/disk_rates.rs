@@ -9,4 +9,6 @@ pub struct DiskRates {
     /// 0: logs are not scrubbed.
     pub scrubbing: f64,
     pub deletion: f64,
+    pub leader_throttle: f64,
+    pub follower_throttle: f64,
 }

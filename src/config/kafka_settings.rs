@@ -68,10 +68,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "max.connection.creation.rate",
     ),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
-    (
-        Only(&[LONG_MAX], "quotas and replication throttles are not supported"),
-        "follower.replication.throttled.rate leader.replication.throttled.rate quota.consumer.default quota.producer.default",
-    ),
+    (Only(&[LONG_MAX], "quotas are not supported"), "quota.consumer.default quota.producer.default"),
     (Only(&["-1"], "an offset commit always waits for all in-sync replicas"), "offsets.commit.required.acks"),
     (
         Only(&[LONG_MAX], "set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead"),
@@ -131,7 +128,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "allow.everyone.if.no.acl.found alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
          auto.include.jmx.reporter config.providers. controller.quota.window.num controller.quota.window.size.seconds kafka.csv.metrics.dir
          kafka.metrics.polling.interval.secs metrics.jmx.exclude metrics.jmx.include metrics.num.samples metrics.recording.level
-         metrics.sample.window.ms quota.window.num quota.window.size.seconds replica.alter.log.dirs.io.max.bytes.per.second
+         metrics.sample.window.ms quota.window.num quota.window.size.seconds
          replication.quota.window.num replication.quota.window.size.seconds telemetry.max.bytes",
     ),
     // Listeners other than PLAINTEXT:

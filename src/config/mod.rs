@@ -27,6 +27,7 @@ mod properties;
 mod replication;
 mod setting;
 mod suggestion;
+mod throttled_replicas;
 mod topic;
 mod topic_settings;
 
@@ -46,5 +47,6 @@ pub use overrides::Overrides;
 pub use properties::parse_properties;
 pub use replication::ReplicationConfig;
 pub use setting::{Importance, Setting, Unit, Update, ValueType};
+pub use throttled_replicas::ThrottleSide;
 pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};
 pub use topic_settings::TOPIC_SETTINGS;

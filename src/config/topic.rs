@@ -107,7 +107,7 @@ impl TopicConfig {
             .min(replica_count)
     }
 
-    /// Stores one value that passed its check. A name without a field has one served value only.
+    /// Stores one value that passed its check. A name without a field has only one supported value, or is a list of throttled replicas.
     pub(super) fn set(&mut self, name: &str, raw: &str) -> Result<(), String> {
         let raw = raw.trim();
         match name {
@@ -277,7 +277,10 @@ mod tests {
     #[test]
     fn every_setting_with_a_choice_changes_the_typed_view() {
         for setting in TOPIC_SETTINGS {
-            if matches!(setting.check, Check::Only { .. }) {
+            // `ThrottleSide::lists` reads the throttled replicas from the overrides.
+            if matches!(setting.check, Check::Only { .. })
+                || setting.name.ends_with(".throttled.replicas")
+            {
                 continue;
             }
             let other = match setting.name {
@@ -348,7 +351,6 @@ mod tests {
             ("remote.storage.enable", "true"),
             ("preallocate", "true"),
             ("local.retention.ms", "1000"),
-            ("leader.replication.throttled.replicas", "*"),
         ];
         for (name, value) in refused {
             let error = overridden(&[(name, value)]).unwrap_err().to_string();

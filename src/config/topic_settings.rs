@@ -2,6 +2,7 @@
 
 use super::check::{Check, parse_int};
 use super::setting::{Setting, Synonym};
+use super::throttled_replicas;
 
 pub(super) const COMPRESSION_TYPES: Check =
     Check::OneOf(&["uncompressed", "zstd", "lz4", "snappy", "gzip", "producer"]);
@@ -14,7 +15,6 @@ pub(super) const ZSTD_LEVELS: Check = Check::Between(-131_072, 22);
 
 pub(super) const INFLATION_BOUND: &str = "the limit is the same for all topics";
 const NO_TIERS: &str = "remote storage is not supported";
-const NO_THROTTLE: &str = "follower catch-up throttles itself in favour of producers";
 
 /// The settings of a topic: every one that Kafka 4.4 describes. Where this broker does not do yet what a value asks for, the
 /// value is refused (`fixed`), never stored and ignored. In the order of their names.
@@ -101,16 +101,22 @@ pub const TOPIC_SETTINGS: &[Setting] = &[
              Kafka's default is never. See log.flush.interval.ms.",
         ),
     topic(Setting::list("follower.replication.throttled.replicas", ""))
-        .fixed(NO_THROTTLE)
-        .doc("Replicas whose replication is throttled on the follower."),
+        .check(Check::Form(throttled_replicas::check))
+        .doc(
+            "Followers to which follower.replication.throttled.rate applies while they are out of \
+             sync: a list of PARTITION:BROKER pairs, or * for all.",
+        ),
     topic(Setting::int("index.interval.bytes", "4096"))
         .at_least(0)
         .bytes()
         .synonyms(&[Synonym::of("log.index.interval.bytes")])
         .doc("Approximate number of log bytes between two entries of the offset index."),
     topic(Setting::list("leader.replication.throttled.replicas", ""))
-        .fixed(NO_THROTTLE)
-        .doc("Replicas whose replication is throttled on the leader."),
+        .check(Check::Form(throttled_replicas::check))
+        .doc(
+            "Leaders to which leader.replication.throttled.rate applies while they send to a \
+             follower that is out of sync: a list of PARTITION:BROKER pairs, or * for all.",
+        ),
     topic(Setting::long("local.retention.bytes", "-2"))
         .bytes()
         .fixed(NO_TIERS)

@@ -180,6 +180,8 @@ mod tests {
         compaction_busy: 10e6,
         scrubbing: 20e6,
         deletion: 50e6,
+        leader_throttle: 25e6,
+        follower_throttle: 10e6,
     };
 
     fn scheduler(rates: DiskRates) -> DiskScheduler {

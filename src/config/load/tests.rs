@@ -147,7 +147,7 @@ fn a_setting_that_somebody_relies_on_is_refused() {
         "max.connection.creation.rate=10",
         "max.connections.per.ip=0",
         "listener.name.plaintext.max.connections=5",
-        "leader.replication.throttled.rate=1000",
+        "quota.producer.default=1000",
         "metadata.log.dir=/elsewhere",
         "group.coordinator.rebalance.protocols=consumer",
         "advertised.host.name=example",

@@ -5,11 +5,15 @@ use crate::config::{ConfigError, Overrides};
 use crate::metadata::Nodes;
 
 /// The gated configs, each with the only value that earlier releases support.
-const GATED: [(&str, &str); 7] = [
+const GATED: [(&str, &str); 11] = [
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
     ("compression.type", "producer"),
     ("compression.zstd.level", "3"),
+    ("follower.replication.throttled.rate", "9223372036854775807"),
+    ("follower.replication.throttled.replicas", ""),
+    ("leader.replication.throttled.rate", "9223372036854775807"),
+    ("leader.replication.throttled.replicas", ""),
     ("log.roll.jitter.ms", "0"),
     ("segment.jitter.ms", "0"),
     ("write.caching", "false"),
@@ -32,7 +36,7 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
                 name: name.into(),
                 value: value.into(),
                 reason: format!(
-                    "broker {} runs a release that supports only {supported}; upgrade all brokers first",
+                    "broker {} runs a release that supports only {supported:?}; upgrade all brokers first",
                     old.node
                 ),
             });
@@ -66,6 +70,8 @@ mod tests {
         for (name, value) in [
             ("compression.type", "zstd"),
             ("segment.jitter.ms", "1"),
+            ("leader.replication.throttled.replicas", "*"),
+            ("follower.replication.throttled.rate", "1000000"),
             ("write.caching", "true"),
         ] {
             assert!(!allows(version_4, name, value));

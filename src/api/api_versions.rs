@@ -1,17 +1,21 @@
-//! ApiVersions (key 18), versions 0 to 4. KIP-511 (the client's name and version, from version 3 on).
+//! ApiVersions (key 18), versions 0 to 4. KIP-511 (the client's name and version, from version 3 on) and KIP-584 (features).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::api_versions_request::ApiVersionsRequest;
-use kafka_protocol::messages::api_versions_response::ApiVersionsResponse;
+use kafka_protocol::messages::api_versions_response::{
+    ApiVersionsResponse, FinalizedFeatureKey, SupportedFeatureKey,
+};
+use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
+use crate::metadata::{ClusterLevel, MetadataImage};
 use crate::protocol::api_versions;
 
 /// From this version on a client says what it is.
 const CLIENT_NAMED_FROM: i16 = 3;
 
 pub async fn handle(
-    _context: impl AdminContext,
+    context: impl AdminContext,
     request: ApiVersionsRequest,
     version: i16,
 ) -> ApiVersionsResponse {
@@ -23,7 +27,26 @@ pub async fn handle(
         return ApiVersionsResponse::default()
             .with_error_code(ResponseError::InvalidRequest.code());
     }
-    api_versions::response()
+    with_features(api_versions::response(), &context.image())
+}
+
+/// Lists the cluster level and none of Kafka's features. With `transaction.version` 2, for example, Java and franz-go would use flows that
+/// Corelog does not support (KIP-890). Versions before 3 omit these fields.
+fn with_features(response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
+    let name = StrBytes::from_static_str(ClusterLevel::FEATURE_NAME);
+    let number = |level: ClusterLevel| level.number() as i16;
+    let supported = SupportedFeatureKey::default()
+        .with_name(name.clone())
+        .with_min_version(number(ClusterLevel::OLDEST))
+        .with_max_version(number(ClusterLevel::NEWEST));
+    let finalized = FinalizedFeatureKey::default()
+        .with_name(name)
+        .with_min_version_level(number(image.level()))
+        .with_max_version_level(number(image.level()));
+    response
+        .with_supported_features(vec![supported])
+        .with_finalized_features(vec![finalized])
+        .with_finalized_features_epoch(image.version().0 as i64)
 }
 
 /// KIP-511: letters, digits, '-' and '.', the last two not at an end.
@@ -40,6 +63,34 @@ fn is_software_name(name: &str) -> bool {
 mod tests {
     use super::*;
     use crate::api::test_context::{TestContext, read_back, run, string};
+
+    #[test]
+    fn the_cluster_level_is_the_only_feature() {
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(string("a"))
+            .with_client_software_version(string("1"));
+        let context = TestContext::new().at_level(ClusterLevel::Replication);
+        let response = read_back(&run(handle(context, request, 4)), 4);
+        let ([supported], [finalized]) = (
+            &response.supported_features[..],
+            &response.finalized_features[..],
+        ) else {
+            panic!("{response:?}");
+        };
+        assert_eq!(
+            [supported.name.as_str(), finalized.name.as_str()],
+            ["corelog.level"; 2]
+        );
+        assert_eq!(
+            (supported.min_version, supported.max_version),
+            (1, ClusterLevel::NEWEST.number() as i16)
+        );
+        assert_eq!(
+            (finalized.min_version_level, finalized.max_version_level),
+            (1, 1)
+        );
+        assert!(response.finalized_features_epoch >= 0);
+    }
 
     #[test]
     fn from_version_3_on_a_client_has_a_legal_name_and_version() {

@@ -14,7 +14,7 @@ use crate::api::{
     elect_leaders, fetch, find_coordinator, heartbeat, incremental_alter_configs, init_producer_id,
     join_group, leave_group, list_config_resources, list_groups, list_offsets, member_changes,
     metadata, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce,
-    sync_group,
+    sync_group, update_features,
 };
 use crate::protocol::request::Request;
 
@@ -128,6 +128,7 @@ pub fn dispatch(
         ApiKey::ListConfigResources => body.answer(context, list_config_resources::handle),
         ApiKey::ElectLeaders => body.answer(context, elect_leaders::handle),
         ApiKey::DescribeQuorum => body.answer(context, describe_quorum::handle),
+        ApiKey::UpdateFeatures => body.answer(context, update_features::handle),
         ApiKey::AddRaftVoter => body.answer(context, member_changes::add_voter),
         ApiKey::RemoveRaftVoter => body.answer(context, member_changes::remove_voter),
         ApiKey::UnregisterBroker => body.answer(context, member_changes::unregister),

@@ -7,7 +7,7 @@ use kafka_protocol::ResponseError;
 use crate::config::ConfigError;
 use crate::controller::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    LayoutError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
+    LayoutError, LevelError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
 };
 use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
@@ -143,10 +143,23 @@ pub fn of_election(error: &ElectionError) -> ResponseError {
     }
 }
 
+pub fn of_level(error: &LevelError) -> ResponseError {
+    match error {
+        LevelError::Downgrade(_)
+        | LevelError::Unknown
+        | LevelError::Unsupported(..)
+        | LevelError::Absent(_)
+        | LevelError::Pinned(..)
+        | LevelError::Starting(_) => ResponseError::InvalidUpdateVersion,
+        LevelError::NotStored(error) => of_not_stored(error),
+    }
+}
+
 fn of_not_stored(error: &NotStored) -> ResponseError {
     match error {
         NotStored::TooLarge(_) | NotStored::TooMany(_) => ResponseError::PolicyViolation,
         NotStored::Disk(_) => ResponseError::KafkaStorageError,
+        NotStored::Level(_) => ResponseError::UnsupportedVersion,
         NotStored::Unconfirmed => ResponseError::RequestTimedOut,
     }
 }

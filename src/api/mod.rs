@@ -64,3 +64,4 @@ pub mod sync_group;
 #[cfg(test)]
 mod test_context;
 mod text;
+pub mod update_features;

@@ -12,7 +12,7 @@ use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
 use crate::io::mesh::ForeignSendError;
-use crate::metadata::MetadataImage;
+use crate::metadata::{ClusterLevel, MetadataImage};
 
 #[derive(Clone)]
 pub struct TestContext {
@@ -44,6 +44,11 @@ impl TestContext {
             client: ControllerClient::new(|command| Err(ForeignSendError::Closed(command))),
             ..self.clone()
         }
+    }
+
+    pub fn at_level(self, level: ClusterLevel) -> Self {
+        self.controller.borrow_mut().set_level(level);
+        self
     }
 
     pub fn with_topic(self, name: &str, partition_count: i32) -> Self {

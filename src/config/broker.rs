@@ -315,6 +315,8 @@ fn cluster_config(
         bootstrap_servers,
         session_timeout_ms: values.number("broker.session.timeout.ms")?,
         election_timeout_ms: values.number("controller.quorum.election.timeout.ms")?,
+        level_pin: values.optional_number("cluster.level.pin")?,
+        announces_levels: true,
     };
     cluster.checked(node)
 }

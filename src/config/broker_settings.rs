@@ -44,6 +44,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .doc("Time without a heartbeat after which the controller fences a broker. Kafka's default \
              is 9000."),
+    Setting::int("cluster.level.pin", "").unset().check(Check::Between(1, i16::MAX as i64)).doc(
+        "The cluster level does not rise above this level by itself, so that an upgrade can be rolled back. A pin on one node holds \
+         the whole cluster. If unset, the level rises once all nodes support it. Kafka has no such config.",
+    ),
     Setting::int("compression.gzip.level", "-1")
         .check(GZIP_LEVELS)
         .online()

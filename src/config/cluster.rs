@@ -54,6 +54,9 @@ pub struct ClusterConfig {
     pub bootstrap_servers: Vec<HostPort>,
     pub session_timeout_ms: u64,
     pub election_timeout_ms: u64,
+    pub level_pin: Option<u16>,
+    /// Always true, except that the simulation clears it for a node that plays release e9d3564.
+    pub announces_levels: bool,
 }
 
 impl ClusterConfig {

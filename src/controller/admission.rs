@@ -17,7 +17,7 @@ use super::log::founded;
 use crate::config::{ClusterConfig, HostPort};
 use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
-use crate::metadata::{ClusterId, Member, MetadataImage, Seat};
+use crate::metadata::{ClusterId, MetadataImage, Seat};
 use crate::model::NodeId;
 use crate::model::limits::MEMBERS_MAX;
 use crate::peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
@@ -36,7 +36,7 @@ pub(super) struct Admission {
     listens_until: Monotonic,
     /// A node of an existing cluster has contacted this node as if it were a member.
     is_called: bool,
-    empty_voters: BTreeMap<NodeId, (Member, Monotonic)>,
+    empty_voters: BTreeMap<NodeId, (Identity, Monotonic)>,
     /// The latest refusal from each address. Holds at most `MEMBERS_MAX` entries.
     refusals: BTreeMap<HostPort, Refused>,
 }
@@ -200,8 +200,7 @@ impl Admission {
         if self.voters.contains(&from.node)
             && (*answer == self.answer(me) || Planted::TwoClustersFormed.is_here())
         {
-            self.empty_voters
-                .insert(from.node, (from.as_member(Seat::Voter), now));
+            self.empty_voters.insert(from.node, (from.clone(), now));
         }
     }
 
@@ -238,7 +237,8 @@ impl Admission {
             .collect()
     }
 
-    /// Returns the first image of a new cluster, if this empty node should form the cluster now.
+    /// Returns the first image of a new cluster, if this empty node should form the cluster now. The cluster starts at the highest level
+    /// that all voters support and none has pinned.
     pub fn found(&self, me: &Identity, now: Monotonic) -> Option<Snapshot> {
         let has_asked = self.voters.len() > 1
             || now >= self.listens_until && !self.is_called && self.is_unopposed(now);
@@ -246,10 +246,16 @@ impl Admission {
         {
             return None;
         }
-        let others = self.empty_voters.values().map(|(member, _)| member.clone());
+        let voters = || {
+            self.empty_voters
+                .values()
+                .map(|(voter, _)| voter)
+                .chain([me])
+        };
         founded(
             &MetadataImage::new(ClusterId::random()),
-            others.chain([me.as_member(Seat::Voter)]),
+            voters().map(|voter| voter.levels.initial_level()).min()?,
+            voters().map(|voter| voter.as_member(Seat::Voter)),
         )
         .ok()
     }
@@ -326,7 +332,8 @@ impl Admission {
 mod tests {
     use super::*;
     use crate::config::BrokerConfig;
-    use crate::metadata::DirectoryId;
+    use crate::controller::log::image_of;
+    use crate::metadata::{DirectoryId, LevelSupport};
     use crate::model::BrokerEpoch;
 
     /// An empty node whose port equals its node id.
@@ -355,13 +362,14 @@ mod tests {
             epoch: None,
             address: config.cluster.advertised_peer_listener.clone(),
             may_vote: config.cluster.roles.may_vote(),
+            levels: LevelSupport::of_this_release(None),
         };
         let admission = Admission::new(&config.cluster, &me, Monotonic::ZERO);
         EmptyNode { me, admission }
     }
 
-    /// Runs a few rounds of heartbeats between the nodes. Returns each node that would form a cluster, with its voters.
-    fn founders(mut nodes: Vec<EmptyNode>) -> Vec<(i32, Vec<i32>)> {
+    /// Runs a few rounds of heartbeats between the nodes, and returns the time of the last round.
+    fn exchange_heartbeats(nodes: &mut [EmptyNode]) -> Monotonic {
         let mut now = Monotonic::ZERO;
         for _ in 0..4 {
             now = now + ANSWER_TIME;
@@ -383,6 +391,12 @@ mod tests {
                 }
             }
         }
+        now
+    }
+
+    /// Returns each node that would form a cluster, with its voters.
+    fn founders(mut nodes: Vec<EmptyNode>) -> Vec<(i32, Vec<i32>)> {
+        let now = exchange_heartbeats(&mut nodes);
         nodes.retain(|node| node.admission.found(&node.me, now).is_some());
         let voters = |node: &EmptyNode| node.admission.voters.iter().map(|id| id.0).collect();
         nodes
@@ -421,6 +435,22 @@ mod tests {
         assert_eq!(founders(controllers(&["host:1,host:2"])), []);
         assert_eq!(founders(controllers(&["host:1,host:2,host:3"; 2])), []);
         assert_eq!(founders(controllers(&["host:2", "host:3", "host:1"])), []);
+    }
+
+    #[test]
+    fn a_new_cluster_starts_at_the_highest_level_that_every_voter_accepts() {
+        let newest = LevelSupport::of_this_release(None);
+        for (levels, expected) in [
+            (newest, newest.newest),
+            (LevelSupport::of_this_release(Some(1)), 1),
+            (LevelSupport::UNANNOUNCED, 1),
+        ] {
+            let mut nodes = controllers(&["host:2", "host:1"]);
+            nodes[1].me.levels = levels;
+            let now = exchange_heartbeats(&mut nodes);
+            let first = nodes[0].admission.found(&nodes[0].me, now).unwrap();
+            assert_eq!(image_of(&first).unwrap().level().number(), expected);
+        }
     }
 
     #[test]

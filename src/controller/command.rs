@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::error::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    MemberError, NotStored, ProducerIdError,
+    LevelError, MemberError, NotStored, ProducerIdError,
 };
 use super::followed::Followed;
 use crate::config::Alteration;
@@ -61,6 +61,12 @@ pub enum ControllerCommand {
         change: MemberChange,
         reply: Reply<Result<(), MemberError>>,
     },
+    /// Raises the cluster level at the operator's request. Succeeds without a change if the cluster is at that level.
+    RaiseLevel {
+        level: u16,
+        validate_only: bool,
+        reply: Reply<Result<(), LevelError>>,
+    },
 }
 
 /// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected because planning blocks Raft.
@@ -78,6 +84,7 @@ impl ControllerCommand {
             | Self::Petitions { .. }
             | Self::AllocateProducerId { .. }
             | Self::Register { .. }
+            | Self::RaiseLevel { .. }
             | Self::ChangeMember { .. } => 1,
         }
     }
@@ -96,6 +103,7 @@ impl ControllerCommand {
             Self::Petitions { reply, .. } => reply(()),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),
             Self::Register { reply, .. } => reply(Err(why)),
+            Self::RaiseLevel { reply, .. } => reply(Err(why.into())),
             Self::ChangeMember { reply, .. } => reply(Err(why.into())),
         };
         Execution {
@@ -112,6 +120,9 @@ impl ControllerCommand {
                 validate_only: true,
                 ..
             } | Self::CreatePartitions {
+                validate_only: true,
+                ..
+            } | Self::RaiseLevel {
                 validate_only: true,
                 ..
             } | Self::AlterConfigs {

@@ -224,7 +224,7 @@ impl Contacts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::DirectoryId;
+    use crate::metadata::{DirectoryId, LevelSupport};
     use crate::model::BrokerEpoch;
 
     fn process(node: u16, incarnation: u128) -> Identity {
@@ -241,6 +241,7 @@ mod tests {
             epoch: None,
             address,
             may_vote: true,
+            levels: LevelSupport::UNANNOUNCED,
         }
     }
 

@@ -2,9 +2,11 @@
 
 use super::command::COMMAND_ITEMS_MAX;
 use super::followed::NotFollowed;
-use super::log::{BadChange, CHANGE_BYTES_MAX, DataDirectoryError, MetadataLogError};
+use super::log::{
+    BadChange, CHANGE_BYTES_MAX, DataDirectoryError, LevelViolation, MetadataLogError,
+};
 use crate::config::{ConfigError, HostPort};
-use crate::metadata::DirectoryId;
+use crate::metadata::{ClusterLevel, DirectoryId, LevelSupport};
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use crate::model::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
 use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition, counted};
@@ -58,6 +60,27 @@ pub enum NotStored {
          take effect"
     )]
     Unconfirmed,
+    #[error(transparent)]
+    Level(#[from] LevelViolation),
+}
+
+/// Why the cluster level does not change.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum LevelError {
+    #[error("the cluster is at level {0}, and the level is never lowered")]
+    Downgrade(ClusterLevel),
+    #[error("this release supports only {}", LevelSupport::of_this_release(None))]
+    Unknown,
+    #[error("node {0} supports only {1}")]
+    Unsupported(NodeId, LevelSupport),
+    #[error("node {0} is not running: start it, or unregister it if it is gone for good")]
+    Absent(NodeId),
+    #[error("node {0} has cluster.level.pin={1}")]
+    Pinned(NodeId, u16),
+    #[error("broker {0} is not serving")]
+    Starting(NodeId),
+    #[error("{0}")]
+    NotStored(#[from] NotStored),
 }
 
 #[derive(Clone, Debug, thiserror::Error)]

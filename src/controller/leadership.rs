@@ -5,13 +5,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::contacts::{Contact, Contacts, PRESENCE};
+use super::levels::{Announcements, refusal_of};
 use super::log::{BadChange, Change};
 use super::plan::{Basis, add_offsets_copies};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
 use super::witnesses::Witnesses;
 use crate::io::clock::Monotonic;
-use crate::metadata::{Member, NodeRecord, Nodes, Registration, Seat};
+use crate::metadata::{ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
 use crate::model::NodeId;
 use crate::peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
@@ -36,6 +37,8 @@ pub(super) struct Leadership {
     proposals: Proposals,
     /// `None` after a pause of this process, because all voters may have been paused too.
     witnesses: Option<Witnesses>,
+    /// The last logged reason why the cluster level does not rise.
+    level_held_by: String,
 }
 
 impl Leadership {
@@ -48,6 +51,7 @@ impl Leadership {
             behind: BTreeMap::new(),
             proposals: Proposals::default(),
             witnesses: Some(Witnesses::default()),
+            level_held_by: String::new(),
         }
     }
 
@@ -85,7 +89,11 @@ impl Leadership {
             return Ok(());
         }
         self.note_who_is_behind(quorum, now);
-        let duties = self.duties(quorum, contacts, now);
+        let mut duties = self.duties(quorum, contacts, now);
+        // A member that this entry admits has had no say in the level.
+        if !matches!(duties.last(), Some(NodeRecord::MemberSet(_))) {
+            duties.extend(self.next_level(quorum.image().nodes(), contacts, now));
+        }
         let mut records: Vec<_> = duties.into_iter().map(Into::into).collect();
         if records.is_empty() && basis.image.version() == quorum.image().version() {
             records = add_offsets_copies(basis);
@@ -115,6 +123,27 @@ impl Leadership {
             version: quorum.image().version(),
             members: members.collect(),
         }
+    }
+
+    /// Returns the record that raises the cluster level by one step, if all members are ready for that level.
+    fn next_level(
+        &mut self,
+        nodes: &Nodes,
+        contacts: &Contacts,
+        now: Monotonic,
+    ) -> Option<NodeRecord> {
+        let level = nodes.level();
+        let next = ClusterLevel::from_number(level.number() + 1)?.number();
+        let announcements = Announcements::collect(nodes, contacts, now);
+        let Err(reason) = announcements.check_automatic(nodes, next) else {
+            return Some(NodeRecord::FeatureLevelFinalized(next));
+        };
+        // A new leader has not heard from every member yet.
+        if now.since(self.listening_since) >= PRESENCE && reason.to_string() != self.level_held_by {
+            tracing::info!("the cluster stays at level {level}: {reason}");
+            self.level_held_by = reason.to_string();
+        }
+        None
     }
 
     fn note_who_is_behind(&mut self, quorum: &Quorum, now: Monotonic) {
@@ -222,6 +251,9 @@ impl Leadership {
 /// Returns the member that process `new` would become. A member may return with a new address or a new directory id. A process that differs
 /// in both is treated as a misconfiguration and refused, even while the member is down.
 pub(super) fn seated(new: &Identity, nodes: &Nodes) -> Result<Member, Refusal> {
+    if !new.levels.includes(nodes.level().number()) {
+        return Err(refusal_of(new, nodes.level()));
+    }
     let member = new.as_member(match nodes.member(new.node) {
         Some(known) if known.directory == new.directory => known.seat,
         Some(known) if known.address != new.address => {

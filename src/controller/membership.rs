@@ -12,6 +12,7 @@ use super::error::{ControllerError, NotStored};
 use super::leader_news::LeaderNews;
 use super::leadership::Leadership;
 use super::lease::Lease;
+use super::levels::Announcements;
 use super::log::{CHANGE_BYTES_MAX, Life, Save, SaveFailure};
 use super::plan::Basis;
 use super::quorum::{Quorum, QuorumEvent};
@@ -63,6 +64,7 @@ impl Membership {
                 config: Arc::new(image.config_of(config)?),
                 image,
                 following: Vec::new(),
+                announcements: Announcements::default(),
             },
             requests: Requests::default(),
             leadership: None,
@@ -289,6 +291,7 @@ impl Membership {
                 self.on_event(event, me, contacts, now, actions)?;
             }
             self.follow_role(me, contacts, now);
+            self.basis.announcements = Announcements::collect(self.nodes(), contacts, now);
             if let Some(proposal) = self.requests.advance(&mut self.quorum, &self.basis, now) {
                 if let Some(leadership) = &mut self.leadership {
                     leadership.offer(me.node, proposal);
@@ -386,8 +389,11 @@ impl Membership {
     }
 }
 
-/// Logs each change of the controller, a member or a broker. Logs nothing in a single-node cluster.
+/// Logs each change of the level, the controller, a member or a broker. A single-node cluster logs only the level.
 fn tell_changes(before: &Nodes, after: &Nodes) {
+    if before.level() != after.level() {
+        tracing::info!("the cluster is now at level {}", after.level());
+    }
     if after.members().count() == 1 {
         return;
     }

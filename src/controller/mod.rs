@@ -19,6 +19,7 @@ mod followed;
 mod leader_news;
 mod leadership;
 mod lease;
+mod levels;
 mod log;
 mod membership;
 mod plan;
@@ -38,7 +39,7 @@ pub use command::{
 pub use disconnects::{Disconnects, ELECTION_EXPECTED_WITHIN};
 pub use error::{
     AlterConfigError, ControllerError, CreatePartitionsError, CreateTopicError, DeleteTopicError,
-    ElectionError, LayoutError, MemberError, NotStored, ProducerIdError,
+    ElectionError, LayoutError, LevelError, MemberError, NotStored, ProducerIdError,
 };
 pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};

@@ -211,7 +211,11 @@ impl Requests {
                 .expect("a change applies to the image that it was planned on");
             return self.conclude(basis, Ok(Arc::new(would_be)), now);
         }
-        let change = Change { id, records }.encode();
+        let change = Change { id, records };
+        if let Err(violation) = change.check_level(basis.image.level()) {
+            return self.conclude(basis, Err(violation.into()), now);
+        }
+        let change = change.encode();
         if change.len() > CHANGE_BYTES_MAX {
             return self.conclude(basis, Err(NotStored::TooLarge(change.len())), now);
         }

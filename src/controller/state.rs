@@ -11,6 +11,7 @@ use super::command::ControllerCommand;
 use super::contacts::Contacts;
 use super::error::ControllerError;
 use super::leadership::seated;
+use super::levels::refusal_of;
 use super::log::{Life, NodeState, Save, SaveFailure};
 use super::membership::Membership;
 use super::quorum::{Quorum, TICK, check_snapshot};
@@ -18,7 +19,7 @@ use super::view::{ClusterView, ClusterWatch};
 use crate::config::{BrokerConfig, HostPort};
 use crate::io::clock::Monotonic;
 use crate::io::random;
-use crate::metadata::{MetadataImage, Registration};
+use crate::metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration, Seat};
 use crate::model::BrokerEpoch;
 use crate::peer::{
     Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
@@ -66,11 +67,16 @@ impl Controller {
             cluster: image.as_ref().map(MetadataImage::cluster_id),
             node: config.node_id,
             directory: saved.state.directory,
-            incarnation: Registration::new_incarnation(random::uuid().as_u128()),
+            incarnation: random::uuid().as_u128(),
             last_epoch: saved.state.epoch,
             epoch: None,
             address: config.cluster.advertised_peer_listener.clone(),
             may_vote: config.cluster.roles.may_vote(),
+            levels: if config.cluster.announces_levels {
+                LevelSupport::of_this_release(config.cluster.level_pin)
+            } else {
+                LevelSupport::UNANNOUNCED
+            },
         };
         let stage = match image {
             Some(image) => Stage::Member(Box::new(Membership::new(
@@ -269,6 +275,14 @@ impl Controller {
         if let Some(view) = self.view(now) {
             self.watch.show(view);
         }
+        // Every message leaves through here. A message above the cluster level is dropped, because a receiver might not decode it.
+        let level = self
+            .membership()
+            .map_or(ClusterLevel::OLDEST, |member| member.nodes().level());
+        self.actions.retain(|action| match action {
+            Action::Send(_, message) => level.allows(message.level()),
+            Action::Save(..) | Action::Publish(_) | Action::Reply(_) => true,
+        });
         Ok(mem::take(&mut self.actions))
     }
 
@@ -279,6 +293,12 @@ impl Controller {
         now: Monotonic,
     ) -> Result<(), Refusal> {
         let image = self.quorum().map(|it| it.image().clone());
+        // Only the leader refuses a node that is too new, because this node's image may be behind.
+        if let Some(image) = &image
+            && from.levels.newest < image.level().number()
+        {
+            return Err(refusal_of(from, image.level()));
+        }
         if !self.contacts.hear(
             from,
             &self.me,
@@ -434,7 +454,8 @@ impl Controller {
         Ok(())
     }
 
-    /// Sends a heartbeat to all voters, so that the next leader knows immediately which nodes are gone.
+    /// Sends a heartbeat to all voters, so that the next leader knows immediately which nodes are gone. While the cluster level can rise,
+    /// all members get one, so that any broker knows every member's levels when it plans an UpdateFeatures request.
     fn send_heartbeats(&mut self, now: Monotonic) {
         self.heartbeat_at = now + HEARTBEAT_INTERVAL;
         self.heartbeat.version = self
@@ -457,10 +478,12 @@ impl Controller {
             .chain(self.leader_hint.take())
             .collect();
         if let Some(membership) = self.membership() {
+            let can_rise = membership.nodes().level().number() < self.me.levels.newest;
             addresses.extend(
                 membership
                     .nodes()
-                    .voters()
+                    .members()
+                    .filter(|member| can_rise || member.seat == Seat::Voter)
                     .filter(|it| it.directory != self.me.directory)
                     .map(|it| it.address.clone()),
             );

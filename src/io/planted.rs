@@ -58,6 +58,10 @@ pub enum Planted {
     TwoClustersFormed,
     /// A broker that returns registers with the epoch that it had.
     BrokerEpochReused,
+    /// A record or config is written before the cluster level allows it.
+    RecordBeforeLevel,
+    /// The cluster level rises although a member is down.
+    LevelRisesWithoutMember,
     /// A follower cuts its log at its own high watermark before it subscribes.
     TruncateToHighWatermark,
     /// A follower keeps what its leader does not have.
@@ -103,7 +107,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 48] = [
+    pub const ALL: [Self; 50] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -131,6 +135,8 @@ impl Planted {
         Self::DeltaAppliedTwice,
         Self::TwoClustersFormed,
         Self::BrokerEpochReused,
+        Self::RecordBeforeLevel,
+        Self::LevelRisesWithoutMember,
         Self::TruncateToHighWatermark,
         Self::TruncationSkipped,
         Self::AckBeforeFollowerWrite,

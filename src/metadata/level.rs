@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use crate::io::planted::Planted;
+
 /// A level defines which records may be in the metadata log, what applying them does, and which messages the nodes may exchange. Each level
 /// includes the levels below it. The level of a cluster never decreases.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -13,6 +15,9 @@ pub enum ClusterLevel {
 }
 
 impl ClusterLevel {
+    /// The name in ApiVersions and UpdateFeatures. Kafka has no feature of this name, so clients draw no conclusions from the number.
+    pub const FEATURE_NAME: &str = "corelog.level";
+
     pub const ALL: [Self; 2] = [Self::Replication, Self::Reassignment];
     pub const OLDEST: Self = Self::ALL[0];
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
@@ -24,6 +29,11 @@ impl ClusterLevel {
 
     pub const fn number(self) -> u16 {
         self as u16
+    }
+
+    /// Whether a cluster at this level may use something that was introduced at level `needed`.
+    pub fn allows(self, needed: Self) -> bool {
+        self >= needed || Planted::RecordBeforeLevel.is_here()
     }
 
     /// The newest record layout that every node of a cluster at this level can read.
@@ -45,5 +55,63 @@ impl Default for ClusterLevel {
 impl fmt::Display for ClusterLevel {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.number().fmt(f)
+    }
+}
+
+/// The levels that a node announces. They are numbers, because a node of a later release names levels that this release does not know.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LevelSupport {
+    pub oldest: u16,
+    pub newest: u16,
+    /// The cluster does not rise above this level by itself.
+    pub pin: u16,
+}
+
+impl LevelSupport {
+    /// What a node supports if it announces nothing, as release e9d3564 does.
+    pub const UNANNOUNCED: Self = Self {
+        oldest: 1,
+        newest: 1,
+        pin: u16::MAX,
+    };
+
+    /// `pin` is the value of `cluster.level.pin`.
+    pub const fn of_this_release(pin: Option<u16>) -> Self {
+        Self {
+            oldest: ClusterLevel::OLDEST.number(),
+            newest: ClusterLevel::NEWEST.number(),
+            pin: match pin {
+                Some(level) => level,
+                None => u16::MAX,
+            },
+        }
+    }
+
+    pub fn includes(self, level: u16) -> bool {
+        (self.oldest..=self.newest).contains(&level)
+    }
+
+    /// The highest level at which this node would form a new cluster.
+    pub fn initial_level(self) -> ClusterLevel {
+        ClusterLevel::ALL
+            .into_iter()
+            .rfind(|level| level.number() <= self.newest.min(self.pin))
+            .unwrap_or(ClusterLevel::OLDEST)
+    }
+}
+
+impl Default for LevelSupport {
+    fn default() -> Self {
+        Self::UNANNOUNCED
+    }
+}
+
+impl fmt::Display for LevelSupport {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.oldest == self.newest {
+            write!(f, "level {}", self.newest)
+        } else {
+            write!(f, "levels {} to {}", self.oldest, self.newest)
+        }
     }
 }

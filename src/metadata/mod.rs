@@ -21,7 +21,7 @@ mod update;
 pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
-pub use level::ClusterLevel;
+pub use level::{ClusterLevel, LevelSupport};
 pub use member::{DirectoryId, Member, Seat};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};

@@ -37,7 +37,7 @@ pub enum NodeRecord {
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UnfittingNode {
     #[error(
-        "the cluster has feature level {0}; this release supports levels up to {newest}",
+        "the cluster has feature level {0}; this release supports levels up to {newest}: run a newer release",
         newest = ClusterLevel::NEWEST
     )]
     FeatureLevel(u16),

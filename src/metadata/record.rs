@@ -101,6 +101,14 @@ impl MetadataRecord {
         }
     }
 
+    /// The lowest cluster level at which this record may be written.
+    pub fn level(&self) -> ClusterLevel {
+        ClusterLevel::ALL
+            .into_iter()
+            .find(|level| level.layout_version() >= self.layout_version())
+            .expect("the newest level has the newest layout")
+    }
+
     /// The records that set the state of partition `id` to `partition`.
     pub fn setting(
         id: TopicPartition,
@@ -237,6 +245,22 @@ mod tests {
         let bytes = encode_records(&one_of_each());
         assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (744, 1_595_630_146));
         assert_eq!(decode_records(1, &bytes).unwrap(), one_of_each());
+    }
+
+    #[test]
+    fn a_batch_has_the_oldest_layout_that_holds_its_records() {
+        let mut records = one_of_each();
+        assert_eq!(
+            (layout_version_of(&[]), layout_version_of(&records)),
+            (1, 1)
+        );
+        records.insert(1, NodeRecord::ControllerElected(NodeId(1)).into());
+        assert_eq!(layout_version_of(&records), 3);
+        assert!(
+            records
+                .iter()
+                .all(|record| record.level() == ClusterLevel::Replication)
+        );
     }
 
     #[test]

@@ -50,21 +50,7 @@ pub enum Ending {
     NewDirectory,
 }
 
-/// The bit position of the version field in a UUID (RFC 9562).
-const UUID_VERSION_SHIFT: u32 = 76;
-
 impl Registration {
-    /// Builds an incarnation id that identifies this release. The layout has no field for the features that a broker supports. Earlier
-    /// releases generate a version 4 UUID and never inspect it, so this release uses version 8, which is reserved for custom formats.
-    pub fn new_incarnation(random: u128) -> u128 {
-        random & !(0xf << UUID_VERSION_SHIFT) | 8 << UUID_VERSION_SHIFT
-    }
-
-    /// Whether the broker runs a release without `compression.type` and `segment.jitter.ms`.
-    pub fn predates_recompression(&self) -> bool {
-        self.incarnation >> UUID_VERSION_SHIFT & 0xf == 4
-    }
-
     pub fn listener(&self, name: &str) -> Option<&HostPort> {
         self.listeners
             .iter()

@@ -158,7 +158,7 @@ impl Acceptor {
 
     async fn read_hello(&self, reader: &mut Reader, source: IpAddr) -> Result<Hello, StreamEnd> {
         let (_, body) = read_frame(reader, &[FrameKind::Hello]).await?;
-        let hello: Hello = archive::decode(&body).map_err(Refusal::body)?;
+        let hello = Hello::decode(&body)?;
         hello.judge(&self.local.identity(), source)?;
         Ok(hello)
     }

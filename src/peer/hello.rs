@@ -1,14 +1,30 @@
 //! Defines the hello, the first frame of a connection. It identifies the sender and the intended recipient.
+//!
+//! ```text
+//!  0      4        6        8     10     16
+//! | mark | oldest | newest | pin | zero | Hello (rkyv) ...
+//! ```
+//!
+//! The first 16 bytes announce the sender's cluster levels, little-endian. Release e9d3564 omits them and ignores them, because rkyv reads
+//! a value from the end of its buffer. Without them, a hello starts with a host name or an `Option` tag, never with the byte 0xff.
 
 use std::net::IpAddr;
 
 use super::refusal::Refusal;
 use crate::config::HostPort;
-use crate::metadata::{ClusterId, DirectoryId, Member, MetadataImage, Registration, Seat};
+use crate::io::archive;
+use crate::metadata::{
+    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, Seat,
+};
 use crate::model::{BrokerEpoch, NodeId};
 
 /// The longest name of a host (RFC 1035).
 const HOST_BYTES_MAX: usize = 255;
+
+const ANNOUNCEMENT_MARK: [u8; 4] = *b"\xffLVL";
+
+/// A multiple of the alignment of the archived `Hello`.
+const ANNOUNCEMENT_BYTES: usize = 16;
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Hello {
@@ -41,6 +57,9 @@ pub struct Identity {
     /// Of its peer listener.
     pub address: HostPort,
     pub may_vote: bool,
+    /// Announced between controllers only.
+    #[rkyv(with = rkyv::with::Skip)]
+    pub levels: LevelSupport,
 }
 
 impl Identity {
@@ -56,6 +75,7 @@ impl Identity {
             epoch: Some(broker.epoch),
             address: member.address.clone(),
             may_vote: member.may_vote,
+            levels: LevelSupport::UNANNOUNCED,
         })
     }
 
@@ -83,6 +103,37 @@ impl Identity {
 }
 
 impl Hello {
+    pub fn encode(&self) -> Vec<u8> {
+        let levels = self.from.levels;
+        let mut bytes = Vec::new();
+        if levels != LevelSupport::UNANNOUNCED {
+            bytes.extend(ANNOUNCEMENT_MARK);
+            bytes.extend(
+                [levels.oldest, levels.newest, levels.pin]
+                    .into_iter()
+                    .flat_map(u16::to_le_bytes),
+            );
+            bytes.resize(ANNOUNCEMENT_BYTES, 0);
+        }
+        bytes.extend_from_slice(&archive::encode(self));
+        bytes
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, Refusal> {
+        let mut hello: Self = archive::decode(bytes).map_err(Refusal::body)?;
+        if let Some(announcement) = bytes.first_chunk::<ANNOUNCEMENT_BYTES>()
+            && announcement.starts_with(&ANNOUNCEMENT_MARK)
+        {
+            let number = |at: usize| u16::from_le_bytes([announcement[at], announcement[at + 1]]);
+            hello.from.levels = LevelSupport {
+                oldest: number(4),
+                newest: number(6),
+                pin: number(8),
+            };
+        }
+        Ok(hello)
+    }
+
     /// What the node `me` says to it, where it came from `source`.
     pub fn judge(&self, me: &Identity, source: IpAddr) -> Verdict {
         let Identity {
@@ -110,6 +161,44 @@ impl Hello {
             }),
             (None, Target::Shard(shard)) => Err(Refusal::Shard(shard)),
             _ => Ok(me.incarnation),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hello(host: &str, levels: LevelSupport) -> Hello {
+        let from = Identity {
+            cluster: Some(ClusterId::from_bits(u128::MAX)),
+            node: NodeId(2),
+            directory: DirectoryId(3),
+            incarnation: 4,
+            last_epoch: BrokerEpoch(5),
+            epoch: Some(BrokerEpoch(6)),
+            address: HostPort {
+                host: host.into(),
+                port: 7,
+            },
+            may_vote: true,
+            levels,
+        };
+        Hello {
+            from,
+            target: Target::Raft,
+        }
+    }
+
+    #[test]
+    fn a_release_without_levels_reads_the_same_hello_without_the_announcement() {
+        // rkyv stores a short host name inline, and a long one before the struct.
+        for host in ["a", "a-long-name.example"] {
+            let new = hello(host, LevelSupport::of_this_release(Some(1)));
+            let old = hello(host, LevelSupport::UNANNOUNCED);
+            assert_eq!(Hello::decode(&new.encode()).unwrap(), new);
+            assert_eq!(archive::decode::<Hello>(&new.encode()).unwrap(), old);
+            assert_eq!(Hello::decode(&archive::encode(&old)).unwrap(), old);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Defines the messages between the controllers of two nodes. The rkyv layout of these types is the wire format, so any change needs a new
-//! `PROTOCOL_VERSION`.
+//! Defines the messages between the controllers of two nodes. The rkyv layout of these types is the wire format, so existing types
+//! never change. A new message is a last variant that does not enlarge `PeerMessage`, and names its cluster level in `PeerMessage::level`.
 
 use super::refusal::Refusal;
 use crate::config::HostPort;
-use crate::metadata::ImageVersion;
+use crate::metadata::{ClusterLevel, ImageVersion};
 use crate::model::{BrokerEpoch, NodeId};
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -16,6 +16,20 @@ pub enum PeerMessage {
     Refused(u128, Refusal),
     Raft(RaftMessage),
     Propose(Proposal),
+}
+
+impl PeerMessage {
+    /// The lowest cluster level at which this message may be sent.
+    pub fn level(&self) -> ClusterLevel {
+        match self {
+            Self::Heartbeat(_)
+            | Self::HeartbeatAnswer(..)
+            | Self::Welcome(_)
+            | Self::Refused(..)
+            | Self::Raft(_)
+            | Self::Propose(_) => ClusterLevel::Replication,
+        }
+    }
 }
 
 /// From every node to every voter. From a node that is no member it also asks to become one.

@@ -111,7 +111,7 @@ mod tests {
     use crate::io::mesh::foreign_lane;
     use crate::io::net::bind;
     use crate::io::simulation::run_alone;
-    use crate::metadata::{ClusterId, DirectoryId};
+    use crate::metadata::{ClusterId, DirectoryId, LevelSupport};
     use crate::metrics::MetricsRegistry;
     use crate::model::{BrokerEpoch, NodeId, ShardId};
     use crate::peer::StreamEnd;
@@ -132,6 +132,7 @@ mod tests {
                 epoch: None,
                 address: HostPort::parse("node.example:9093").unwrap(),
                 may_vote: false,
+                levels: LevelSupport::UNANNOUNCED,
             };
             let refusals = RefusalCounts::default();
             let network = PeerNetwork::start(

@@ -63,7 +63,7 @@ pub(super) async fn greet(
     writer: &mut Writer,
     hello: &Hello,
 ) -> Result<u128, StreamEnd> {
-    write_frame(writer, FrameKind::Hello, &archive::encode(hello)).await?;
+    write_frame(writer, FrameKind::Hello, &hello.encode()).await?;
     let (_, body) = read_frame(reader, &[FrameKind::Verdict]).await?;
     let verdict: Verdict = archive::decode(&body).map_err(Refusal::body)?;
     Ok(verdict?)

@@ -10,8 +10,7 @@ use super::versions::SERVED;
 /// Kafka's UNSUPPORTED_VERSION.
 const UNSUPPORTED_VERSION: i16 = 35;
 
-/// The body for versions 0 to 4. No finalized features: with `transaction.version` 2 among them, Java and franz-go would use flows that are not
-/// served (KIP-890).
+/// The body for versions 0 to 4, without features.
 pub fn response() -> ApiVersionsResponse {
     let api_keys = SERVED.iter().map(|api| {
         ApiVersion::default()
@@ -58,13 +57,6 @@ mod tests {
                 (0, 0, 13)
             );
         }
-    }
-
-    #[test]
-    fn no_feature_is_finalized_so_clients_use_the_older_transaction_flow() {
-        let body = super::response();
-        assert!(body.finalized_features.is_empty() && body.supported_features.is_empty());
-        assert_eq!(body.finalized_features_epoch, -1);
     }
 
     #[test]

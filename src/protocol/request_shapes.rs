@@ -457,6 +457,20 @@ const ELECT_LEADERS: &[Field] = &[
     field("TimeoutMs", INT32),
 ];
 
+const UPDATE_FEATURES: &[Field] = &[
+    field("timeoutMs", INT32),
+    array(
+        "FeatureUpdates",
+        &Kind::Struct(&[
+            field("Feature", Kind::String),
+            field("MaxVersionLevel", INT16),
+            field("AllowDowngrade", BOOL).until(0),
+            field("UpgradeType", INT8).since(1),
+        ]),
+    ),
+    field("ValidateOnly", BOOL).since(1),
+];
+
 const UNREGISTER_BROKER: &[Field] = &[field("BrokerId", INT32)];
 
 const ADD_RAFT_VOTER: &[Field] = &[
@@ -547,6 +561,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     // Never flexible.
     request(ApiKey::OffsetDelete, i16::MAX, OFFSET_DELETE),
     request(ApiKey::DescribeQuorum, 0, DESCRIBE_QUORUM),
+    request(ApiKey::UpdateFeatures, 0, UPDATE_FEATURES),
     request(ApiKey::DescribeCluster, 0, DESCRIBE_CLUSTER),
     request(ApiKey::DescribeProducers, 0, DESCRIBE_PRODUCERS),
     request(ApiKey::UnregisterBroker, 0, UNREGISTER_BROKER),

@@ -58,6 +58,7 @@ impl Scene {
             epoch: None,
             address,
             may_vote: false,
+            levels: corelog::metadata::LevelSupport::of_this_release(None),
         };
         Self {
             broker,
@@ -71,10 +72,11 @@ impl Scene {
     fn hello(&self, target: Target) -> Vec<u8> {
         frame(
             FrameKind::Hello,
-            &archive::encode(&Hello {
+            &Hello {
                 from: self.member.clone(),
                 target,
-            }),
+            }
+            .encode(),
         )
     }
 

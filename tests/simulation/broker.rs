@@ -54,6 +54,8 @@ pub struct Setup {
     write_back_bytes: usize,
     /// With a small cache, reads combine bytes from the segment with bytes that are not written yet.
     tail_cache_bytes: usize,
+    /// The node announces no cluster levels, like release e9d3564.
+    pub is_old_release: bool,
 }
 
 impl Setup {
@@ -99,6 +101,7 @@ impl Setup {
             shard_count: rng.random_range(1..=shard_count_max),
             write_back_bytes,
             tail_cache_bytes,
+            is_old_release: false,
         }
     }
 }
@@ -326,7 +329,8 @@ fn parts(setup: &Setup, address: SocketAddr) -> NodeParts {
         .iter()
         .map(|(name, value)| (name.as_str(), value.as_str()));
     let config = BrokerConfig::from_file_settings(settings.into_iter().chain(own).collect());
-    let config = config.expect("settings that are right");
+    let mut config = config.expect("settings that are right");
+    config.cluster.announces_levels = !setup.is_old_release;
     let shard_count = u16::try_from(setup.shard_count).expect("a few");
     NodeParts {
         config,

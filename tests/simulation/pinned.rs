@@ -110,6 +110,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::SnapshotSkipsEntry
         | Planted::DeltaAppliedTwice
         | Planted::TwoClustersFormed
+        | Planted::RecordBeforeLevel
+        | Planted::LevelRisesWithoutMember
         | Planted::BrokerEpochReused => Kind::Cluster,
         Planted::TruncateToHighWatermark
         | Planted::TruncationSkipped
@@ -162,6 +164,8 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DeltaAppliedTwice => (0, DISAGREEMENT),
         Planted::TwoClustersFormed => (3, &["a second cluster"]),
         Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
+        Planted::RecordBeforeLevel => (1, &["written before its level"]),
+        Planted::LevelRisesWithoutMember => (1, &["the level rose too early"]),
         Planted::TruncateToHighWatermark => (1, LACK),
         Planted::TruncationSkipped => (1, LACK),
         Planted::AckBeforeFollowerWrite => (0, LACK),

@@ -25,7 +25,7 @@ pub fn peer_frame(bytes: &[u8]) {
         );
     }
     let _either = archive::decode::<Verdict>(bytes);
-    if let Ok(hello) = archive::decode::<Hello>(bytes) {
+    if let Ok(hello) = Hello::decode(bytes) {
         let _either = hello.judge(&hello.from, [10, 0, 0, 1].into());
     }
     if let Ok(messages) = archive::decode(bytes) {

@@ -3,8 +3,8 @@
 use corelog::config::HostPort;
 use corelog::io::archive;
 use corelog::metadata::{
-    DirectoryId, ImageVersion, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION, Seat,
-    encode_records,
+    DirectoryId, ImageVersion, LevelSupport, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION,
+    Seat, encode_records,
 };
 use corelog::model::{BrokerEpoch, NodeId};
 use corelog::peer::frame::{FrameKind, header_of};
@@ -18,11 +18,11 @@ use rand::rngs::StdRng;
 use super::fuzzed_peer::DIRECTORY;
 
 pub fn corpus(rng: &mut StdRng) -> Vec<Vec<u8>> {
-    let hello = archive::encode(&Hello {
+    let hello = Hello {
         from: identity(2),
         target: Target::Raft,
-    })
-    .to_vec();
+    }
+    .encode();
     let mut corpus = vec![
         [&header_of(FrameKind::Hello, &hello)[..], &hello].concat(),
         hello,
@@ -52,6 +52,7 @@ fn identity(node: u16) -> Identity {
         epoch: None,
         address,
         may_vote: true,
+        levels: LevelSupport::of_this_release(None),
     }
 }
 

@@ -32,6 +32,19 @@ pub enum BadChange {
     Unfitting(#[from] ApplyError),
     #[error("it changes more than one member")]
     Members,
+    #[error(transparent)]
+    Level(#[from] LevelViolation),
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum LevelViolation {
+    #[error("the change needs cluster level {needed}, but the cluster is at level {level}")]
+    TooNew {
+        needed: ClusterLevel,
+        level: ClusterLevel,
+    },
+    #[error("the change lowers the cluster level")]
+    Lowered,
 }
 
 impl Change {
@@ -54,6 +67,22 @@ impl Change {
             id: u64::from_le_bytes(*id),
             records: decode_records(*version, records)?,
         })
+    }
+
+    /// Checks that a cluster at `level` may write this change. A change that raises the level must still fit the level before it.
+    pub fn check_level(&self, level: ClusterLevel) -> Result<(), LevelViolation> {
+        for record in &self.records {
+            let needed = record.level();
+            if !level.allows(needed) {
+                return Err(LevelViolation::TooNew { needed, level });
+            }
+            if let MetadataRecord::Node(record) = record
+                && matches!(**record, NodeRecord::FeatureLevelFinalized(new) if new < level.number())
+            {
+                return Err(LevelViolation::Lowered);
+            }
+        }
+        Ok(())
     }
 
     /// Whether the change modifies a member. An entry may modify at most one member, so that any majority before the entry and any majority
@@ -97,9 +126,10 @@ pub fn image_of(snapshot: &Snapshot) -> Result<MetadataImage, BadChange> {
 /// Builds the first snapshot of a cluster from `image` and `voters`.
 pub fn founded(
     image: &MetadataImage,
+    level: ClusterLevel,
     voters: impl IntoIterator<Item = Member>,
 ) -> Result<Snapshot, ApplyError> {
-    let mut records = vec![NodeRecord::FeatureLevelFinalized(ClusterLevel::NEWEST.number()).into()];
+    let mut records = vec![NodeRecord::FeatureLevelFinalized(level.number()).into()];
     records.extend(
         voters
             .into_iter()

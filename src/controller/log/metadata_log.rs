@@ -12,7 +12,7 @@ use crate::config::BrokerConfig;
 use crate::io::archive;
 use crate::io::checksum_frame::NumberedFrame;
 use crate::io::planted::Planted;
-use crate::metadata::{Member, MetadataImage, MetadataRecord, Seat, decode_records};
+use crate::metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, Seat, decode_records};
 
 pub struct MetadataLog {
     file: FrameLog,
@@ -151,6 +151,7 @@ fn as_only_voter(
         may_vote: true,
         seat: Seat::Voter,
     };
+    let level = LevelSupport::of_this_release(config.cluster.level_pin).initial_level();
     // How the previous run ended is unknown. No real boot has this id, so the node assumes a power loss.
     let state = NodeState {
         life: Life::Running { boot_id: u128::MAX },
@@ -158,7 +159,7 @@ fn as_only_voter(
     };
     Ok(Save::of_first_snapshot(
         state,
-        founded(&MetadataImage::from_records(records)?, [voter])?,
+        founded(&MetadataImage::from_records(records)?, level, [voter])?,
     ))
 }
 
@@ -299,13 +300,15 @@ mod tests {
         };
         let broker =
             NodeRecord::BrokerRegistered(Registration::example(NodeId(1), Some("rack".into())));
+        let mut config = BrokerConfig::default();
+        config.cluster.level_pin = Some(1);
         let mut save = as_only_voter(
             &[
                 MetadataRecord::ClusterFormed { cluster_id: 7 },
                 broker.into(),
             ],
             state,
-            &BrokerConfig::default(),
+            &config,
         )
         .unwrap();
         save.entries.push(Entry {

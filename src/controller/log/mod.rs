@@ -14,7 +14,9 @@ mod frame_log;
 mod metadata_log;
 mod save;
 
-pub use change::{BadChange, CHANGE_BYTES_MAX, Change, founded, image_of, snapshot_of};
+pub use change::{
+    BadChange, CHANGE_BYTES_MAX, Change, LevelViolation, founded, image_of, snapshot_of,
+};
 pub use data_directory::{DataDirectoryError, METADATA_DIRECTORY, write_meta_properties};
 pub use frame_log::MetadataLogError;
 pub use metadata_log::{MetadataLog, SaveFailure};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::{Basis, Planner};
 use crate::config::BrokerConfig;
 use crate::controller::{ControllerCommand, Execution, NotStored};
-use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Registration};
+use crate::metadata::{ClusterId, ClusterLevel, MetadataImage, NodeRecord, Registration};
 
 pub struct LonePlanner {
     planner: Planner,
@@ -27,6 +27,7 @@ impl LonePlanner {
             image: Arc::new(image),
             config: Arc::new(config),
             following: Vec::new(),
+            announcements: Default::default(),
         };
         Self {
             planner: Planner::default(),
@@ -41,6 +42,11 @@ impl LonePlanner {
         self.follow(Arc::new(
             MetadataImage::from_records(&self.image().to_records()).unwrap(),
         ));
+    }
+
+    pub fn set_level(&mut self, level: ClusterLevel) {
+        let record = NodeRecord::FeatureLevelFinalized(level.number());
+        self.follow(Arc::new(self.image().apply(&[record.into()]).unwrap()));
     }
 
     pub fn image(&self) -> &Arc<MetadataImage> {

@@ -68,6 +68,7 @@ mod tests {
                 BrokerConfig::from_file_settings(settings.iter().copied().collect()).unwrap(),
             ),
             following: Vec::new(),
+            announcements: Default::default(),
         };
         let image = basis.image.apply(&add_offsets_copies(&basis)).unwrap();
         image.topic(OFFSETS_TOPIC).unwrap().partitions[0]

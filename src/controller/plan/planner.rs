@@ -12,6 +12,7 @@ use crate::config::BrokerConfig;
 use crate::controller::command::{ControllerCommand, Execution, Reply};
 use crate::controller::error::{NotStored, ProducerIdError};
 use crate::controller::followed::{Followed, NotFollowed};
+use crate::controller::levels::Announcements;
 use crate::io::planted::Planted;
 use crate::metadata::{
     Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, Topic,
@@ -28,6 +29,7 @@ pub struct Basis {
     pub config: Arc<BrokerConfig>,
     /// The members that the leader has heard from recently and that are nearly caught up.
     pub following: Vec<NodeId>,
+    pub announcements: Announcements,
 }
 
 /// The image with the planned records applied, or the reason why they were not stored.
@@ -97,6 +99,11 @@ impl Planner {
                 .collect(),
             ControllerCommand::Register { broker, .. } => {
                 vec![NodeRecord::BrokerRegistered(registered(image, broker)).into()]
+            }
+            ControllerCommand::RaiseLevel { level, .. } => {
+                feasible([basis.announcements.plan_request(image.nodes(), *level)])
+                    .flatten()
+                    .collect()
             }
             ControllerCommand::ChangeMember { node, change, .. } => {
                 feasible([change_member::plan(basis, *node, *change)]).collect()
@@ -171,6 +178,10 @@ impl Planner {
             }
             ControllerCommand::Register { broker, reply } => {
                 with(settle(Ok(registered(image, &broker).epoch), outcome), reply)
+            }
+            ControllerCommand::RaiseLevel { level, reply, .. } => {
+                let plan = basis.announcements.plan_request(image.nodes(), level);
+                with(settle(plan, outcome).map(drop), reply)
             }
             ControllerCommand::ChangeMember {
                 node,

@@ -1,11 +1,13 @@
-//! Rejects configs that must wait for the end of a rolling upgrade. A broker of an earlier release cannot open a topic that has such a
-//! config, and does not start while such a topic exists.
+//! Rejects configs that the cluster level does not allow yet. A node of an earlier release cannot start while the metadata has such a config.
 
 use crate::config::{ConfigError, Overrides};
-use crate::metadata::Nodes;
+use crate::metadata::{ClusterLevel, Nodes};
 
-/// The gated configs, each with the only value that earlier releases support.
-const GATED: [(&str, &str); 11] = [
+/// The level that introduced the configs in `GATED`.
+const NEEDED: ClusterLevel = ClusterLevel::Reassignment;
+
+/// The gated configs, each with the only value that lower levels support.
+const GATED: &[(&str, &str)] = &[
     ("compression.gzip.level", "-1"),
     ("compression.lz4.level", "9"),
     ("compression.type", "producer"),
@@ -19,15 +21,13 @@ const GATED: [(&str, &str); 11] = [
     ("write.caching", "false"),
 ];
 
-/// Checks that every registered broker supports these topic or broker configs. Fenced brokers count, since they may return.
+/// Checks that the cluster level allows these topic or broker configs.
 pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigError> {
-    let Some(old) = nodes
-        .brokers()
-        .find(|broker| broker.predates_recompression())
-    else {
+    let level = nodes.level();
+    if level.allows(NEEDED) {
         return Ok(());
-    };
-    for (name, supported) in GATED {
+    }
+    for &(name, supported) in GATED {
         if let Some(value) = overrides
             .get(name)
             .filter(|value| value.trim() != supported)
@@ -36,8 +36,8 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
                 name: name.into(),
                 value: value.into(),
                 reason: format!(
-                    "broker {} runs a release that supports only {supported:?}; upgrade all brokers first",
-                    old.node
+                    "needs cluster level {NEEDED}, but the cluster is at level {level}; upgrade all nodes first, \
+                     and remove any cluster.level.pin"
                 ),
             });
         }
@@ -48,25 +48,18 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Registration};
-    use crate::model::NodeId;
+    use crate::metadata::{ClusterId, MetadataImage, NodeRecord};
 
     #[test]
-    fn new_configs_are_refused_while_a_broker_of_an_earlier_release_is_registered() {
-        let version_4 = 0x1234_5678_9abc_4def_8123_4567_89ab_cdef;
-        let allows = |incarnation, name, value| {
-            let broker = Registration {
-                incarnation,
-                ..Registration::example(NodeId(2), None)
-            };
-            let registered = [NodeRecord::BrokerRegistered(broker).into()];
+    fn new_configs_are_refused_below_their_level() {
+        let allows = |level, name, value| {
             let image = MetadataImage::new(ClusterId::from_bits(1))
-                .apply(&registered)
+                .apply(&[NodeRecord::FeatureLevelFinalized(level).into()])
                 .unwrap();
             check(image.nodes(), &[(name, value)].into_iter().collect()).is_ok()
         };
-        assert!(allows(version_4, "compression.type", "producer"));
-        assert!(allows(version_4, "retention.ms", "1"));
+        assert!(allows(1, "compression.type", "producer"));
+        assert!(allows(1, "retention.ms", "1"));
         for (name, value) in [
             ("compression.type", "zstd"),
             ("segment.jitter.ms", "1"),
@@ -74,12 +67,8 @@ mod tests {
             ("follower.replication.throttled.rate", "1000000"),
             ("write.caching", "true"),
         ] {
-            assert!(!allows(version_4, name, value));
-            assert!(allows(
-                Registration::new_incarnation(version_4),
-                name,
-                value
-            ));
+            assert!(!allows(1, name, value));
+            assert!(allows(2, name, value));
         }
     }
 }

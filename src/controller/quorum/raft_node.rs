@@ -169,10 +169,12 @@ impl Quorum {
             .map_or(0, |it| it.matched)
     }
 
-    /// Appends an encoded change. Panics unless `may_append` is true.
+    /// Appends an encoded change. Panics unless `may_append` is true. Every entry of the log passes through here, so this is where the
+    /// cluster level is enforced.
     pub fn append(&mut self, bytes: Vec<u8>) -> Result<(), BadChange> {
         assert!(self.may_append(), "one change at a time");
         let change = Change::decode(&bytes)?;
+        change.check_level(self.image().level())?;
         self.image().apply(&change.records)?;
         let proposed = match change.changes_members()? {
             true => self.node.propose_conf_change(bytes, ConfChange::default()),

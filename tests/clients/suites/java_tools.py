@@ -29,6 +29,11 @@ def run(suite):
         expect("ERROR" in out, False, "an error is in the list")
     with suite.check("kafka-cluster cluster-id"):
         expect(re.search(r"Cluster ID: \S{22}", tool(suite, "ClusterTool", "cluster-id")) is not None, True, "an id")
+    with suite.check("kafka-features describe, and upgrade of an unknown feature"):
+        out = tool(suite, "FeatureCommand", "describe")
+        expect(re.search(r"Feature: \S+\s+SupportedMinVersion: .*FinalizedVersionLevel: [1-9]", out) is not None, True, out)
+        error = failing(suite, "FeatureCommand", "upgrade", "--feature", "no.such.feature=1")
+        expect("Could not upgrade no.such.feature to 1" in error, True, error)
     topics(suite, main)
     configs(suite, main)
     console(suite, main)
@@ -294,7 +299,7 @@ def failing(suite, name, *options):
 def run_tool(suite, name, options, stdin):
     # Tools differ in whether their first word must be an action; the server may stand last for all but one of them.
     server = [] if name == "DumpLogSegments" else ["--bootstrap-server", suite.bootstrap]
-    options = [*server, *options] if name == "TransactionsCommand" else [*options, *server]
+    options = [*server, *options] if name in ("TransactionsCommand", "FeatureCommand") else [*options, *server]
     return suite.tools.call(f"org.apache.kafka.tools.{name}", options, stdin or "")
 
 

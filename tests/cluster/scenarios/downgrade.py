@@ -1,33 +1,52 @@
 """The binary of e9d3564 on the data of this release. Compiling it takes minutes, so these checks run only when they are named."""
 
+import contextlib
 import pathlib
+import shutil
+from collections.abc import Iterator
 
 import releases
-from harness.cluster import corelog, has
-from harness.local_cluster import SCRIPT, LocalCluster, run
+from harness.cluster import corelog, has, tool
+from harness.local_cluster import SCRIPT, LocalCluster, run, until
 from harness.replicated import Replicated
 
 from .journal import checksums, expect_served, kill
 
 ONLY_WHEN_NAMED = True
+PIN = "cluster.level.pin=1"
+
+
+@contextlib.contextmanager
+def without_pin(cluster: LocalCluster, node: int) -> Iterator[None]:
+    path = cluster.path(node, "server.properties")
+    pinned = path.read_text()
+    path.write_text(pinned.replace(f"{PIN}\n", ""))
+    yield
+    path.write_text(pinned)
 
 
 def downgrade(cluster: LocalCluster, node: int) -> None:
     cluster.script("stop", node)
     cluster.path(node, "data/created-replicas").unlink()
-    cluster.script("restart", node, "--binary", releases.build("e9d3564"))
+    with without_pin(cluster, node):
+        cluster.script("restart", node, "--binary", releases.build("e9d3564"))
+
+
+def features(cluster: LocalCluster, *arguments: str, code: int = 0) -> str:
+    return str(tool(cluster, 1, "FeatureCommand", *arguments, code=code))
 
 
 def e9d3564_refuses_a_journal_with_records_and_starts_after_a_clean_stop(binary: str, folder: pathlib.Path) -> None:
     old = releases.build("e9d3564")
-    with LocalCluster(binary, folder, 1) as cluster:
+    with LocalCluster(binary, folder, 1, [PIN]) as cluster:
         p0, values = Replicated(cluster, "t", (1,)), ""
         # The second round has the meta.properties that e9d3564 wrote.
         for by_new, by_old in ("ab", "cd"):
             p0.confirm(1, by_new)
             kill(cluster, 1)
             before = checksums(p0.directory(1))
-            has(run(SCRIPT, "restart", folder, 1, "--binary", old, code=1), "Start that release and stop it with SIGTERM")
+            with without_pin(cluster, 1):
+                has(run(SCRIPT, "restart", folder, 1, "--binary", old, code=1), "Start that release and stop it with SIGTERM")
             assert checksums(p0.directory(1)) == before
             cluster.script("restart", 1)
             downgrade(cluster, 1)
@@ -39,16 +58,37 @@ def e9d3564_refuses_a_journal_with_records_and_starts_after_a_clean_stop(binary:
             expect_served(p0, 1, values)
 
 
-def write_caching_is_refused_while_a_broker_of_e9d3564_is_registered(binary: str, folder: pathlib.Path) -> None:
-    with LocalCluster(binary, folder, 2, controllers=1) as cluster:
-        create = ["topic", "create", "t", "--set", "write.caching=true"]
+def a_pinned_cluster_rolls_back_until_the_operator_raises_its_level(binary: str, folder: pathlib.Path) -> None:
+    old = releases.build("e9d3564")
+    create = ["topic", "create", "t", "--set", "write.caching=true"]
+    upgrade = ["upgrade", "--feature", "corelog.level=2"]
+    with LocalCluster(binary, folder, 2, [PIN], controllers=1) as cluster:
         downgrade(cluster, 2)
-        has(corelog(cluster, 1, *create, code=1), "upgrade all brokers first")
+        has(features(cluster, *upgrade, code=1), "node 2 supports only level 1")
         cluster.script("restart", 2)
+        has(features(cluster, *upgrade, "--dry-run"), "can be upgraded to 2")
+        has(features(cluster, "describe"), r"corelog.level\s+SupportedMinVersion: 1\s+SupportedMaxVersion: 2\s+FinalizedVersionLevel: 1")
+        has(corelog(cluster, 1, *create, code=1), "needs cluster level 2")
+        has(features(cluster, *upgrade), "was upgraded to 2")
         corelog(cluster, 1, *create)
+        has(features(cluster, "downgrade", "--feature", "corelog.level=1", code=1), "never lowered")
+        cluster.script("stop", 2)
+        with without_pin(cluster, 2):
+            has(run(SCRIPT, "restart", folder, 2, "--binary", old, code=1), "feature level 2")
+            shutil.rmtree(cluster.path(2, "data"))
+            has(run(SCRIPT, "restart", folder, 2, "--binary", old, code=1), "the cluster is at level 2, but node 2 supports only level 1")
+
+
+def the_level_waits_for_a_controller_of_e9d3564(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(releases.build("e9d3564"), folder, 1, controllers=1) as cluster:
+        cluster.script("restart", 1, "--binary", binary)
+        has(features(cluster, "upgrade", "--feature", "corelog.level=2", code=1), "node 2 supports only level 1")
+        cluster.script("restart", 2, "--binary", binary)
+        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == 2)
 
 
 CHECKS = [
     e9d3564_refuses_a_journal_with_records_and_starts_after_a_clean_stop,
-    write_caching_is_refused_while_a_broker_of_e9d3564_is_registered,
+    a_pinned_cluster_rolls_back_until_the_operator_raises_its_level,
+    the_level_waits_for_a_controller_of_e9d3564,
 ]

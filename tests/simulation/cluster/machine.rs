@@ -12,6 +12,8 @@ pub struct Machine {
     pub broker: Broker,
     /// Words of the errors with which its process may end.
     pub excuses: &'static [&'static str],
+    /// Whether its process plays release e9d3564. Changed only between two processes.
+    pub is_old_release: bool,
     settings: Vec<(String, String)>,
     last_epoch: Option<BrokerEpoch>,
     /// Of the last life, if it ended now. Not known of one that does not come to serve.
@@ -26,6 +28,7 @@ impl Machine {
             host,
             broker: Broker::new(host),
             excuses: &[],
+            is_old_release: false,
             settings,
             last_epoch: None,
             ending: Some(Ending::NewDirectory),
@@ -35,9 +38,9 @@ impl Machine {
 
     pub fn begin(&mut self, world: &World, rng: &mut StdRng) {
         self.to_tell = self.ending.take();
-        let started = self
-            .broker
-            .begin(world, &Setup::draw(&self.settings, 2, rng));
+        let mut setup = Setup::draw(&self.settings, 2, rng);
+        setup.is_old_release = self.is_old_release;
+        let started = self.broker.begin(world, &setup);
         self.judge(world, started);
     }
 
@@ -93,6 +96,12 @@ impl Machine {
     fn judge(&mut self, world: &World, started: Option<Started>) {
         match started {
             Some(Started::Serves) => self.judge_registration(world),
+            // The operator does what the message says.
+            Some(Started::Refused(why))
+                if self.is_old_release && why.contains("run a release that supports level") =>
+            {
+                self.is_old_release = false;
+            }
             Some(Started::Refused(why)) if !self.excuses.iter().any(|it| why.contains(it)) => {
                 world.fail(format!("a node ends by itself: {}: {why}", self.host.0))
             }

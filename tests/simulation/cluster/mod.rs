@@ -1,6 +1,6 @@
 //! Three or five whole nodes as one cluster.
 //!
-//! Owns: what happens to them (`scenario`), what clients do and were told (`client`), and what no node may ever show (`watcher`).
+//! Owns: what happens to them (`scenario`, `upgrade`), what clients do and were told (`client`), and what no node may ever show (`watcher`).
 //! Must never know: more of a node than its clients and its status page do. Runs on: one thread for each seed. After a crash: the seed is all it takes.
 
 mod client;
@@ -8,6 +8,7 @@ mod creation;
 pub mod machine;
 mod scenario;
 pub mod stage;
+mod upgrade;
 mod watcher;
 
 pub use scenario::run;

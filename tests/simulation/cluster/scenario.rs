@@ -14,6 +14,7 @@ use rand::seq::SliceRandom;
 use super::client::ClusterClients;
 use super::creation;
 use super::stage::{RECOVERS_WITHIN_MS, Stage};
+use super::upgrade::Upgrade;
 use crate::scenario::Report;
 
 struct Scenario {
@@ -25,7 +26,8 @@ struct Scenario {
 }
 
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
-    let stage = Stage::new(seed, keeps_trace, planted, 2);
+    let mut stage = Stage::new(seed, keeps_trace, planted, 2);
+    let upgrade = Upgrade::prepare(seed, &mut stage);
     let clients = ClusterClients::new(
         stage.machines[stage.first_broker..]
             .iter()
@@ -38,7 +40,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         seat_change: None,
         old_disk: None,
     };
-    let played = scenario.play();
+    let played = scenario.play(upgrade);
     scenario
         .stage
         .report(played, &scenario.clients.counts.borrow())
@@ -46,7 +48,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
 
 /// `None` from a step: the world has failed.
 impl Scenario {
-    fn play(&mut self) -> Option<()> {
+    fn play(&mut self, mut upgrade: Option<Upgrade>) -> Option<()> {
         let clients = [0, 1, 2].map(|number| self.spawn(move |it| it.run(number)));
         let mut order: Vec<_> = (0..self.stage.machines.len()).collect();
         order.shuffle(&mut self.stage.rng);
@@ -56,6 +58,14 @@ impl Scenario {
         }
         for _ in 0..self.stage.rng.random_range(8..30) {
             self.strike()?;
+            if let Some(upgrade) = &mut upgrade {
+                upgrade.advance(&mut self.stage);
+                if self.stage.rng.random_bool(0.05) {
+                    self.settle()?;
+                    Upgrade::roll_back(&mut self.stage);
+                    self.settle()?;
+                }
+            }
             self.stage.pause(3_000)?;
             for at in 0..self.stage.machines.len() {
                 if self.stage.rng.random_bool(0.5) {
@@ -64,6 +74,9 @@ impl Scenario {
             }
         }
         self.settle()?;
+        if let Some(upgrade) = upgrade {
+            upgrade.finish(&mut self.stage)?;
+        }
         self.clients.end();
         self.stage
             .expect("clients have their answers", 60_000, |_| {

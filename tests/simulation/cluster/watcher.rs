@@ -7,6 +7,8 @@ use corelog::controller::ClusterView;
 use corelog::metadata::{DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition};
 use corelog::model::NodeId;
 
+use super::upgrade::check_level;
+
 #[derive(Default)]
 pub struct Watcher {
     leaders: BTreeMap<u64, NodeId>,
@@ -68,7 +70,10 @@ impl Watcher {
         self.images
             .range(..version)
             .next_back()
-            .map_or(Ok(()), |(_, before)| check_leaders(before, &view.image))
+            .map_or(Ok(()), |(_, before)| {
+                check_level(before, &view.image)?;
+                check_leaders(before, &view.image)
+            })
     }
 }
 

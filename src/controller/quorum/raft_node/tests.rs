@@ -32,7 +32,12 @@ fn start(directory: DirectoryId) -> Quorum {
         may_vote: true,
     };
     let members = [member(LEADER, Seat::Voter), member(LEARNER, Seat::Observer)];
-    let snapshot = founded(&MetadataImage::new(ClusterId::from_bits(1)), members).unwrap();
+    let snapshot = founded(
+        &MetadataImage::new(ClusterId::from_bits(1)),
+        crate::metadata::ClusterLevel::NEWEST,
+        members,
+    )
+    .unwrap();
     let image = Arc::new(image_of(&snapshot).unwrap());
     let state = NodeState {
         directory,

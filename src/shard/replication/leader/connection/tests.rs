@@ -53,6 +53,7 @@ fn subscribe(
         epoch: Some(id.life),
         address: broker.listeners[0].1.clone(),
         may_vote: true,
+        levels: crate::metadata::LevelSupport::UNANNOUNCED,
     };
     let ticket = Ticket {
         partition: partition.partition,

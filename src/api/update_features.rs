@@ -1,0 +1,182 @@
+//! UpdateFeatures (key 57), versions 0 to 2. KIP-584 and KIP-778. The only feature is the cluster level. As in Kafka 4, one invalid update
+//! fails the whole request.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
+use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
+use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
+
+use crate::api::admin_context::AdminContext;
+use crate::api::error_code;
+use crate::api::text::message;
+use crate::controller::ControllerCommand;
+use crate::metadata::ClusterLevel;
+
+const UPGRADE: i8 = 1;
+const SAFE_DOWNGRADE: i8 = 2;
+const UNSAFE_DOWNGRADE: i8 = 3;
+
+/// The last version whose response has a result for each feature.
+const RESULTS_UNTIL: i16 = 1;
+
+type Failure = (ResponseError, String);
+
+pub async fn handle(
+    context: impl AdminContext,
+    request: UpdateFeaturesRequest,
+    version: i16,
+) -> UpdateFeaturesResponse {
+    let response = UpdateFeaturesResponse::default().with_error_message(None);
+    match update(&context, &request).await {
+        Err((error, reason)) => response
+            .with_error_code(error.code())
+            .with_error_message(message(reason)),
+        Ok(()) if version <= RESULTS_UNTIL => {
+            let results = request.feature_updates.into_iter().map(|update| {
+                UpdatableFeatureResult::default()
+                    .with_feature(update.feature)
+                    .with_error_message(None)
+            });
+            response.with_results(results.collect())
+        }
+        Ok(()) => response,
+    }
+}
+
+async fn update(
+    context: &impl AdminContext,
+    request: &UpdateFeaturesRequest,
+) -> Result<(), Failure> {
+    let current = context.image().level();
+    let mut wanted = None;
+    for update in &request.feature_updates {
+        let level = requested_level(update, current).map_err(|reason| {
+            (
+                ResponseError::InvalidUpdateVersion,
+                describe(update, reason),
+            )
+        })?;
+        wanted = level.map(|level| (update, level)).or(wanted);
+    }
+    let Some((update, level)) = wanted else {
+        return Ok(());
+    };
+    let command = |reply| ControllerCommand::RaiseLevel {
+        level,
+        validate_only: request.validate_only,
+        reply,
+    };
+    match context.controller().ask(command).await {
+        Ok(Ok(())) => Ok(()),
+        Ok(Err(error)) => Err((
+            error_code::of_level(&error),
+            describe(update, &error.to_string()),
+        )),
+        Err(gone) => Err((error_code::CONTROLLER_GONE, gone.to_string())),
+    }
+}
+
+/// Returns `None` for a request to disable another feature, which is accepted because that feature is never enabled.
+fn requested_level(
+    update: &FeatureUpdateKey,
+    current: ClusterLevel,
+) -> Result<Option<u16>, &'static str> {
+    let is_downgrade = match update.upgrade_type {
+        UPGRADE => update.allow_downgrade,
+        SAFE_DOWNGRADE | UNSAFE_DOWNGRADE => true,
+        _ => return Err("the upgrade type is unknown"),
+    };
+    let level =
+        u16::try_from(update.max_version_level).map_err(|_| "a level cannot be negative")?;
+    if update.feature.as_str() != ClusterLevel::FEATURE_NAME {
+        return (level == 0)
+            .then_some(None)
+            .ok_or("Corelog does not have this feature");
+    }
+    if is_downgrade && level > current.number() {
+        return Err("a downgrade cannot name a higher level");
+    }
+    Ok(Some(level))
+}
+
+fn describe(update: &FeatureUpdateKey, reason: &str) -> String {
+    format!(
+        "cannot set feature {} to level {}: {reason}",
+        update.feature.as_str(),
+        update.max_version_level
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::api::test_context::{TestContext, read_back, run, string};
+
+    const LEVEL: &str = ClusterLevel::FEATURE_NAME;
+
+    fn ask(
+        context: &TestContext,
+        version: i16,
+        updates: &[(&str, i16, i8)],
+        validate_only: bool,
+    ) -> UpdateFeaturesResponse {
+        let updates = updates.iter().map(|&(name, level, upgrade_type)| {
+            FeatureUpdateKey::default()
+                .with_feature(string(name))
+                .with_max_version_level(level)
+                .with_upgrade_type(upgrade_type)
+        });
+        let request = UpdateFeaturesRequest::default()
+            .with_feature_updates(updates.collect())
+            .with_validate_only(validate_only);
+        read_back(&run(handle(context.clone(), request, version)), version)
+    }
+
+    #[test]
+    fn an_upgrade_raises_the_level_unless_it_only_validates() {
+        for version in 0..=2 {
+            let context = TestContext::new().at_level(ClusterLevel::Replication);
+            for (validate_only, level) in [(true, 1), (false, 2), (false, 2)] {
+                let response = ask(&context, version, &[(LEVEL, 2, UPGRADE)], validate_only);
+                assert_eq!((response.error_code, response.error_message), (0, None));
+                assert_eq!(response.results.len(), usize::from(version <= 1));
+                assert_eq!(context.image().level().number(), level);
+            }
+        }
+    }
+
+    #[test]
+    fn one_invalid_update_fails_the_request_and_changes_nothing() {
+        let context = TestContext::new().at_level(ClusterLevel::Replication);
+        for (update, reason) in [
+            ((LEVEL, 0, UPGRADE), "never lowered"),
+            ((LEVEL, 0, SAFE_DOWNGRADE), "never lowered"),
+            ((LEVEL, 0, UNSAFE_DOWNGRADE), "never lowered"),
+            ((LEVEL, 2, SAFE_DOWNGRADE), "higher level"),
+            ((LEVEL, 99, UPGRADE), "supports only levels 1 to"),
+            ((LEVEL, -1, UPGRADE), "negative"),
+            ((LEVEL, 2, 0), "upgrade type"),
+            (
+                ("metadata.version", 30, UPGRADE),
+                "does not have this feature",
+            ),
+        ] {
+            let response = ask(&context, 2, &[(LEVEL, 2, UPGRADE), update], false);
+            assert_eq!(
+                response.error_code,
+                ResponseError::InvalidUpdateVersion.code()
+            );
+            assert!(
+                response.error_message.unwrap().contains(reason),
+                "{update:?}"
+            );
+            assert_eq!(context.image().level(), ClusterLevel::Replication);
+        }
+    }
+
+    #[test]
+    fn disabling_a_feature_that_corelog_lacks_succeeds() {
+        let disable = ("transaction.version", 0, SAFE_DOWNGRADE);
+        assert_eq!(ask(&TestContext::new(), 2, &[disable], false).error_code, 0);
+    }
+}

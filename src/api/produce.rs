@@ -58,6 +58,7 @@ struct TopicSlots {
 }
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) -> PendingReply {
+    context.shard.send_turns().on_produce();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     let mut by_owner = ByOwner::default();
     let mut asked_count = 0;

@@ -24,6 +24,7 @@ use crate::server::in_flight::Unfinished;
 use crate::server::pace::Pace;
 use crate::server::response_order::{Completed, Dispatched, ResponseOrder};
 use crate::server::roster::{Entry, Presence, Sending};
+use crate::shard::send_turns::{PIECE_BYTES, SendTurns};
 
 /// How long replies may still be sent on a connection whose client sends nothing more. What is then not answered never is.
 const REPLIES_AFTER_END_MS: u64 = 30_000;
@@ -201,7 +202,13 @@ async fn send_replies(
             ready.push(next);
         }
         presence.sending.begins();
-        let closes = send(&mut writer, &ready, &presence.sending).await?;
+        let closes = send(
+            &mut writer,
+            &ready,
+            &presence.sending,
+            context.shard.send_turns(),
+        )
+        .await?;
         presence.sending.ended();
         let now = context.shard.clock().monotonic();
         for Completed {
@@ -238,6 +245,7 @@ async fn send(
     writer: &mut Writer,
     ready: &[Completed],
     sending: &Sending,
+    turns: &SendTurns,
 ) -> Result<bool, NetError> {
     let mut closes = false;
     let mut slices = Vec::with_capacity(ready.len() * 2);
@@ -256,8 +264,17 @@ async fn send(
             break;
         }
     }
-    writer
-        .write_all(&mut slices, || sending.progressed())
-        .await?;
+    let (mut left, mut piece_bytes) = (&mut slices[..], 0);
+    IoSlice::advance_slices(&mut left, 0);
+    while !left.is_empty() {
+        if piece_bytes >= PIECE_BYTES {
+            piece_bytes = 0;
+            turns.wait().await;
+        }
+        let sent_bytes = writer.write_some(left).await?;
+        IoSlice::advance_slices(&mut left, sent_bytes);
+        piece_bytes += sent_bytes;
+        sending.progressed();
+    }
     Ok(closes)
 }

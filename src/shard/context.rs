@@ -23,6 +23,7 @@ use crate::shard::memory_share::MemoryShare;
 use crate::shard::open_ring::OpenRing;
 use crate::shard::retention_clock::{ClockStep, RetentionClock};
 use crate::shard::router::Router;
+use crate::shard::send_turns::SendTurns;
 use crate::storage::cache::{Cache, CacheBudget};
 use crate::storage::producers::producer_state::Expiry;
 use crate::storage::reading::open_files::OpenFiles;
@@ -67,6 +68,7 @@ pub struct ShardContext {
     cache: Cache,
     ahead: ReadAhead,
     disk: DiskScheduler,
+    send_turns: SendTurns,
     is_stopping: Cell<bool>,
 }
 
@@ -91,6 +93,7 @@ impl ShardContext {
             new_roles: Attention::default(),
             reviews: Attention::default(),
             retention_clock: RefCell::default(),
+            send_turns: SendTurns::new(clock.clone()),
             disk: DiskScheduler::new(
                 clock.clone(),
                 setup.log_dir.clone(),
@@ -257,6 +260,10 @@ impl ShardContext {
 
     pub(super) fn disk(&self) -> &DiskScheduler {
         &self.disk
+    }
+
+    pub fn send_turns(&self) -> &SendTurns {
+        &self.send_turns
     }
 
     /// The time by which ages are judged; see [`RetentionClock`].

@@ -37,6 +37,7 @@ mod reply_group;
 mod retention_clock;
 pub mod router;
 pub mod runtime;
+pub mod send_turns;
 pub mod session_watch;
 pub mod shared_high_watermarks;
 mod slots;

@@ -26,6 +26,7 @@ use crate::shard::parts::Parts;
 use crate::shard::read::lookups::Lookups;
 use crate::shard::replication::repair::scrubber::Scrubber;
 use crate::shard::router::Router;
+use crate::shard::send_turns::SendTurns;
 use crate::shard::upkeep::disk_watch::DiskWatch;
 use crate::shard::write::high_watermark_saver::HighWatermarkSaver;
 
@@ -222,6 +223,10 @@ impl Shard {
 
     pub fn clock(&self) -> &Clock {
         self.parts.context.clock()
+    }
+
+    pub fn send_turns(&self) -> &SendTurns {
+        self.parts.context.send_turns()
     }
 
     pub fn metrics(&self) -> &ShardMetrics {

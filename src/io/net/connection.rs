@@ -229,38 +229,35 @@ impl Writer {
         mut parts: &mut [IoSlice<'_>],
         progressed: impl Fn(),
     ) -> Result<(), NetError> {
-        let stream = &*self.stream;
-        let failed = |source| stream.error(ConnectionOperation::Write, source);
         IoSlice::advance_slices(&mut parts, 0);
         while !parts.is_empty() {
-            let sent_bytes = match &stream.socket {
-                Socket::Real { tcp, descriptor } => {
-                    match self.sender.send_now(*descriptor, parts) {
-                        Ok(sent_bytes) => sent_bytes,
-                        Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
-                        // glommio's own write of the first slice does nothing either until there is room, and waits for it.
-                        Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                            let first = self.sender.first_after_wait(&parts[0]);
-                            let sent = poll_fn(|cx| {
-                                Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, first)
-                            });
-                            sent.await.map_err(failed)?
-                        }
-                        Err(error) => return Err(failed(error)),
-                    }
-                }
-                #[cfg(feature = "simulation")]
-                Socket::Simulated(stream) => {
-                    let sent = poll_fn(|cx| stream.poll_write(cx, parts));
-                    sent.await.map_err(failed)?
-                }
-            };
+            let sent_bytes = self.write_some(parts).await?;
             IoSlice::advance_slices(&mut parts, sent_bytes);
             progressed();
-            // A peer that reads as fast as this sends would otherwise keep the core.
-            yield_if_needed().await;
         }
         Ok(())
+    }
+
+    /// Waits until the socket has room, and sends the start of `parts`, whose first slice must not be empty. Returns how many bytes.
+    pub async fn write_some(&mut self, parts: &[IoSlice<'_>]) -> Result<usize, NetError> {
+        let stream = &*self.stream;
+        let sent = match &stream.socket {
+            Socket::Real { tcp, descriptor } => match self.sender.send_now(*descriptor, parts) {
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
+                // glommio's own write of the first slice does nothing either until there is room, and waits for it.
+                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                    let first = self.sender.first_after_wait(&parts[0]);
+                    poll_fn(|cx| Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, first)).await
+                }
+                sent => sent,
+            },
+            #[cfg(feature = "simulation")]
+            Socket::Simulated(stream) => poll_fn(|cx| stream.poll_write(cx, parts)).await,
+        };
+        let sent_bytes = sent.map_err(|source| stream.error(ConnectionOperation::Write, source))?;
+        // A peer that reads as fast as this sends would otherwise keep the core.
+        yield_if_needed().await;
+        Ok(sent_bytes)
     }
 
     /// Tells the peer that nothing more will come; what was sent still arrives.

@@ -302,6 +302,7 @@ impl Intake {
         partition.last_append.set(now);
         let is_compacted = partition.config.get().cleanup_policy.compact;
         self.context.disk().on_appended(size_bytes, is_compacted);
+        self.context.send_turns().on_produce();
         self.flusher.mark_dirty(partition);
     }
 

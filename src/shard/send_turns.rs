@@ -1,0 +1,87 @@
+//! Keeps long responses from starving producers. A consumer that is far behind always has more to read, so ten of them would take ten
+//! time slices of the shard for each slice of a producer.
+//!
+//! While the shard has producers, its long responses take turns. Before each turn the shard polls for I/O and runs its other tasks. A turn
+//! is one piece of a response, and lasts longer if those tasks took long, so responses get about a third of a saturated shard.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use crate::io::clock::{Clock, Monotonic};
+use crate::io::executor;
+use crate::io::turns::Turns;
+
+/// A response waits for a turn each time it has sent this much. A shorter response never waits.
+pub const PIECE_BYTES: usize = 256 * 1024;
+
+/// The shard counts as having producers for this long after a produce request or an append.
+const PRODUCING_FOR: Duration = Duration::from_millis(100);
+
+/// The executor checks its timers when it polls for I/O: once no task is runnable, or at the end of a time slice.
+const UNTIL_NEXT_POLL: Duration = Duration::from_micros(2);
+
+pub struct SendTurns {
+    clock: Clock,
+    /// Set for each produce request and append, which need not read the clock.
+    has_produced: Cell<bool>,
+    producing_until: Cell<Option<Monotonic>>,
+    turn_ends: Cell<Option<Monotonic>>,
+    turns: Turns,
+}
+
+impl SendTurns {
+    pub fn new(clock: Clock) -> Self {
+        Self {
+            clock,
+            has_produced: Cell::new(false),
+            producing_until: Cell::new(None),
+            turn_ends: Cell::new(None),
+            turns: Turns::default(),
+        }
+    }
+
+    pub fn on_produce(&self) {
+        self.has_produced.set(true);
+    }
+
+    /// Completes when a long response may send its next piece. The lock is not held while the piece is sent, so a slow consumer delays no
+    /// other consumer.
+    pub async fn wait(&self) {
+        let now = self.clock.monotonic();
+        if self.has_produced.take() {
+            self.producing_until.set(Some(now + PRODUCING_FOR));
+        }
+        if Some(now) >= self.producing_until.get() || Some(now) < self.turn_ends.get() {
+            return;
+        }
+        let _turn = self.turns.take().await;
+        let started = self.clock.monotonic();
+        if Some(started) < self.turn_ends.get() {
+            return;
+        }
+        executor::sleep(UNTIL_NEXT_POLL).await;
+        let now = self.clock.monotonic();
+        self.turn_ends.set(Some(now + now.since(started) / 2));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_lite::future::poll_once;
+
+    use super::*;
+    use crate::io::simulation::run_alone;
+
+    #[test]
+    fn a_long_response_waits_only_while_the_shard_has_producers() {
+        run_alone(async |_disk| {
+            let turns = SendTurns::new(Clock::system());
+            assert!(poll_once(turns.wait()).await.is_some());
+            turns.on_produce();
+            assert!(poll_once(turns.wait()).await.is_none());
+            turns.wait().await;
+            executor::sleep(PRODUCING_FOR).await;
+            assert!(poll_once(turns.wait()).await.is_some());
+        });
+    }
+}

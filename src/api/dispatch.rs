@@ -8,13 +8,14 @@ use crate::api::context::ApiContext;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::{ReplyBudget, ReplySize};
 use crate::api::{
-    acls, alter_configs, api_versions, create_partitions, create_topics, delete_groups,
-    delete_records, delete_topics, describe_cluster, describe_configs, describe_groups,
-    describe_log_dirs, describe_producers, describe_quorum, describe_topic_partitions,
-    elect_leaders, fetch, find_coordinator, heartbeat, incremental_alter_configs, init_producer_id,
-    join_group, leave_group, list_config_resources, list_groups, list_offsets, member_changes,
-    metadata, offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce,
-    sync_group, update_features,
+    acls, alter_configs, alter_partition_reassignments, api_versions, create_partitions,
+    create_topics, delete_groups, delete_records, delete_topics, describe_cluster,
+    describe_configs, describe_groups, describe_log_dirs, describe_producers, describe_quorum,
+    describe_topic_partitions, elect_leaders, fetch, find_coordinator, heartbeat,
+    incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
+    list_groups, list_offsets, list_partition_reassignments, member_changes, metadata,
+    offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
+    update_features,
 };
 use crate::protocol::request::Request;
 
@@ -49,6 +50,7 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::DescribeGroups
         | ApiKey::ListConfigResources
         | ApiKey::ListGroups
+        | ApiKey::ListPartitionReassignments
         | ApiKey::OffsetFetch => ReplySize::OfState,
         // Joining brings the members' data to the leader, but must not wait for one another: two members may share a connection.
         _ => ReplySize::OfRequest,
@@ -127,6 +129,12 @@ pub fn dispatch(
         ApiKey::DescribeTopicPartitions => body.answer(context, describe_topic_partitions::handle),
         ApiKey::ListConfigResources => body.answer(context, list_config_resources::handle),
         ApiKey::ElectLeaders => body.answer(context, elect_leaders::handle),
+        ApiKey::AlterPartitionReassignments => {
+            body.answer(context, alter_partition_reassignments::handle)
+        }
+        ApiKey::ListPartitionReassignments => {
+            body.answer(context, list_partition_reassignments::handle)
+        }
         ApiKey::DescribeQuorum => body.answer(context, describe_quorum::handle),
         ApiKey::UpdateFeatures => body.answer(context, update_features::handle),
         ApiKey::AddRaftVoter => body.answer(context, member_changes::add_voter),

@@ -8,6 +8,7 @@ use crate::config::ConfigError;
 use crate::controller::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
     LayoutError, LevelError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
+    ReassignmentError,
 };
 use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
@@ -152,6 +153,23 @@ pub fn of_level(error: &LevelError) -> ResponseError {
         | LevelError::Pinned(..)
         | LevelError::Starting(_) => ResponseError::InvalidUpdateVersion,
         LevelError::NotStored(error) => of_not_stored(error),
+    }
+}
+
+pub fn of_reassignment(error: &ReassignmentError) -> ResponseError {
+    match error {
+        ReassignmentError::UnknownTopic | ReassignmentError::UnknownPartition(_) => {
+            ResponseError::UnknownTopicOrPartition
+        }
+        ReassignmentError::LevelTooLow(_) => ResponseError::UnsupportedVersion,
+        ReassignmentError::Layout(error) => of_layout(error),
+        ReassignmentError::ReplicationFactorChanged { .. } => {
+            ResponseError::InvalidReplicationFactor
+        }
+        ReassignmentError::NotInProgress => ResponseError::NoReassignmentInProgress,
+        ReassignmentError::UncleanCancellation => ResponseError::InvalidReplicaAssignment,
+        ReassignmentError::Config(error) => of_config(error),
+        ReassignmentError::NotStored(error) => of_not_stored(error),
     }
 }
 

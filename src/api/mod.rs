@@ -12,6 +12,7 @@
 mod acls;
 pub mod admin_context;
 pub mod alter_configs;
+mod alter_partition_reassignments;
 pub mod api_versions;
 mod authorized_operations;
 mod brokers;
@@ -49,6 +50,7 @@ pub mod leave_group;
 pub mod list_config_resources;
 pub mod list_groups;
 pub mod list_offsets;
+mod list_partition_reassignments;
 pub mod member_changes;
 pub mod metadata;
 pub mod offset_commit;

@@ -1,14 +1,15 @@
 //! Cleans up directories in the log directory that belong to none of this broker's partitions in the metadata image. Most are remains of
-//! deleted topics, left by a process that crashed.
+//! deleted topics, left by a process that crashed, or replicas that a reassignment removed while the broker was down.
 
 use std::path::{Path, PathBuf};
 
 use crate::io::file_error::FileError;
+use crate::io::reached::Reached;
 use crate::io::{dir, fs};
-use crate::metadata::MetadataImage;
-use crate::model::NodeId;
+use crate::metadata::{MetadataImage, Partition};
+use crate::model::{NodeId, TopicPartition};
 use crate::storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
-use crate::storage::directory::partition_directory::Identity;
+use crate::storage::directory::partition_directory::{Identity, PartitionDirectory};
 
 /// Directories that are removed some time after the start.
 #[derive(Debug, Default)]
@@ -43,6 +44,13 @@ pub fn clear(log_dir: &Path, image: &MetadataImage, node: NodeId) -> Strays {
         } else if let Some(name) = PartitionDirName::parse(&name)
             && fs::is_dir(&path)
         {
+            match set_aside_if_reassigned(log_dir, &name, image, node) {
+                Ok(renamed) => deleted.extend(renamed),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot rename a removed replica's directory");
+                    continue;
+                }
+            }
             match rename_if_stray(&path, &name, image, node) {
                 Ok(renamed) => strays.found.extend(renamed),
                 Err(error) => tracing::warn!(%error, "cannot rename a stray partition directory"),
@@ -66,6 +74,33 @@ fn remove_all(log_dir: &Path, deleted: &[PathBuf]) {
             tracing::warn!(path = %path.display(), %error, "cannot remove a deleted partition's files");
         }
     }
+}
+
+/// Renames the directory for its deletion if a reassignment has removed its replica, and returns the new path.
+fn set_aside_if_reassigned(
+    log_dir: &Path,
+    name: &PartitionDirName,
+    image: &MetadataImage,
+    node: NodeId,
+) -> Result<Option<PathBuf>, FileError> {
+    let is_removed =
+        |state: &Partition| state.has_removed_replicas() && !state.replicas.contains(&node);
+    let topic = image.topic(name.topic.as_str());
+    let Some(topic) = topic.filter(|topic| topic.partition(name.partition).is_some_and(is_removed))
+    else {
+        return Ok(None);
+    };
+    let id = TopicPartition {
+        topic: topic.id,
+        partition: name.partition,
+    };
+    let directory = PartitionDirectory::new(log_dir, &name.topic, id);
+    if Identity::of(directory.path(), id.partition)? == Identity::Contradictory {
+        return Ok(None);
+    }
+    Reached::ReplicaRemovedAtStart.count();
+    tracing::info!(topic = %name.topic, partition = %name.partition, "deleting a replica that a reassignment has removed from this broker");
+    directory.set_aside_reassigned()
 }
 
 /// The new path, if it was renamed.

@@ -299,7 +299,7 @@ fn awaits_certain_release(view: &ClusterView, own: &BrokerConfig) -> bool {
     view.image.topics().any(|topic| {
         let has_enough = |state: &Partition| {
             config.topic_config(&topic.overrides).is_ok_and(|config| {
-                state.isr.len() >= config.min_in_sync_count(state.replicas.len())
+                state.isr.len() >= config.min_in_sync_count(state.replication_factor())
             })
         };
         let mut states = topic.partitions.iter();

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::error::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    LevelError, MemberError, NotStored, ProducerIdError,
+    LevelError, MemberError, NotStored, ProducerIdError, ReassignmentError,
 };
 use super::followed::Followed;
 use crate::config::Alteration;
@@ -39,6 +39,10 @@ pub enum ControllerCommand {
         election: Election,
         partitions: Vec<TopicPartition>,
         reply: Reply<Vec<Result<(), ElectionError>>>,
+    },
+    Reassign {
+        reassignments: Vec<Reassignment>,
+        reply: Reply<Vec<Result<(), ReassignmentError>>>,
     },
     /// Partition changes that this broker's replicas request, like Kafka's AlterPartition, with at most one per partition. The reply
     /// carries no result: it only tells the replicas to check the metadata again.
@@ -81,6 +85,7 @@ impl ControllerCommand {
             Self::AlterConfigs { changes, .. } => changes.len(),
             // Partitions are cheap to plan, and the cluster's partition count bounds their number.
             Self::ElectLeaders { .. }
+            | Self::Reassign { .. }
             | Self::Petitions { .. }
             | Self::AllocateProducerId { .. }
             | Self::Register { .. }
@@ -100,6 +105,10 @@ impl ControllerCommand {
             Self::ElectLeaders {
                 partitions, reply, ..
             } => reply(vec![Err(why.into()); partitions.len()]),
+            Self::Reassign {
+                reassignments,
+                reply,
+            } => reply(vec![Err(why.into()); reassignments.len()]),
             Self::Petitions { reply, .. } => reply(()),
             Self::AllocateProducerId { reply } => reply(Err(why.into())),
             Self::Register { reply, .. } => reply(Err(why)),
@@ -141,6 +150,16 @@ pub enum Election {
     Unclean,
     /// Makes the next replica in the ISR the leader immediately, in a new leader epoch.
     Next,
+}
+
+/// A request to move one partition's replicas.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Reassignment {
+    pub topic: Arc<str>,
+    pub partition: PartitionIndex,
+    /// The new replicas, with the preferred leader first. `None` cancels the reassignment in progress.
+    pub target: Option<Vec<NodeId>>,
+    pub may_change_replication_factor: bool,
 }
 
 /// A membership change that an operator requests. A voter is identified by its node id and directory id (KIP-853).

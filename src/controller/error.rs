@@ -9,7 +9,9 @@ use crate::config::{ConfigError, HostPort};
 use crate::metadata::{ClusterLevel, DirectoryId, LevelSupport};
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use crate::model::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
-use crate::model::{NodeId, TopicId, TopicName, TopicNameError, TopicPartition, counted};
+use crate::model::{
+    NodeId, PartitionIndex, TopicId, TopicName, TopicNameError, TopicPartition, counted,
+};
 use crate::peer::Refusal;
 use std::sync::Arc;
 
@@ -247,6 +249,35 @@ pub enum ElectionError {
     PreferredNotInSync,
     #[error("no replica is available to become leader")]
     NoCandidate,
+    #[error("{0}")]
+    NotStored(#[from] NotStored),
+}
+
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum ReassignmentError {
+    #[error("the topic does not exist")]
+    UnknownTopic,
+    #[error("the topic has no partition {0}")]
+    UnknownPartition(PartitionIndex),
+    #[error(
+        "reassignment needs cluster level {needed}, but the cluster is at level {0}: upgrade all nodes, and raise the level if it is pinned",
+        needed = ClusterLevel::Reassignment
+    )]
+    LevelTooLow(ClusterLevel),
+    #[error("{0}")]
+    Layout(#[from] LayoutError),
+    #[error(
+        "the replication factor would change from {from} to {to}, which the request does not allow"
+    )]
+    ReplicationFactorChanged { from: usize, to: usize },
+    #[error("no reassignment of this partition is in progress")]
+    NotInProgress,
+    #[error(
+        "cannot cancel the reassignment: no original replica has all committed records, so it would require an unclean leader election"
+    )]
+    UncleanCancellation,
+    #[error("{0}")]
+    Config(#[from] ConfigError),
     #[error("{0}")]
     NotStored(#[from] NotStored),
 }

@@ -34,12 +34,13 @@ pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};
 pub use command::{
     ConfigChange, ConfigResource, ControllerCommand, Election, Execution, MemberChange,
-    NewPartitions, NewTopic, NewTopicLayout, Reply, SettingsChange, TopicSelector,
+    NewPartitions, NewTopic, NewTopicLayout, Reassignment, Reply, SettingsChange, TopicSelector,
 };
 pub use disconnects::{Disconnects, ELECTION_EXPECTED_WITHIN};
 pub use error::{
     AlterConfigError, ControllerError, CreatePartitionsError, CreateTopicError, DeleteTopicError,
     ElectionError, LayoutError, LevelError, MemberError, NotStored, ProducerIdError,
+    ReassignmentError,
 };
 pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};

@@ -104,6 +104,14 @@ pub enum Planted {
     MissingRingIgnored,
     /// A start ignores the mark of a replica that acknowledged records from memory.
     CachingMarkIgnored,
+    /// A reassignment completes before its target replicas are in sync.
+    OldReplicaDroppedEarly,
+    /// A cancellation drops the added replicas at once, even if the ISR needs them.
+    CancellationLosesIsr,
+    /// A replica that returns to a broker keeps the files of the replica that was removed there.
+    StaleReplicaReused,
+    /// A removed replica's journal entries stay valid.
+    RemovedReplicaNotRevoked,
 }
 
 impl Planted {

@@ -26,10 +26,18 @@ pub enum Reached {
     CachedBlockReused,
     /// A shard was woken to evict, by memory pressure or by another shard.
     CacheShrunkOnDemand,
+    /// A running broker deleted a replica that a reassignment had removed.
+    ReplicaRemoved,
+    /// A start deleted such a replica.
+    ReplicaRemovedAtStart,
+    /// A new replica found the directory of a removed one.
+    StaleDirectoryReplaced,
+    /// A new replica found the journal entries of a removed one.
+    StaleEntriesVoided,
 }
 
 impl Reached {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 17] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
@@ -43,6 +51,10 @@ impl Reached {
         Self::BackgroundWorkWaited,
         Self::CachedBlockReused,
         Self::CacheShrunkOnDemand,
+        Self::ReplicaRemoved,
+        Self::ReplicaRemovedAtStart,
+        Self::StaleDirectoryReplaced,
+        Self::StaleEntriesVoided,
     ];
 
     #[inline(always)]

@@ -41,20 +41,18 @@ impl MetadataDelta {
 }
 
 impl TopicChange {
-    /// The partitions that have a replica on `node` now but had none before, each with its topic.
+    /// The partitions whose replica on `node` is new, each with its topic. A replica that was removed and added again is new.
     pub fn new_copies(&self, node: NodeId) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
-        let had = move |id: TopicPartition| {
-            self.before
-                .iter()
-                .filter_map(|it| it.partition(id.partition))
-                .any(|it| it.replicas.contains(&node))
-        };
-        self.after.iter().flat_map(move |topic| {
-            topic
-                .partitions_from(0)
-                .filter(move |(id, it)| it.replicas.contains(&node) && !had(*id))
-                .map(move |(id, _)| (topic, id))
-        })
+        replicas_only_in(self.after.as_ref(), self.before.as_deref(), node)
+    }
+
+    /// The partitions whose replica on `node` a reassignment has removed, each with its topic. `node` may have a new replica by now.
+    pub fn removed_replicas(
+        &self,
+        node: NodeId,
+    ) -> impl Iterator<Item = (&Arc<Topic>, TopicPartition)> {
+        let before = self.before.as_ref().filter(|_| self.after.is_some());
+        replicas_only_in(before, self.after.as_deref(), node)
     }
 
     /// The partitions that exist both before and after, and whose state differs.
@@ -81,4 +79,20 @@ impl TopicChange {
         let (before, after) = (self.before.as_ref()?, self.after.as_ref()?);
         (before.overrides != after.overrides).then_some(after)
     }
+}
+
+/// The partitions of `topic` whose replica on `node` does not exist in `other`, which is another version of the same topic.
+fn replicas_only_in<'a>(
+    topic: Option<&'a Arc<Topic>>,
+    other: Option<&'a Topic>,
+    node: NodeId,
+) -> impl Iterator<Item = (&'a Arc<Topic>, TopicPartition)> {
+    let epoch_in_other =
+        move |id: TopicPartition| other?.partition(id.partition)?.assignment_epoch(node);
+    topic.into_iter().flat_map(move |topic| {
+        topic.partitions_from(0).filter_map(move |(id, state)| {
+            let epoch = state.assignment_epoch(node)?;
+            (epoch_in_other(id) != Some(epoch)).then_some((topic, id))
+        })
+    })
 }

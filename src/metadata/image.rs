@@ -11,7 +11,7 @@ use super::delta::{MetadataDelta, TopicChange};
 use super::level::ClusterLevel;
 use super::nodes::{Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
-use super::record::{CopiesRecord, MetadataRecord, PartitionRecord};
+use super::record::{AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord};
 use super::topic::Topic;
 use crate::config::{BrokerConfig, ConfigError, Overrides};
 use crate::model::{
@@ -234,7 +234,7 @@ impl MetadataImage {
             settings: pairs(&topic.overrides),
         }));
         let partitions = self.topics().flat_map(|it| it.partitions_from(0));
-        records.extend(partitions.filter_map(|(id, it)| MetadataRecord::of_copies(id, it)));
+        records.extend(partitions.flat_map(|(id, it)| MetadataRecord::extending(id, it)));
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
@@ -293,6 +293,19 @@ impl MetadataImage {
                     successor: it.successor,
                     log_start: it.log_start,
                 } = copies.as_ref().clone();
+                Ok(())
+            }
+            MetadataRecord::AssignmentSet {
+                topic_id,
+                index,
+                assignment,
+            } => {
+                let partition = self.partition_mut(*topic_id, *index)?;
+                AssignmentRecord {
+                    adding: partition.adding,
+                    removing: partition.removing,
+                    history: partition.history,
+                } = assignment.as_ref().clone();
                 Ok(())
             }
             MetadataRecord::Node(record) => {

@@ -13,6 +13,7 @@ mod member;
 mod nodes;
 mod partition;
 mod petition;
+mod reassignment;
 mod record;
 mod registration;
 mod topic;
@@ -26,9 +27,10 @@ pub use member::{DirectoryId, Member, Seat};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};
 pub use petition::{IsrChange, Petition, Wish};
+pub use reassignment::AssignmentHistory;
 pub use record::{
-    CopiesRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION, RecordError,
-    decode_records, encode_records, layout_version_of,
+    AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord, RECORD_LAYOUT_VERSION,
+    RecordError, decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};
 pub use topic::Topic;

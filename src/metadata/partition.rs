@@ -13,14 +13,20 @@
 //! exception, a replica that has lost its log moves itself to out.
 
 use super::nodes::Nodes;
+use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
 use crate::io::planted::Planted;
 use crate::model::{LeaderEpoch, NodeId, Offset};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
-    /// The preferred leader comes first.
+    /// The preferred leader comes first. During a reassignment: the target replicas, followed by `removing`.
     pub replicas: Vec<NodeId>,
+    /// The target replicas of the reassignment in progress that the partition did not have before it.
+    pub adding: Vec<NodeId>,
+    /// The replicas that leave when the reassignment in progress completes.
+    pub removing: Vec<NodeId>,
+    pub history: AssignmentHistory,
     /// Contains no fenced broker, unless that broker has the partition's only replica.
     pub isr: Vec<NodeId>,
     /// Replicas outside the ISR that have all committed records.
@@ -39,7 +45,7 @@ pub struct Partition {
     /// Increases with every change to this partition. An ISR change must carry the current value to be accepted.
     pub partition_epoch: i32,
     /// The log start offset of a partition with several replicas. It is kept in the metadata so that a leader change does not move it
-    /// backwards.
+    /// backwards. See also [`Self::has_log_start`].
     pub log_start: Offset,
 }
 
@@ -83,6 +89,9 @@ impl Partition {
     pub fn new(replicas: Vec<NodeId>) -> Self {
         Self {
             isr: replicas.clone(),
+            adding: Vec::new(),
+            removing: Vec::new(),
+            history: AssignmentHistory::default(),
             elr: Vec::new(),
             last_known: Vec::new(),
             candidates: Vec::new(),
@@ -157,6 +166,10 @@ impl Partition {
     pub(super) fn admit(&mut self, node: NodeId) {
         self.forget(node);
         self.isr.push(node);
+        self.sort_isr();
+    }
+
+    pub(super) fn sort_isr(&mut self) {
         self.isr
             .sort_by_key(|it| self.replicas.iter().position(|replica| replica == it));
     }
@@ -183,7 +196,7 @@ impl Partition {
     }
 
     /// Elects a leader for a leaderless partition, if that loses no committed record that any replica still has. Among equally suitable
-    /// replicas, the one with the lowest `burden` wins.
+    /// replicas, one that is not being removed wins, and then the one with the lowest `burden`.
     pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
         if self.leader.is_some() {
             return;
@@ -193,7 +206,7 @@ impl Partition {
                 .iter()
                 .copied()
                 .filter(|it| nodes.serves(*it))
-                .min_by_key(|it| burden(*it))
+                .min_by_key(|it| (self.removing.contains(it), burden(*it)))
         };
         let electable = best_of(&self.isr).or_else(|| best_of(&self.elr));
         if let Some(leader) = electable
@@ -233,9 +246,8 @@ impl Partition {
     }
 
     fn lead_with_what_is_left(&mut self, leader: NodeId) {
-        self.log_start = self
-            .told_end(leader)
-            .map_or(Offset::ZERO, |it| it.offset.min(self.log_start));
+        let end = self.told_end(leader).map_or(Offset::ZERO, |it| it.offset);
+        self.log_start = self.log_start.min(end);
         self.set_leader(Some(leader));
     }
 
@@ -273,7 +285,7 @@ impl Partition {
         })
     }
 
-    fn forget(&mut self, node: NodeId) {
+    pub(super) fn forget(&mut self, node: NodeId) {
         self.isr.retain(|it| *it != node);
         self.elr.retain(|it| *it != node);
         self.last_known.retain(|it| *it != node);

@@ -26,6 +26,12 @@ pub enum Wish {
     HandOver(NodeId),
     /// From the leader: the successor named by an election has a full disk. The leader and its epoch stay the same.
     DeclineSuccessor,
+    /// From the leader: the target replicas are in sync, so remove the others.
+    CompleteReassignment {
+        partition_epoch: i32,
+        /// `min.insync.replicas` for the target replicas.
+        min_in_sync_count: usize,
+    },
     /// From any replica of a leaderless partition: reports the replica's log end for the election.
     Stand(LogEnd),
     /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows.
@@ -83,12 +89,31 @@ impl Petition {
             Wish::DeclineSuccessor if leads && before.successor.is_some() => {
                 before.changed(|it| it.successor = None)
             }
+            Wish::CompleteReassignment {
+                partition_epoch,
+                min_in_sync_count,
+            } if leads
+                && partition_epoch == before.partition_epoch
+                && before.can_complete_reassignment(min_in_sync_count) =>
+            {
+                before.changed(|it| it.complete_reassignment(nodes))
+            }
             Wish::Stand(end) if is_vacant => before.changed(|it| {
                 it.candidates.retain(|it| it.node != from);
                 it.candidates.push(Candidate { node: from, end });
                 it.elect(nodes, |_| 0);
             }),
-            Wish::ElectUnclean if is_vacant => before.after_unclean_election(nodes)?,
+            Wish::ElectUnclean if is_vacant => {
+                // A new replica that has copied nothing would discard the whole partition. Only an operator may elect it.
+                let is_new_and_empty = |node| {
+                    !before.original_replicas().contains(&node)
+                        && before
+                            .told_end(node)
+                            .is_none_or(|end| end.offset == Offset::ZERO)
+                };
+                let after = before.after_unclean_election(nodes);
+                after.filter(|after| !after.leader.is_some_and(is_new_and_empty))?
+            }
             Wish::Withdraw(loss) if before.can_do_without(from, nodes) => {
                 before.after_withdrawal(from, loss, nodes)
             }

@@ -6,6 +6,7 @@ use rkyv::util::AlignedVec;
 use super::level::ClusterLevel;
 use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
+use super::reassignment::AssignmentHistory;
 use crate::io::archive;
 use crate::model::{NodeId, Offset, TopicPartition};
 
@@ -62,6 +63,12 @@ pub enum MetadataRecord {
     },
     /// Since layout version 3.
     Node(Box<NodeRecord>),
+    /// Sets the fields that only a reassigned partition uses. `PartitionChanged` resets these fields. Since layout version 4.
+    AssignmentSet {
+        topic_id: u128,
+        index: i32,
+        assignment: Box<AssignmentRecord>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -85,6 +92,16 @@ pub struct CopiesRecord {
     pub log_start: Offset,
 }
 
+/// The fields of a [`Partition`] that only a reassigned partition uses.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct AssignmentRecord {
+    pub adding: Vec<NodeId>,
+    pub removing: Vec<NodeId>,
+    pub history: AssignmentHistory,
+}
+
 impl MetadataRecord {
     /// The oldest layout that has this record. [`ClusterLevel::layout_version`] says which layouts a cluster may write.
     pub fn layout_version(&self) -> u8 {
@@ -98,6 +115,7 @@ impl MetadataRecord {
             | Self::ProducerIdsAllocated { .. } => 1,
             Self::PartitionChanged { .. } => 2,
             Self::CopiesSet { .. } | Self::Node(_) => 3,
+            Self::AssignmentSet { .. } => 4,
         }
     }
 
@@ -119,10 +137,35 @@ impl MetadataRecord {
             index: id.partition.0,
             partition: Box::new(partition.into()),
         };
-        std::iter::once(changed).chain(Self::of_copies(id, partition))
+        std::iter::once(changed).chain(Self::extending(id, partition))
     }
 
-    pub(super) fn of_copies(id: TopicPartition, partition: &Partition) -> Option<Self> {
+    /// The records for the fields of `partition` that a [`PartitionRecord`] lacks, as far as they are in use.
+    pub(super) fn extending(
+        id: TopicPartition,
+        partition: &Partition,
+    ) -> impl Iterator<Item = Self> + use<> {
+        let records = [
+            Self::of_copies(id, partition),
+            Self::of_assignment(id, partition),
+        ];
+        records.into_iter().flatten()
+    }
+
+    fn of_assignment(id: TopicPartition, partition: &Partition) -> Option<Self> {
+        let assignment = AssignmentRecord {
+            adding: partition.adding.clone(),
+            removing: partition.removing.clone(),
+            history: partition.history.clone(),
+        };
+        (assignment != AssignmentRecord::default()).then(|| Self::AssignmentSet {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            assignment: Box::new(assignment),
+        })
+    }
+
+    fn of_copies(id: TopicPartition, partition: &Partition) -> Option<Self> {
         let copies = CopiesRecord {
             elr: partition.elr.clone(),
             last_known: partition.last_known.clone(),

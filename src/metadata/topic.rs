@@ -24,11 +24,11 @@ impl Topic {
         self.partitions.len() as i32
     }
 
-    /// How many replicas each partition was created with.
+    /// The replication factor of partition 0. Reassignments can give the other partitions different ones.
     pub fn replication_factor(&self) -> i16 {
         self.partitions
             .first()
-            .map_or(0, |partition| partition.replicas.len() as i16)
+            .map_or(0, |partition| partition.replication_factor() as i16)
     }
 
     /// The partitions from `first` up, with their ids.

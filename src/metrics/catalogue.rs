@@ -100,8 +100,11 @@ catalogue! {
         Partitions => ("partitions", "Partitions that this shard owns"),
         PartitionsNotOpen => ("partitions_not_open", "Partitions that this shard could not open, usually because the disk is full; they \
              return KAFKA_STORAGE_ERROR until a retry succeeds"),
-        UnderReplicatedPartitions => ("under_replicated_partitions", "Partitions led by this shard that have a replica outside the ISR"),
+        UnderReplicatedPartitions => ("under_replicated_partitions", "Partitions led by this shard that have fewer in-sync replicas than their replication factor"),
         UnderMinIsrPartitions => ("under_min_isr_partitions", "Partitions led by this shard whose ISR is smaller than min.insync.replicas"),
+        ReassigningPartitions => ("reassigning_partitions", "Partitions led by this shard that have a reassignment in progress"),
+        AddingReplicas => ("adding_replicas", "Replicas that reassignments add to the partitions led by this shard, and that are not in sync yet"),
+        ReassignmentLagOffsets => ("reassignment_lag_offsets", "Offsets that those replicas still have to copy, in total"),
         FollowerLagOffsetsMax => ("follower_lag_offsets_max", "Largest follower lag in offsets, among the followers that have reported to this shard"),
         FollowerLagMsMax => ("follower_lag_ms_max", "Longest time in milliseconds since a follower of this shard was fully caught up"),
         FollowerLastFetchMsMax => ("follower_last_fetch_ms_max", "Longest time in milliseconds since this shard heard from one of its followers"),
@@ -135,6 +138,7 @@ catalogue! {
         RetentionBytes => ("retention_bytes", "The log exceeded retention.bytes"),
         DeleteRecords => ("delete_records", "The segment was below the log start offset"),
         DeletedTopic => ("deleted_topic", "The topic was deleted"),
+        Reassigned => ("reassigned", "A reassignment removed the replica from this broker"),
     }
 }
 

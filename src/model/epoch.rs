@@ -1,4 +1,4 @@
-//! Leader epochs and broker epochs.
+//! Leader epochs, broker epochs and assignment epochs.
 
 use std::fmt;
 
@@ -48,3 +48,13 @@ impl fmt::Display for LeaderEpoch {
     rkyv::Deserialize,
 )]
 pub struct BrokerEpoch(pub u64);
+
+/// Tells apart the replicas that one broker has held of one partition over time. It is the partition epoch in which a reassignment added the
+/// replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct AssignmentEpoch(pub i32);
+
+impl AssignmentEpoch {
+    /// The epoch of a replica that no reassignment has added.
+    pub const INITIAL: Self = Self(0);
+}

@@ -16,7 +16,7 @@ mod producer;
 mod timestamp;
 
 pub use counted::counted;
-pub use epoch::{BrokerEpoch, LeaderEpoch};
+pub use epoch::{AssignmentEpoch, BrokerEpoch, LeaderEpoch};
 pub use id::{NodeId, PartitionIndex, ShardId, TopicId, TopicName, TopicNameError, TopicPartition};
 pub use offset::{FilePosition, LogMark, Offset};
 pub use producer::{ProducerEpoch, ProducerId, Sequence};

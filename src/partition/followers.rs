@@ -90,7 +90,10 @@ impl Followers {
         }
         (self.partition_epoch, self.min_in_sync_count) =
             (state.partition_epoch, leadership.min_in_sync_count);
-        for &node in state.replicas.iter().chain(&state.isr) {
+        let members = || state.replicas.iter().chain(&state.isr);
+        self.all
+            .retain(|follower| members().any(|node| *node == follower.node));
+        for &node in members() {
             if Some(node) != state.leader && self.get(node).is_none() {
                 self.all.push(FollowerProgress {
                     node,
@@ -137,6 +140,11 @@ impl Followers {
 
     pub fn is_in_sync(&self, node: NodeId) -> bool {
         self.in_sync().any(|it| it.node == node)
+    }
+
+    /// The durable end that the follower on `node` has reported in this leader epoch.
+    pub fn durable_end_of(&self, node: NodeId) -> Option<Offset> {
+        self.get(node)?.durable
     }
 
     pub fn all_in_sync_have(&self, end: Offset) -> bool {

@@ -6,6 +6,8 @@ use kafka_protocol::messages::ApiKey;
 
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
+mod reassignments;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestShape {
     pub key: ApiKey,
@@ -558,6 +560,8 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
         1,
         INCREMENTAL_ALTER_CONFIGS,
     ),
+    request(ApiKey::AlterPartitionReassignments, 0, reassignments::ALTER),
+    request(ApiKey::ListPartitionReassignments, 0, reassignments::LIST),
     // Never flexible.
     request(ApiKey::OffsetDelete, i16::MAX, OFFSET_DELETE),
     request(ApiKey::DescribeQuorum, 0, DESCRIBE_QUORUM),

@@ -10,9 +10,9 @@ use crate::config::BrokerConfig;
 use crate::controller::{ClusterWatch, ControllerClient};
 use crate::io::chunk::ChunkPool;
 use crate::io::clock::Clock;
-use crate::metadata::MetadataImage;
+use crate::metadata::{MetadataImage, Partition};
 use crate::metrics::{Counter, Gauge, ShardMetrics};
-use crate::model::{NodeId, ShardId, TimestampMs};
+use crate::model::{NodeId, ShardId, TimestampMs, TopicPartition};
 use crate::partition::followers::Followers;
 use crate::record::InflateBounds;
 use crate::shard::attention::Attention;
@@ -168,6 +168,16 @@ impl ShardContext {
     pub fn committed_image(&self) -> Arc<MetadataImage> {
         let view = self.cluster.view();
         view.map_or_else(|| self.newest_image(), |view| view.image.clone())
+    }
+
+    /// Whether the replica that this shard hosts of a partition is the one that `newest` assigns to this broker. It is not from the moment
+    /// that a reassignment removes it until the shard has deleted it, even if the broker has been given the partition again.
+    pub(super) fn hosts_assigned_replica(&self, id: TopicPartition, newest: &Partition) -> bool {
+        let image = self.image.borrow();
+        let hosted = image
+            .partition(id)
+            .and_then(|state| state.assignment_epoch(self.me));
+        hosted.is_some() && hosted == newest.assignment_epoch(self.me)
     }
 
     pub(super) fn set_newest_image(&self, image: Arc<MetadataImage>) {

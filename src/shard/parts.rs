@@ -9,7 +9,7 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::lifecycle::applier::MetadataApplier;
-use crate::shard::lifecycle::deleter::TopicDeleter;
+use crate::shard::lifecycle::deleter::ReplicaDeleter;
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::roles::Roles;
 use crate::shard::lifecycle::truncator::Truncator;
@@ -119,7 +119,7 @@ impl Parts {
         let groups = GroupHost::new(&context, &table, &intake);
         let roles = Roles::new(&context, &replies, &syncer, &activity, &retention, &groups);
         let hosting = Hosting::new(&context, &table, &flusher, &roles, &strays);
-        let deleter = TopicDeleter::new(&context, &table, &hosting, &remover);
+        let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover, journal.as_ref());
         let truncator = Truncator::new(&context, &table, &checkpointer, journal.as_ref(), &hosting);
         let applier = MetadataApplier::new(&context, &table, &groups, &roles, &hosting, &deleter);
         let truncations = Truncations::new(&context, &table, &hosting, &truncator);

@@ -38,7 +38,13 @@ impl SharedHighWatermarks {
         }
     }
 
-    /// The entries to write, if any has changed since the last call. Those of partitions that no longer exist are dropped.
+    /// Drops the entry of a replica that a reassignment has removed.
+    pub fn forget(&self, id: TopicPartition) {
+        let mut state = self.lock();
+        state.is_unsaved |= state.all.remove(&id).is_some();
+    }
+
+    /// The entries to write, if any has changed since the last call. Those of replicas that no longer exist are dropped.
     pub fn take_unsaved(&self, exists: impl Fn(TopicPartition) -> bool) -> Option<HighWatermarks> {
         let mut state = self.lock();
         std::mem::take(&mut state.is_unsaved).then(|| {

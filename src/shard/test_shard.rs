@@ -159,8 +159,15 @@ impl TestShard {
 
     /// Sends the update at once; the future is the shard's report.
     pub fn apply(&self, record: MetadataRecord) -> impl Future<Output = MetadataApplied> + use<> {
+        self.apply_all(&[record])
+    }
+
+    pub fn apply_all(
+        &self,
+        records: &[MetadataRecord],
+    ) -> impl Future<Output = MetadataApplied> + use<> {
         let (version, before) = self.sent.borrow().clone();
-        let (version, image) = (version.next(), Arc::new(before.apply(&[record]).unwrap()));
+        let (version, image) = (version.next(), Arc::new(before.apply(records).unwrap()));
         self.sent.replace((version, image.clone()));
         let delta = Arc::new(image.delta_since(&before));
         let (report, applied) = ReplyTo::outside();

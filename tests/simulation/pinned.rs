@@ -129,6 +129,10 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::RevokeSkipped
         | Planted::MissingRingIgnored
         | Planted::CachingMarkIgnored
+        | Planted::OldReplicaDroppedEarly
+        | Planted::CancellationLosesIsr
+        | Planted::StaleReplicaReused
+        | Planted::RemovedReplicaNotRevoked
         | Planted::PowerLostStaysElectable => Kind::Copies,
         _ => Kind::Single,
     }
@@ -186,6 +190,10 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::RecoveryPointByJournalSync => (2, LOSS),
         Planted::MissingRingIgnored => (31, ELIGIBLE_AFTER_LOSS),
         Planted::CachingMarkIgnored => (5, ELIGIBLE_AFTER_LOSS),
+        Planted::OldReplicaDroppedEarly => (0, &["a reassignment removes"]),
+        Planted::CancellationLosesIsr => (0, &["a reassignment removes"]),
+        Planted::StaleReplicaReused => (0, &["files of a removed replica"]),
+        Planted::RemovedReplicaNotRevoked => (0, &["valid journal entries overlap"]),
         Planted::PowerLostStaysElectable => (3, &["may have lost records is electable"]),
     }
 }

@@ -160,6 +160,12 @@ pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), 
         ApiKey::ListConfigResources => through::<ListConfigResourcesRequest>(version, body),
         ApiKey::DescribeTopicPartitions => through::<DescribeTopicPartitionsRequest>(version, body),
         ApiKey::ElectLeaders => through::<ElectLeadersRequest>(version, body),
+        ApiKey::AlterPartitionReassignments => {
+            through::<AlterPartitionReassignmentsRequest>(version, body)
+        }
+        ApiKey::ListPartitionReassignments => {
+            through::<ListPartitionReassignmentsRequest>(version, body)
+        }
         ApiKey::DescribeQuorum => through::<DescribeQuorumRequest>(version, body),
         ApiKey::UpdateFeatures => through::<UpdateFeaturesRequest>(version, body),
         ApiKey::UnregisterBroker => through::<UnregisterBrokerRequest>(version, body),

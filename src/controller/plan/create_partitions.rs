@@ -70,7 +70,7 @@ fn new_partitions(
         ),
         Some(assignments) if assignments.len() == count as usize => assignments
             .iter()
-            .map(|replicas| placement.assigned(replicas, topic.partitions[0].replicas.len()))
+            .map(|replicas| placement.assigned(replicas, topic.replication_factor() as usize))
             .collect(),
         Some(assignments) => Err(LayoutError::AssignmentCount {
             wanted: count,

@@ -1,6 +1,6 @@
 //! Validates a command against one metadata image and turns it into metadata records and a reply.
 //!
-//! Owns: the rules for creating, deleting and configuring topics, placing partitions and changing voters, and this node's block of producer
+//! Owns: the rules for creating, deleting and configuring topics, placing and reassigning partitions and changing voters, and this node's block of producer
 //! ids.
 //! Must never know: how records get committed.
 //! Runs on: the controller's executor on the node that received the command.
@@ -17,6 +17,7 @@ mod lone_planner;
 mod offsets_copies;
 mod placement;
 mod planner;
+mod reassign;
 mod upgrade_gate;
 
 #[cfg(test)]

@@ -6,7 +6,8 @@ use crate::metadata::MetadataRecord;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 
 /// Adds one replica to each partition that has too few replicas and has all of them in the ISR. If the new replica raises the effective
-/// `min.insync.replicas`, offset commits are rejected until that replica has caught up.
+/// `min.insync.replicas`, offset commits are rejected until that replica has caught up. A partition whose replication factor an
+/// operator has lowered is left alone.
 pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
     let serving_count = image.nodes().brokers().filter(|it| !it.is_fenced).count();
     let wanted_count = serving_count.min(config.replication.offsets_factor(serving_count) as usize);
@@ -15,7 +16,11 @@ pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRe
         .into_iter()
         .flat_map(|it| it.partitions_from(0));
     let short = partitions.filter(|(_, it)| {
-        it.replicas.len() < wanted_count && it.leader.is_some() && it.isr.len() == it.replicas.len()
+        it.replicas.len() < wanted_count
+            && !it.is_reassigning()
+            && !it.has_shrunk()
+            && it.leader.is_some()
+            && it.isr.len() == it.replicas.len()
     });
     let mut placement = None;
     let grown = short.filter_map(|(id, before)| {
@@ -24,7 +29,7 @@ pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRe
             .add_follower(&before.replicas)?;
         Some(MetadataRecord::setting(
             id,
-            &before.changed(|it| it.replicas.push(node)),
+            &before.changed(|it| it.append_replica(node)),
         ))
     });
     grown.flatten().collect()

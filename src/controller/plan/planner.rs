@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 
+use super::reassign::plan_reassignments;
 use super::{
     alter_configs, change_member, create_partitions, create_topics, delete_topics, elect_leaders,
 };
@@ -80,6 +81,9 @@ impl Planner {
                         .map(|it| MetadataRecord::setting(*id, &it))
                 };
                 feasible(partitions.iter().map(elect)).flatten().collect()
+            }
+            ControllerCommand::Reassign { reassignments, .. } => {
+                plan_reassignments(basis, reassignments).records
             }
             ControllerCommand::Petitions { petitions, .. } => {
                 // Grant at most one request per partition, because a second would be planned on the state before the first.
@@ -171,6 +175,14 @@ impl Planner {
                     plans.map(|plan| settle(plan, outcome).map(drop)).collect(),
                     reply,
                 )
+            }
+            ControllerCommand::Reassign {
+                reassignments,
+                reply,
+            } => {
+                let plans = plan_reassignments(basis, &reassignments).results;
+                let results = plans.into_iter().map(|plan| settle(plan, outcome));
+                with(results.collect(), reply)
             }
             ControllerCommand::Petitions { reply, .. } => with((), reply),
             ControllerCommand::AllocateProducerId { reply } => {

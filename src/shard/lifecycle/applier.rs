@@ -21,7 +21,7 @@ use crate::shard::command::MetadataApplied;
 use crate::shard::context::ShardContext;
 use crate::shard::groups::host::GroupHost;
 use crate::shard::hosted::table::{Occasion, PartitionTable};
-use crate::shard::lifecycle::deleter::TopicDeleter;
+use crate::shard::lifecycle::deleter::ReplicaDeleter;
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::opening::PartitionToOpen;
 use crate::shard::lifecycle::queue::MetadataQueue;
@@ -36,7 +36,7 @@ pub struct MetadataApplier {
     groups: Rc<GroupHost>,
     roles: Rc<Roles>,
     hosting: Rc<Hosting>,
-    deleter: Rc<TopicDeleter>,
+    deleter: Rc<ReplicaDeleter>,
     queue: MetadataQueue<(MetadataUpdate, ReplyTo<MetadataApplied>)>,
     applied: Cell<MetadataVersion>,
     /// The newest image is a preview, so the next update's delta does not start from it.
@@ -50,7 +50,7 @@ impl MetadataApplier {
         groups: &Rc<GroupHost>,
         roles: &Rc<Roles>,
         hosting: &Rc<Hosting>,
-        deleter: &Rc<TopicDeleter>,
+        deleter: &Rc<ReplicaDeleter>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
@@ -143,7 +143,7 @@ impl MetadataApplier {
             self.applied.get().next(),
             "metadata updates are applied in order"
         );
-        self.deleter.delete_topics(&delta).await;
+        self.deleter.delete_replicas(&delta).await;
         self.take_configs(&image, &delta).await;
         let unopened = self.hosting.open(self.created_by(&delta)).await;
         if let Some(first) = unopened.first() {

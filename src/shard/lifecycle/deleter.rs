@@ -1,4 +1,4 @@
-//! Deletes a shard's partitions of a deleted topic. The right column says what a restart does after a crash at that step.
+//! Deletes a shard's replicas of deleted topics, and those that a reassignment has removed. The right column says what a restart does after a crash at that step.
 //!
 //! ```text
 //! TopicDeleted is stored                                renames the directories to -stray: no topic has their id
@@ -7,85 +7,136 @@
 //!       -> the log directory is synced: the names are durably free, and the client gets its response
 //!         -> the files are removed gradually
 //! ```
+//!
+//! A reassignment can bring a partition back under the same topic id. So a removed replica's journal entries are revoked before its
+//! directory is renamed. If the broker crashes first, the next start deletes the directory and drops the entries.
 
 use std::path::PathBuf;
 use std::rc::Rc;
+use std::sync::Arc;
 use std::time::Duration;
 
+use crate::io::file_error::FileError;
+use crate::io::planted::Planted;
+use crate::io::reached::Reached;
 use crate::io::{blocking, dir, executor};
-use crate::metadata::MetadataDelta;
+use crate::metadata::{MetadataDelta, Topic};
 use crate::metrics::Deletion;
+use crate::model::TopicPartition;
 use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::lifecycle::hosting::Hosting;
+use crate::shard::log_dir::LogDir;
 use crate::shard::upkeep::remover::Remover;
 use crate::shard::upkeep::slow_removal;
+use crate::shard::write::journal::Journal;
 use crate::storage::directory::partition_directory::PartitionDirectory;
 use crate::storage::log::Log;
 
-pub struct TopicDeleter {
+/// Revocations that run together share their syncs of the journal.
+const REVOCATIONS_AT_ONCE_MAX: usize = 64;
+
+pub struct ReplicaDeleter {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
     hosting: Rc<Hosting>,
     remover: Rc<Remover>,
+    journal: Option<Rc<Journal>>,
 }
 
-impl TopicDeleter {
+impl ReplicaDeleter {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
         hosting: &Rc<Hosting>,
         remover: &Rc<Remover>,
+        journal: Option<&Rc<Journal>>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
             hosting: hosting.clone(),
             remover: remover.clone(),
+            journal: journal.cloned(),
         })
     }
 
-    /// Lets go of the partitions of deleted topics. Completes when their names are free; their files go in the background.
-    pub async fn delete_topics(&self, delta: &MetadataDelta) {
+    /// Closes the replicas that `delta` takes from this shard. Completes when their names are free; their files go in the background.
+    pub async fn delete_replicas(&self, delta: &MetadataDelta) {
+        let of_deleted_topics = delta
+            .deleted_topics()
+            .flat_map(|topic| topic.partitions_from(0).map(move |(id, _)| (topic, id)));
+        self.delete(of_deleted_topics.collect(), Deletion::DeletedTopic)
+            .await;
+        let me = self.context.me();
+        let changes = delta.topics.iter();
+        let removed: Vec<_> = changes
+            .flat_map(|change| change.removed_replicas(me))
+            .collect();
+        if !removed.is_empty() {
+            self.delete(removed, Deletion::Reassigned).await;
+        }
+    }
+
+    async fn delete(&self, replicas: Vec<(&Arc<Topic>, TopicPartition)>, reason: Deletion) {
+        let is_reassigned = reason == Deletion::Reassigned;
         let mut directories = Vec::new();
         let mut closed = Vec::new();
         let no_truncation = self.hosting.turn().await;
-        for topic in delta.deleted_topics() {
-            for (id, _) in topic.partitions_from(0) {
-                let open = self.table.get(id);
-                if self.table.remove(id) {
-                    directories.push(PartitionDirectory::new(
-                        self.context.log_dir().path(),
-                        &topic.name,
-                        id,
-                    ));
+        for (topic, id) in replicas {
+            let open = self.table.get(id);
+            if self.table.remove(id) {
+                let log_dir = self.context.log_dir();
+                directories.push(PartitionDirectory::new(log_dir.path(), &topic.name, id));
+                if is_reassigned {
+                    Reached::ReplicaRemoved.count();
+                    log_dir.high_watermarks().forget(id);
                 }
-                if let Some(partition) = open {
-                    self.count_deleted(partition.replica.borrow().log());
-                    self.hosting.close(&partition, &PartitionError::Unknown(id));
-                    closed.push(partition);
-                    executor::yield_if_needed().await;
-                }
+            }
+            if let Some(partition) = open {
+                self.count_deleted(partition.replica.borrow().log(), reason);
+                let why = if is_reassigned {
+                    PartitionError::NotLeader
+                } else {
+                    PartitionError::Unknown(id)
+                };
+                self.hosting.close(&partition, &why);
+                closed.push(partition);
+                executor::yield_if_needed().await;
             }
         }
         drop(no_truncation);
         let mut turns = Vec::with_capacity(closed.len());
-        for partition in closed {
-            turns.push(self.hosting.release(&partition).await);
+        for partition in &closed {
+            turns.push(self.hosting.release(partition).await);
             executor::yield_if_needed().await;
         }
         if directories.is_empty() {
             return;
         }
+        if is_reassigned {
+            self.revoke(&closed).await;
+            tracing::info!(
+                replicas = directories.len(),
+                "deleting replicas that a reassignment has removed from this broker"
+            );
+        }
+        drop(closed);
         let paths: Vec<PathBuf> = directories.iter().map(|it| it.path().to_owned()).collect();
         let log_dir = self.context.log_dir().clone();
         let set_aside = blocking::run(move || {
             let set_aside: Vec<PathBuf> = directories
                 .iter()
                 .filter_map(|directory| {
-                    directory.set_aside().unwrap_or_else(|error| {
+                    let renamed = if is_reassigned {
+                        set_aside_reassigned(directory, &log_dir)
+                    } else {
+                        directory.set_aside()
+                    };
+                    renamed.unwrap_or_else(|error| {
                         tracing::warn!(%error, "cannot rename a deleted partition's directory; retrying at the next \
                              start, or when another partition needs the name");
                         None
@@ -116,12 +167,45 @@ impl TopicDeleter {
         .detach();
     }
 
-    fn count_deleted(&self, log: &Log) {
-        self.context.metrics().count_deleted(
-            Deletion::DeletedTopic,
-            log.segment_count() as u64,
-            log.size_bytes(),
-        );
+    /// Completes when no journal entry of these closed replicas can be replayed any more, or the log directory is offline. An offline
+    /// directory gets no new replica.
+    async fn revoke(&self, closed: &[Rc<HostedPartition>]) {
+        let journal = self.journal.as_ref();
+        let Some(journal) = journal.filter(|_| !Planted::RemovedReplicaNotRevoked.is_here()) else {
+            return;
+        };
+        for group in closed.chunks(REVOCATIONS_AT_ONCE_MAX) {
+            let spawn = |partition: &Rc<HostedPartition>| {
+                let (journal, partition) = (journal.clone(), partition.clone());
+                executor::spawn_local(async move { journal.revoke(&partition).await })
+            };
+            let revocations: Vec<_> = group.iter().map(spawn).collect();
+            for revocation in revocations {
+                let _offline = revocation.await;
+            }
+        }
+    }
+
+    fn count_deleted(&self, log: &Log, reason: Deletion) {
+        self.context
+            .metrics()
+            .count_deleted(reason, log.segment_count() as u64, log.size_bytes());
+    }
+}
+
+/// Waits out a shortage of file descriptors or memory, because only the next start would try again. Blocks.
+fn set_aside_reassigned(
+    directory: &PartitionDirectory,
+    log_dir: &LogDir,
+) -> Result<Option<PathBuf>, FileError> {
+    let is_brief = |error: &FileError| error.shortage().is_some() && !error.is_disk_full();
+    loop {
+        match directory.set_aside_reassigned() {
+            Err(error) if is_brief(&error) && log_dir.failure().is_none() => {
+                blocking::pause(Duration::from_millis(SHORTAGE_RETRY_MS));
+            }
+            renamed => return renamed,
+        }
     }
 }
 
@@ -130,7 +214,8 @@ mod tests {
     use super::*;
     use crate::io::fs;
     use crate::io::simulation::DiskFaults;
-    use crate::model::Offset;
+    use crate::metadata::{MetadataRecord, Nodes, Partition};
+    use crate::model::{NodeId, Offset};
     use crate::shard::test_shard::TestShard;
     use futures_lite::future;
 
@@ -151,6 +236,44 @@ mod tests {
             assert!(!fs::is_dir(partition.directory.path()));
             let again = shard.create("t", &[]).await;
             assert_eq!(shard.produce(&again, 10).await.unwrap(), Offset(0));
+        });
+    }
+
+    /// The states in which node 2 has taken the partition over, and in which node 1 is being added again.
+    fn removed_and_returned(state: &Partition) -> [Partition; 2] {
+        let (nodes, other) = (Nodes::example(), NodeId(2));
+        let removed = state.changed(|state| {
+            (state.replicas, state.isr) = (vec![other], vec![other]);
+            state.set_leader(Some(other));
+        });
+        let returned = removed.reassigned(&[other, TestShard::NODE], 1, &nodes);
+        [removed, returned.unwrap()]
+    }
+
+    #[test]
+    fn a_replica_that_returns_starts_empty_even_if_the_shard_never_saw_it_gone() {
+        TestShard::run(async |mut shard| {
+            for (name, first_seen) in [("seen", 0), ("merged", 1)] {
+                let old = shard.create(name, &[]).await;
+                shard.produce(&old, 10).await.unwrap();
+                let (id, image) = (old.partition, shard.parts.context.image());
+                let states = removed_and_returned(image.partition(id).unwrap());
+                let turn = old.directory.turn().await;
+                let apply =
+                    |state| shard.apply_all(&Vec::from_iter(MetadataRecord::setting(id, state)));
+                let applied: Vec<_> = states[first_seen..].iter().map(apply).collect();
+                assert!(old.leader_epoch().is_err() && old.follower().is_none());
+                drop(turn);
+                for update in applied {
+                    update.await;
+                }
+                assert!(old.is_gone() && shard.parts.table.get(id).unwrap().follower().is_some());
+                // The journal held the old replica's record.
+                shard.pass(1).await;
+                shard = shard.restart_after_kill().await;
+                let new = shard.parts.table.get(id).unwrap();
+                assert_eq!(new.replica.borrow().log().end().offset, Offset(0));
+            }
         });
     }
 

@@ -117,7 +117,7 @@ impl Hosting {
         }
         let unopened = failed.into_iter().map(|(it, why)| {
             let partition = it.partition;
-            if it.topic.replication_factor() > 1 {
+            if it.state().is_replicated() {
                 self.context.reviews().call(partition);
             }
             self.table.set_pending(

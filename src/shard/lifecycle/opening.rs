@@ -3,6 +3,9 @@
 //!
 //! A replica that has lost its directory, its first segments or synced records at its end is not opened while the cluster still relies on
 //! it. So the evidence of the loss is still there at the next startup, no matter when this process exits.
+//!
+//! A replica that a reassignment has added starts empty. Its assignment epoch is stored in its directory, so the files of an earlier replica
+//! of the same partition are recognized and deleted, however many metadata changes this broker has missed.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,7 +17,7 @@ use crate::io::reached::Reached;
 use crate::io::{dir, fs};
 use crate::metadata::{Loss, Partition, Topic};
 use crate::model::limits::PAGE_BYTES;
-use crate::model::{LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition};
+use crate::model::{AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition};
 use crate::partition::replica::Replica;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::Checkpointed;
@@ -80,6 +83,9 @@ pub enum OpenError {
     Settings(#[from] ConfigError),
     #[error("{} is missing its first segments, starting at offset {from}", path.display())]
     LacksStart { path: PathBuf, from: Offset },
+    /// The directory is created only once these entries are void. Otherwise a crash would replay them into it.
+    #[error("the journal may hold entries of a removed replica of the partition")]
+    StaleJournal,
 }
 
 impl OpenError {
@@ -103,13 +109,15 @@ impl OpenError {
         self.is_shortage() || matches!(self, Self::Claim(ClaimError::Foreign(_)))
     }
 
-    /// Whether the copy has lost what the cluster counts on.
+    /// Whether the replica's journal entries are dropped, and it opens only while the cluster does not count on it. Except for
+    /// `StaleJournal`, it has lost what the cluster counts on.
     pub fn is_loss(&self) -> bool {
         matches!(
             self,
             Self::Claim(ClaimError::Gone(_))
                 | Self::Recovery(RecoveryError::LacksSynced { .. })
                 | Self::LacksStart { .. }
+                | Self::StaleJournal
         )
     }
 
@@ -147,7 +155,7 @@ impl PartitionToOpen {
         state.is_replicated() && state.counts_on(self.node, Loss::Everything)
     }
 
-    fn state(&self) -> &Partition {
+    pub(super) fn state(&self) -> &Partition {
         &self.topic.partitions[self.partition.partition.0 as usize]
     }
 
@@ -158,7 +166,32 @@ impl PartitionToOpen {
             Occasion::Truncation { start, .. } => start.max(state.log_start),
             Occasion::Creation | Occasion::Start | Occasion::UnfinishedCreation => state.log_start,
         };
-        (state.is_replicated() && start < recovered.log_start_offset).then_some(start)
+        (state.is_replicated() && state.has_log_start() && start < recovered.log_start_offset)
+            .then_some(start)
+    }
+
+    /// If a reassignment has just added this replica, removes what an earlier replica has left on this broker. Blocks.
+    fn clear_earlier_replica(
+        &self,
+        directory: &PartitionDirectory,
+        log_dir: &LogDir,
+        displaced: &mut Vec<PathBuf>,
+    ) -> Result<(), OpenError> {
+        // A replica that has been in sync is not new. If its directory is missing, it has lost its log.
+        let may_be_new = matches!(self.occasion, Occasion::Creation)
+            || !self.state().counts_on(self.node, Loss::Everything);
+        if !may_be_new || !directory.awaits_creation()? {
+            return Ok(());
+        }
+        if log_dir.stored_journal().has_entries(self.partition) || log_dir.failure().is_some() {
+            Reached::StaleEntriesVoided.count();
+            return Err(OpenError::StaleJournal);
+        }
+        let stale = directory.set_aside_reassigned()?;
+        Reached::StaleDirectoryReplaced.count_if(stale.is_some());
+        displaced.extend(stale);
+        log_dir.high_watermarks().forget(self.partition);
+        Ok(())
     }
 
     /// Claims the partition's directory and recovers what is in it; what was in the way is put into `displaced`. Blocks, and may read
@@ -174,7 +207,10 @@ impl PartitionToOpen {
             topic, partition, ..
         } = self;
 
-        let directory = PartitionDirectory::new(log_dir.path(), &topic.name, *partition);
+        let assignment = self.state().assignment_epoch(self.node);
+        let directory = PartitionDirectory::new(log_dir.path(), &topic.name, *partition)
+            .of_assignment(assignment.unwrap_or(AssignmentEpoch::INITIAL));
+        self.clear_earlier_replica(&directory, log_dir, displaced)?;
         let expected = match self.occasion {
             Occasion::Creation => Expected::Nothing,
             Occasion::UnfinishedCreation => Expected::Anything,
@@ -249,9 +285,10 @@ pub fn sync_opened(log_dir: &Path, opened: &[RecoveredPartition]) -> Result<(), 
 }
 
 /// One line in the broker's log for all.
-pub fn tell_of_losses<'a>(mut losses: impl ExactSizeIterator<Item = &'a OpenError>) {
-    let copies = losses.len();
+pub fn tell_of_losses<'a>(errors: impl Iterator<Item = &'a OpenError>) {
+    let mut losses = errors.filter(|error| !matches!(error, OpenError::StaleJournal));
     if let Some(first) = losses.next() {
+        let copies = 1 + losses.count();
         tracing::warn!(copies, %first, "replicas have lost their logs; they cannot become leader until they have caught up");
     }
 }
@@ -391,7 +428,14 @@ pub(super) fn open_all(
             continue;
         }
         let found = config.and_then(|config| {
-            let mut found = partition.open(log_dir, config, now_ns, &mut opened.displaced)?;
+            let mut found = partition.open(log_dir, config, now_ns, &mut opened.displaced);
+            if matches!(found, Err(OpenError::StaleJournal)) && log_dir.failure().is_none() {
+                log_dir
+                    .stored_journal()
+                    .release(&[partition.partition].into())?;
+                found = partition.open(log_dir, config, now_ns, &mut opened.displaced);
+            }
+            let mut found = found?;
             found.restore_high_watermark(log_dir)?;
             Ok(found)
         });

@@ -62,7 +62,13 @@ impl Roles {
 
     /// A new epoch is a new role, also for a copy that led before.
     pub fn assume(&self, partition: &Rc<HostedPartition>, state: &Partition) {
-        partition.is_replicated.set(state.is_replicated());
+        if !self
+            .context
+            .hosts_assigned_replica(partition.partition, state)
+        {
+            return self.resign(partition, &PartitionError::NotLeader);
+        }
+        let was_replicated = partition.is_replicated.replace(state.is_replicated());
         match state
             .leader
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
@@ -78,6 +84,8 @@ impl Roles {
             self.retention.follow_start(partition, state.log_start);
             self.context.new_roles().call(partition.partition);
             self.context.reviews().call(partition.partition);
+        } else if was_replicated {
+            self.retention.take_over_start(partition, state.log_start);
         }
         if partition.is_behind() {
             self.activity.mark_active(partition);
@@ -128,7 +136,7 @@ impl Roles {
         let min_in_sync_count = partition
             .config
             .get()
-            .min_in_sync_count(state.replicas.len());
+            .min_in_sync_count(state.replication_factor());
         partition.replica.borrow_mut().lead(Leadership {
             state,
             min_in_sync_count,

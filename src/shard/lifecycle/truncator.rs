@@ -171,11 +171,14 @@ impl Truncator {
             self.table
                 .set_pending(id, occasion, PartitionError::LogDirOffline(why));
         } else {
-            // The applied image may be far behind; the newest one may lack a topic whose deletion is queued.
-            let topic = [self.context.newest_image(), self.context.image()]
+            // The applied image may be far behind; the newest one may lack a replica whose deletion is queued.
+            let is_hosted = |state| self.context.hosts_assigned_replica(id, state);
+            let images = [self.context.newest_image(), self.context.image()];
+            let topic = images
                 .iter()
+                .filter(|image| image.partition(id).is_some_and(is_hosted))
                 .find_map(|image| image.topic_by_id(id.topic).cloned())
-                .expect("no topic is deleted while this lock is held");
+                .expect("no replica is deleted while this lock is held");
             self.hosting
                 .open(vec![PartitionToOpen {
                     topic,

@@ -215,6 +215,17 @@ impl Retention {
         }
     }
 
+    /// The partition has just lost its other replicas. From now on only its checkpoint remembers the log start offset.
+    pub fn take_over_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, start: Offset) {
+        self.follow_start(partition, start);
+        let (checkpointer, partition) = (self.checkpointer.clone(), partition.clone());
+        executor::spawn_local(async move {
+            // If this fails, the next checkpoint stores the offset.
+            let _failed = checkpointer.checkpoint(&partition).await;
+        })
+        .detach();
+    }
+
     /// Takes the segments that are due out of the log and deletes their files, in the background; one such task for each partition.
     fn delete_due_segments(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if self.is_deleting(partition) || !self.has_due(partition) {

@@ -13,7 +13,7 @@ use crate::io::{blocking, executor};
 use crate::metadata::MetadataImage;
 use crate::shard::context::ShardContext;
 use crate::shard::upkeep::slow_removal;
-use crate::storage::directory::partition_dir::RemovedDirName;
+use crate::storage::directory::partition_dir::{Removal, RemovedDirName};
 use crate::storage::directory::partition_directory::Identity;
 
 /// How long a stray directory waits that could not be looked into.
@@ -97,12 +97,15 @@ impl Strays {
     }
 }
 
-/// Whether nobody can miss it: its id is that of no topic, or it has none. Directories that somebody confused still have theirs.
+/// Whether nobody can miss it: it is a removed replica's, its id is that of no topic, or it has none. Directories that somebody confused still have theirs.
 fn is_of_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError> {
     let name = stray.file_name().map(|name| name.to_string_lossy());
     let Some(name) = name.and_then(|name| RemovedDirName::parse(&name)) else {
         return Ok(false);
     };
+    if name.removal == Removal::Deleted {
+        return Ok(true);
+    }
     Ok(match Identity::of(stray, name.partition())? {
         Identity::Topic(topic) | Identity::WithoutId(Some(topic)) => {
             image.topic_by_id(topic).is_none()
@@ -114,17 +117,24 @@ fn is_of_no_topic(stray: &Path, image: &MetadataImage) -> Result<bool, FileError
 
 /// One line for all of them: the operator is told what goes, and when.
 pub fn tell_of_strays(strays: &[PathBuf]) {
-    if strays.is_empty() {
-        return;
-    }
     let name = |path: &Path| {
         path.file_name()
             .map(|name| name.to_string_lossy().into_owned())
     };
-    let named: Vec<_> = strays.iter().filter_map(|path| name(path)).collect();
+    let is_stray = |name: &String| {
+        RemovedDirName::parse(name).is_none_or(|name| name.removal == Removal::Stray)
+    };
+    let named: Vec<_> = strays
+        .iter()
+        .filter_map(|path| name(path))
+        .filter(is_stray)
+        .collect();
+    if named.is_empty() {
+        return;
+    }
     let (shown, more) = named.split_at(named.len().min(STRAYS_NAMED_MAX));
     tracing::warn!(
-        count = strays.len(),
+        count = named.len(),
         directories = shown.join(", "),
         more = more.len(),
         "renamed partition directories that are not in the metadata to -stray; they will be \

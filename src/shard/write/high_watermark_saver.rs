@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::{blocking, executor};
+use crate::metadata::Partition;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::table::PartitionTable;
 use crate::storage::high_watermarks::{self, StoredHighWatermark};
@@ -63,7 +64,9 @@ impl HighWatermarkSaver {
     async fn save(&self) {
         let (log_dir, image) = (self.context.log_dir(), self.context.newest_image());
         let shared = log_dir.high_watermarks();
-        let Some(all) = shared.take_unsaved(|id| image.partition(id).is_some()) else {
+        let is_assigned = |state: &Partition| state.replicas.contains(&self.context.me());
+        let exists = |id| image.partition(id).is_some_and(is_assigned);
+        let Some(all) = shared.take_unsaved(exists) else {
             return;
         };
         let path = log_dir.path().to_owned();

@@ -164,7 +164,7 @@ impl Journal {
         Ok(())
     }
 
-    /// Completes when no entry of the closed `partition` can be replayed any more. Its log must be in synced segments.
+    /// Completes when no entry of the closed `partition` can be replayed any more. Its log must be in synced segments, unless it is being deleted.
     pub async fn revoke(
         self: &Rc<Self>,
         partition: &HostedPartition,

@@ -36,7 +36,7 @@ impl fmt::Display for PartitionDirName {
 /// Why a directory is no partition's any more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Removal {
-    /// Its topic was deleted.
+    /// Its topic was deleted, or a reassignment removed the replica.
     Deleted,
     /// A start or a new topic found it, and no topic has it.
     Stray,
@@ -69,6 +69,11 @@ pub struct RemovedDirName {
 impl RemovedDirName {
     pub fn deleted(topic: &TopicName, topic_id: TopicId, partition: PartitionIndex) -> Self {
         Self::new(Removal::Deleted, topic, partition, topic_id.0)
+    }
+
+    /// Another name at each call, because a broker can lose the same partition again before the first directory is gone.
+    pub fn reassigned(topic: &TopicName, partition: PartitionIndex) -> Self {
+        Self::new(Removal::Deleted, topic, partition, random::uuid())
     }
 
     /// Another name at each call.

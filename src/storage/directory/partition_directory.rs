@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::io::planted::Planted;
 use crate::io::{dir, fs};
-use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::model::{AssignmentEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::partition_dir::{PartitionDirName, RemovedDirName};
 use super::partition_metadata::PARTITION_METADATA_FILE;
@@ -113,6 +113,7 @@ pub struct PartitionDirectory {
     path: PathBuf,
     topic: TopicName,
     partition: TopicPartition,
+    assignment: AssignmentEpoch,
 }
 
 impl PartitionDirectory {
@@ -125,7 +126,30 @@ impl PartitionDirectory {
             path: log_dir.join(name.to_string()),
             topic: topic.clone(),
             partition,
+            assignment: AssignmentEpoch::INITIAL,
         }
+    }
+
+    /// The directory of the replica with this assignment epoch.
+    #[must_use]
+    pub fn of_assignment(self, assignment: AssignmentEpoch) -> Self {
+        Self { assignment, ..self }
+    }
+
+    /// Whether a reassignment has added the replica, and nothing shows that its directory has been created since. Blocks.
+    pub fn awaits_creation(&self) -> Result<bool, FileError> {
+        if self.assignment == AssignmentEpoch::INITIAL {
+            return Ok(false);
+        }
+        let identity = Identity::of(&self.path, self.partition.partition)?;
+        Ok(identity != Identity::Topic(self.partition.topic) || self.is_of_earlier_replica()?)
+    }
+
+    fn is_of_earlier_replica(&self) -> Result<bool, FileError> {
+        Ok(self.assignment > AssignmentEpoch::INITIAL
+            && !Planted::StaleReplicaReused.is_here()
+            && PartitionMetadata::read(&self.path)?
+                .is_ok_and(|found| found.assignment < self.assignment))
     }
 
     pub fn path(&self) -> &Path {
@@ -141,6 +165,13 @@ impl PartitionDirectory {
     ) -> Result<(), ClaimError> {
         let own = self.partition.topic;
         match Identity::of(&self.path, self.partition.partition)? {
+            Identity::Topic(topic) if topic == own && self.is_of_earlier_replica()? => {
+                if expected == Expected::Directory {
+                    return Err(ClaimError::Gone(self.path.clone()));
+                }
+                // The caller has kept these files, because the partition has no other replica.
+                self.write_id()?;
+            }
             Identity::Topic(topic) if topic == own || Planted::DirectoryTakenOver.is_here() => {}
             Identity::WithoutId(topic)
                 if expected != Expected::Nothing && topic.is_none_or(|topic| topic == own) =>
@@ -172,6 +203,19 @@ impl PartitionDirectory {
     /// Moves the directory out of the way for its removal, if it is there and this partition's. Blocks; the log directory is then to be
     /// synced. `None`: there is nothing to remove.
     pub fn set_aside(&self) -> Result<Option<PathBuf>, FileError> {
+        let TopicPartition { topic, partition } = self.partition;
+        self.set_aside_as(&RemovedDirName::deleted(&self.topic, topic, partition))
+    }
+
+    /// The same for a replica that a reassignment has removed.
+    pub fn set_aside_reassigned(&self) -> Result<Option<PathBuf>, FileError> {
+        self.set_aside_as(&RemovedDirName::reassigned(
+            &self.topic,
+            self.partition.partition,
+        ))
+    }
+
+    fn set_aside_as(&self, name: &RemovedDirName) -> Result<Option<PathBuf>, FileError> {
         match Identity::of(&self.path, self.partition.partition)? {
             Identity::Absent | Identity::Foreign => return Ok(None),
             Identity::Topic(topic) | Identity::WithoutId(Some(topic))
@@ -181,8 +225,6 @@ impl PartitionDirectory {
             }
             _ => {}
         }
-        let name =
-            RemovedDirName::deleted(&self.topic, self.partition.topic, self.partition.partition);
         let to = self.path.with_file_name(name.to_string());
         let renamed = fault_point::growth(|| fs::rename(&self.path, &to));
         match renamed.map_err(FileError::of("rename", &self.path)) {
@@ -199,13 +241,18 @@ impl PartitionDirectory {
     }
 
     fn create_id(&self) -> Result<(), FileError> {
-        let topic_id = self.partition.topic;
-        PartitionMetadata { topic_id }.create(&self.path)
+        self.metadata().create(&self.path)
     }
 
     fn write_id(&self) -> Result<(), FileError> {
-        let topic_id = self.partition.topic;
-        PartitionMetadata { topic_id }.write(&self.path)
+        self.metadata().write(&self.path)
+    }
+
+    fn metadata(&self) -> PartitionMetadata {
+        PartitionMetadata {
+            topic_id: self.partition.topic,
+            assignment: self.assignment,
+        }
     }
 
     fn displace(&self) -> Result<PathBuf, FileError> {
@@ -266,7 +313,13 @@ mod tests {
 
     fn write_id(directory: &Path, topic: u128) {
         let topic_id = id(topic).topic;
-        PartitionMetadata { topic_id }.write(directory).unwrap();
+        let assignment = AssignmentEpoch::INITIAL;
+        PartitionMetadata {
+            topic_id,
+            assignment,
+        }
+        .write(directory)
+        .unwrap();
     }
 
     /// What may lie under the name `t-3`, of topic 1 if of any.

@@ -4,7 +4,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::model::TopicId;
+use crate::model::{AssignmentEpoch, TopicId};
 
 use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::io::fs::File;
@@ -21,12 +21,16 @@ const FILE_BYTES_MAX: u64 = 256;
 /// ```text
 /// version: 0
 /// topic_id: <the id's 16 bytes in URL-safe base64 without padding, 22 characters>
+/// assignment_epoch: <the epoch> <its CRC-32 in hex>
 /// ```
+///
+/// Only a replica that a reassignment has added has the third line.
 ///
 /// It is there, on disk, before the partition is hosted. A name can be given again, to another topic; an id cannot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PartitionMetadata {
     pub topic_id: TopicId,
+    pub assignment: AssignmentEpoch,
 }
 
 /// Why the file does not say it.
@@ -41,7 +45,11 @@ pub enum PartitionMetadataDamage {
 impl PartitionMetadata {
     pub fn encode(&self) -> String {
         let id = URL_SAFE_NO_PAD.encode(self.topic_id.0.as_bytes());
-        format!("version: 0\ntopic_id: {id}")
+        let text = format!("version: 0\ntopic_id: {id}");
+        if self.assignment == AssignmentEpoch::INITIAL {
+            return text;
+        }
+        format!("{text}\n{}", assignment_line(self.assignment))
     }
 
     pub fn decode(file: &[u8]) -> Result<Self, PartitionMetadataDamage> {
@@ -59,12 +67,16 @@ impl PartitionMetadata {
         }
         let id = URL_SAFE_NO_PAD.decode(value(2, "topic_id")?).ok();
         let id = id.and_then(|id| uuid::Uuid::from_slice(&id).ok());
-        match id {
-            Some(id) if !id.is_nil() => Ok(Self {
-                topic_id: TopicId(id),
-            }),
-            _ => Err(PartitionMetadataDamage::Line(2)),
-        }
+        let id = id.filter(|id| !id.is_nil());
+        let topic_id = TopicId(id.ok_or(PartitionMetadataDamage::Line(2))?);
+        let assignment = match lines.next().filter(|line| !line.is_empty()) {
+            None => AssignmentEpoch::INITIAL,
+            Some(line) => parse_assignment(line).ok_or(PartitionMetadataDamage::Line(3))?,
+        };
+        Ok(Self {
+            topic_id,
+            assignment,
+        })
     }
 
     /// Replaces the file; it survives a power cut when this returns, if the directory does.
@@ -104,6 +116,17 @@ impl PartitionMetadata {
     }
 }
 
+/// The line has a checksum, because a lower epoch makes the broker delete the directory.
+fn assignment_line(epoch: AssignmentEpoch) -> String {
+    let crc = crc32fast::hash(&epoch.0.to_be_bytes());
+    format!("assignment_epoch: {} {crc:08x}", epoch.0)
+}
+
+fn parse_assignment(line: &str) -> Option<AssignmentEpoch> {
+    let epoch = AssignmentEpoch(line.split(' ').nth(1)?.parse().ok()?);
+    (line == assignment_line(epoch)).then_some(epoch)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -113,6 +136,24 @@ mod tests {
             topic_id: TopicId(uuid::Uuid::from_u128(
                 0x0011_2233_4455_6677_8899_aabb_ccdd_eeff,
             )),
+            assignment: AssignmentEpoch::INITIAL,
+        }
+    }
+
+    #[test]
+    fn a_flipped_bit_never_changes_the_assignment_epoch() {
+        let written = PartitionMetadata {
+            assignment: AssignmentEpoch(17),
+            ..metadata()
+        };
+        let file = written.encode().into_bytes();
+        assert_eq!(PartitionMetadata::decode(&file), Ok(written));
+        for bit in 0..8 * file.len() {
+            let mut damaged = file.clone();
+            damaged[bit / 8] ^= 1 << (bit % 8);
+            if let Ok(read) = PartitionMetadata::decode(&damaged) {
+                assert_eq!(read.assignment, written.assignment, "bit {bit}");
+            }
         }
     }
 

@@ -33,6 +33,7 @@
 //! | 14 | Entries of a partition that cannot be opened yet | The manifest and the guard keep them, and the broker runs without a journal. |
 //! | 15 | A crash during replay | The next start replays the same entries again. |
 //! | 16 | A newer format version | The broker does not start. |
+//! | 17 | Entries of a replica that was removed, whose broker has the partition again | They are voided before the new directory is created. |
 
 pub mod block;
 pub mod guard;

@@ -149,6 +149,10 @@ impl StoredJournal {
         self.waiting().len()
     }
 
+    pub fn has_entries(&self, partition: TopicPartition) -> bool {
+        self.waiting().contains_key(&partition)
+    }
+
     /// Writes the partition's entries into the segments in `dir`, and returns the number of bytes. They are not synced yet. Blocks.
     pub fn replay(&self, partition: TopicPartition, dir: &Path) -> Result<u64, FileError> {
         let entries = self.entries_of(partition);

@@ -3,6 +3,7 @@
 //! ```text
 //! review             checks the ISR, fails pending acks that cannot succeed, and chooses the request
 //!   transfers          transfers leadership
+//!   reassignments      completes reassignments
 //!   leaderless         handles partitions without a leader
 //!   alter_partition    sends the requests to the controller
 //! ```
@@ -14,5 +15,6 @@
 
 mod alter_partition;
 mod leaderless;
+mod reassignments;
 pub mod review;
 pub mod transfers;

@@ -16,6 +16,7 @@ use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::replication::isr::alter_partition::AlterPartitionQueue;
 use crate::shard::replication::isr::leaderless::LeaderlessPartitions;
+use crate::shard::replication::isr::reassignments;
 use crate::shard::replication::isr::transfers::LeadershipTransfers;
 use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::upkeep::retention::Retention;
@@ -88,6 +89,7 @@ impl IsrReview {
                 executor::yield_if_needed().await;
             }
             self.publish_gauges(&replicated);
+            reassignments::publish_gauges(&self.context, &replicated);
         }
     }
 
@@ -96,6 +98,7 @@ impl IsrReview {
         let Some(state) = image
             .partition(id)
             .filter(|it| it.is_replicated() && !self.context.is_stopping())
+            .filter(|state| self.context.hosts_assigned_replica(id, state))
         else {
             return;
         };
@@ -177,6 +180,13 @@ impl IsrReview {
             self.replies.advance(partition);
         }
         self.fail_pending_acks(partition);
+        if !state.has_log_start() {
+            // No follower joins before the controller knows the offset. A deletion that is still in flight counts.
+            let start = partition.replica.borrow().log().planned_start();
+            return Some(Wish::RaiseStart(
+                start.max(partition.replica.borrow().log().start()),
+            ));
+        }
         // After an unclean election, an intact log may start above the log start offset in the metadata. Raise that offset, or every
         // replica would appear damaged at its next startup.
         let own_start = partition
@@ -191,6 +201,7 @@ impl IsrReview {
             .wish(partition, state)
             .or(change.map(Wish::ChangeIsr))
             .or(start.map(Wish::RaiseStart))
+            .or_else(|| reassignments::completion(partition, state))
     }
 
     fn fail_pending_acks(&self, partition: &HostedPartition) {
@@ -242,6 +253,7 @@ impl IsrReview {
             mut lag_ms,
             mut silent_ms,
         ] = [0; 5];
+        let image = self.context.newest_image();
         for partition in replicated {
             let replica = partition.replica.borrow();
             let Ok(followers) = replica.leader().map(|it| it.followers()) else {
@@ -249,7 +261,9 @@ impl IsrReview {
             };
             let lags = || followers.lags(replica.durable_end(), now);
             let in_sync_count = self.context.in_sync_count(followers);
-            short_count += u64::from(in_sync_count <= lags().count());
+            let state = image.partition(partition.partition);
+            short_count +=
+                u64::from(in_sync_count < state.map_or(0, Partition::replication_factor));
             too_short_count += u64::from(in_sync_count < followers.min_in_sync_count());
             for lag in lags() {
                 lag_count = lag_count.max(lag.offset_count);

@@ -1,4 +1,4 @@
-//! Transfers leadership to the preferred leader, away from a full disk, or during a controlled shutdown.
+//! Transfers leadership to the preferred leader, away from a full disk or a replica that is being removed, or during a controlled shutdown.
 //!
 //! ```text
 //! hold new batches -> wait until earlier batches are replicated -> the controller elects the successor -> redirect the held requests
@@ -24,6 +24,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::isr::reassignments;
 use crate::shard::replication::leader::connections::FollowerConnections;
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
@@ -31,6 +32,10 @@ const DRAIN_MAX: Duration = Duration::from_millis(50);
 
 /// How long a leader waits for its successor to have the whole log. It then remains leader, unless its broker is shutting down.
 const SUCCESSOR_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// How long a leader that is being removed serves after its election. A failed transfer starts a new leader epoch, so without this pause a
+/// slow successor would hold back producers all the time.
+const REMOVED_LEADER_PAUSE: Duration = Duration::from_secs(1);
 
 /// How long a controlled shutdown waits for its leadership transfers.
 const LEAVE_MAX: Duration = Duration::from_secs(3);
@@ -175,6 +180,8 @@ impl LeadershipTransfers {
             self.begin(partition, Some(successor));
         } else if !has_begun && let Some(to) = self.successor_with_room(partition, state) {
             self.begin(partition, Some(to));
+        } else if !has_begun && let Some(to) = self.successor_in_target(partition, state) {
+            self.begin(partition, Some(to));
         }
         let replica = partition.replica.borrow();
         let leader = replica.leader().ok()?;
@@ -226,6 +233,31 @@ impl LeadershipTransfers {
         }
         self.shed_count.update(|count| count + 1);
         Some(candidates[self.shed_count.get() % candidates.len()])
+    }
+
+    /// If only this broker's leadership keeps a reassignment from completing, picks the first target replica that has disk space and all
+    /// committed records.
+    fn successor_in_target(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+    ) -> Option<NodeId> {
+        if !state.removing.contains(&self.context.me())
+            || !state.is_target_in_sync(reassignments::min_in_sync_count(partition, state))
+            || !self.context.holds_lease()
+        {
+            return None;
+        }
+        let replica = partition.replica.borrow();
+        let leader = replica.leader().ok()?;
+        if self.context.clock().monotonic().since(leader.elected_at()) < REMOVED_LEADER_PAUSE {
+            return None;
+        }
+        state.target_replicas().iter().copied().find(|&node| {
+            state.isr.contains(&node)
+                && leader.followers().durable_end_of(node) >= Some(replica.high_watermark())
+                && self.has_room(partition, node)
+        })
     }
 
     /// Both `has_room` and `lacks_room` return false for a follower that is not connected.

@@ -1,0 +1,81 @@
+//! AlterPartitionReassignments (key 45), versions 0 and 1. KIP-455, and KIP-860 (keeping the replication factor, from 1 on).
+
+use std::sync::Arc;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::alter_partition_reassignments_request::ReassignablePartition;
+use kafka_protocol::messages::alter_partition_reassignments_response::{
+    ReassignablePartitionResponse, ReassignableTopicResponse,
+};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
+};
+
+use crate::api::admin_context::AdminContext;
+use crate::api::error_code;
+use crate::api::text::message;
+use crate::controller::{ControllerCommand, NotStored, Reassignment};
+use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use crate::model::{NodeId, PartitionIndex};
+
+/// Responds when the reassignments have started. They complete later.
+pub async fn handle(
+    context: impl AdminContext,
+    request: AlterPartitionReassignmentsRequest,
+    _version: i16,
+) -> AlterPartitionReassignmentsResponse {
+    let may_change_replication_factor = request.allow_replication_factor_change;
+    let response = AlterPartitionReassignmentsResponse::default()
+        .with_allow_replication_factor_change(may_change_replication_factor);
+    let count: usize = request
+        .topics
+        .iter()
+        .map(|topic| topic.partitions.len())
+        .sum();
+    if count > PARTITIONS_PER_CLUSTER_MAX {
+        let why = format!(
+            "the request has {count} partitions; the limit is {PARTITIONS_PER_CLUSTER_MAX}"
+        );
+        return response
+            .with_error_code(ResponseError::PolicyViolation.code())
+            .with_error_message(message(why));
+    }
+    let reassignments = request.topics.iter().flat_map(|topic| {
+        let name: Arc<str> = topic.name.as_str().into();
+        let reassignment = move |partition: &ReassignablePartition| Reassignment {
+            topic: name.clone(),
+            partition: PartitionIndex(partition.partition_index),
+            target: partition
+                .replicas
+                .as_ref()
+                .map(|replicas| replicas.iter().map(|id| NodeId(id.0)).collect()),
+            may_change_replication_factor,
+        };
+        topic.partitions.iter().map(reassignment)
+    });
+    let reassignments: Vec<_> = reassignments.collect();
+    let command = |reply| ControllerCommand::Reassign {
+        reassignments,
+        reply,
+    };
+    let results = context.controller().ask(command).await;
+    let results = results.unwrap_or_else(|_| vec![Err(NotStored::Unconfirmed.into()); count]);
+    let mut results = results.into_iter();
+    let topics = request.topics.into_iter().map(|topic| {
+        let partitions = topic.partitions.iter().zip(&mut results);
+        let partitions = partitions.map(|(partition, result)| {
+            let error = result.err();
+            let code = error.as_ref().map(error_code::of_reassignment);
+            ReassignablePartitionResponse::default()
+                .with_partition_index(partition.partition_index)
+                .with_error_code(code.as_ref().map_or(0, ResponseError::code))
+                .with_error_message(error.and_then(message))
+        });
+        ReassignableTopicResponse::default()
+            .with_partitions(partitions.collect())
+            .with_name(topic.name)
+    });
+    response
+        .with_error_message(None)
+        .with_responses(topics.collect())
+}

@@ -1,0 +1,171 @@
+//! Plans partition reassignments and their cancellation. [`Partition::reassigned`] has the rules.
+
+use std::collections::BTreeMap;
+
+use super::planner::Basis;
+use crate::controller::command::Reassignment;
+use crate::controller::error::{LayoutError, ReassignmentError};
+use crate::metadata::{ClusterLevel, MetadataImage, MetadataRecord, Partition, Topic};
+use crate::model::{NodeId, TopicPartition};
+
+pub struct PlannedReassignments {
+    /// One result for each reassignment, in the same order.
+    pub results: Vec<Result<(), ReassignmentError>>,
+    /// The records of the valid reassignments.
+    pub records: Vec<MetadataRecord>,
+}
+
+/// Turns target replica lists into records. If a partition appears more than once, its reassignments apply in order.
+pub fn plan_reassignments(basis: &Basis, reassignments: &[Reassignment]) -> PlannedReassignments {
+    let mut changed: BTreeMap<TopicPartition, Partition> = BTreeMap::new();
+    let plan = |reassignment: &Reassignment| {
+        let topic = basis.image.topic(&reassignment.topic);
+        let topic = topic.ok_or(ReassignmentError::UnknownTopic)?;
+        let id = TopicPartition {
+            topic: topic.id,
+            partition: reassignment.partition,
+        };
+        let before = changed.get(&id).or_else(|| topic.partition(id.partition));
+        let before = before.ok_or(ReassignmentError::UnknownPartition(id.partition))?;
+        let after = plan_one(basis, topic, before, reassignment)?;
+        changed.extend(after.map(|after| (id, after)));
+        Ok(())
+    };
+    let results = reassignments.iter().map(plan).collect();
+    let records = changed
+        .iter()
+        .flat_map(|(id, state)| MetadataRecord::setting(*id, state));
+    PlannedReassignments {
+        results,
+        records: records.collect(),
+    }
+}
+
+/// Returns `None` if the partition stays as it is.
+fn plan_one(
+    Basis { image, config, .. }: &Basis,
+    topic: &Topic,
+    before: &Partition,
+    reassignment: &Reassignment,
+) -> Result<Option<Partition>, ReassignmentError> {
+    let config = config.topic_config(&topic.overrides)?;
+    let target = match &reassignment.target {
+        None if !before.is_reassigning() => return Err(ReassignmentError::NotInProgress),
+        None if !before.can_revert_cleanly() && !config.unclean_leader_election => {
+            return Err(ReassignmentError::UncleanCancellation);
+        }
+        None => before.original_replicas(),
+        Some(_) if !image.level().allows(ClusterLevel::Reassignment) => {
+            return Err(ReassignmentError::LevelTooLow(image.level()));
+        }
+        Some(target) => {
+            check_target(image, target)?;
+            let (from, to) = (before.target_replicas().len(), target.len());
+            if from != to && !reassignment.may_change_replication_factor {
+                return Err(ReassignmentError::ReplicationFactorChanged { from, to });
+            }
+            target
+        }
+    };
+    let min_in_sync_count = config.min_in_sync_count(target.len());
+    Ok(before.reassigned(target, min_in_sync_count, image.nodes()))
+}
+
+/// As in Kafka, a target may name fenced brokers. The reassignment then waits for them.
+fn check_target(image: &MetadataImage, target: &[NodeId]) -> Result<(), LayoutError> {
+    if target.is_empty() {
+        return Err(LayoutError::NoBroker);
+    }
+    for (index, &node) in target.iter().enumerate() {
+        if image.nodes().broker(node).is_none() {
+            return Err(LayoutError::UnknownBroker(node));
+        }
+        if target[..index].contains(&node) {
+            return Err(LayoutError::BrokerTwice(node));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::BrokerConfig;
+    use crate::metadata::{ClusterId, NodeRecord, Registration};
+    use crate::model::PartitionIndex;
+
+    /// Brokers 1 to 3, and topic `t` on broker 1.
+    fn basis(level: ClusterLevel) -> Basis {
+        let broker =
+            |id| NodeRecord::BrokerRegistered(Registration::example(NodeId(id), None)).into();
+        let mut records = vec![NodeRecord::FeatureLevelFinalized(level.number()).into()];
+        records.extend((1..=3).map(broker));
+        records.push(MetadataRecord::TopicCreated {
+            topic_id: 1,
+            name: "t".into(),
+            partitions: vec![(&Partition::new(vec![NodeId(1)])).into()],
+            settings: Vec::new(),
+        });
+        let image = MetadataImage::new(ClusterId::from_bits(1)).apply(&records);
+        let config = BrokerConfig::from_file_settings([("node.id", "1")].into_iter().collect());
+        Basis {
+            image: Arc::new(image.unwrap()),
+            config: Arc::new(config.unwrap()),
+            following: Vec::new(),
+            announcements: Default::default(),
+        }
+    }
+
+    fn to(target: Option<&[i32]>) -> Reassignment {
+        Reassignment {
+            topic: "t".into(),
+            partition: PartitionIndex(0),
+            target: target.map(|ids| ids.iter().copied().map(NodeId).collect()),
+            may_change_replication_factor: false,
+        }
+    }
+
+    #[test]
+    fn an_invalid_reassignment_is_refused_with_its_reason_and_changes_nothing() {
+        let (mut other_topic, mut other_partition) = (to(Some(&[2])), to(Some(&[2])));
+        (other_topic.topic, other_partition.partition) = ("u".into(), PartitionIndex(1));
+        let newest = ClusterLevel::NEWEST;
+        for (level, reassignment, reason) in [
+            (newest, other_topic, "does not exist"),
+            (newest, other_partition, "no partition 1"),
+            (newest, to(Some(&[])), "no broker"),
+            (newest, to(Some(&[9])), "not in the cluster"),
+            (newest, to(Some(&[2, 2])), "twice"),
+            (newest, to(Some(&[1, 2])), "from 1 to 2"),
+            (newest, to(None), "no reassignment"),
+            (
+                ClusterLevel::Replication,
+                to(Some(&[2])),
+                "upgrade all nodes",
+            ),
+        ] {
+            let planned = plan_reassignments(&basis(level), &[reassignment]);
+            let error = planned.results[0].as_ref().unwrap_err().to_string();
+            assert!(
+                error.contains(reason) && planned.records.is_empty(),
+                "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn reassignments_of_one_partition_apply_in_order_and_survive_a_snapshot() {
+        let basis = basis(ClusterLevel::NEWEST);
+        let planned = plan_reassignments(&basis, &[to(Some(&[2])), to(None), to(Some(&[3]))]);
+        assert!(planned.results.iter().all(Result::is_ok));
+        let image = basis.image.apply(&planned.records).unwrap();
+        let state = &image.topic("t").unwrap().partitions[0];
+        assert_eq!(
+            [&state.adding[..], &state.removing],
+            [[NodeId(3)], [NodeId(1)]]
+        );
+        assert_eq!(MetadataImage::from_records(&image.to_records()), Ok(image));
+    }
+}

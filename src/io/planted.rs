@@ -115,7 +115,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 50] = [
+    pub const ALL: [Self; 54] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -166,6 +166,10 @@ impl Planted {
         Self::RecoveryPointByJournalSync,
         Self::MissingRingIgnored,
         Self::CachingMarkIgnored,
+        Self::OldReplicaDroppedEarly,
+        Self::CancellationLosesIsr,
+        Self::StaleReplicaReused,
+        Self::RemovedReplicaNotRevoked,
     ];
 
     /// Whether it is planted in the world that asks.

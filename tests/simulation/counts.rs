@@ -27,6 +27,9 @@ pub struct Counts {
     /// Partitions that had to serve their clients without a controller majority.
     pub served_without_majority: u64,
     pub truncations: u64,
+    /// Partition reassignments that were started, and that were cancelled.
+    pub reassignments: u64,
+    pub cancellations: u64,
     pub assignments: u64,
     pub confirmed: u64,
     pub idempotent: u64,
@@ -97,6 +100,8 @@ impl Counts {
         self.elections += other.elections;
         self.served_without_majority += other.served_without_majority;
         self.truncations += other.truncations;
+        self.reassignments += other.reassignments;
+        self.cancellations += other.cancellations;
         self.assignments += other.assignments;
         self.confirmed += other.confirmed;
         self.idempotent += other.idempotent;
@@ -120,7 +125,8 @@ impl fmt::Display for Counts {
             "{} lives ({} starts refused for a fault), {} kills ({} in a start), {} power losses, {} stops, {} broken disks, {} full disks, \
              {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations, {} swapped disks, \
              {} damaged journals, {} kills with write caching, {} changes of voters, {} partitions served without a controller majority; \
-             {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps; \
+             {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps, \
+             {} reassignments, {} cancellations; \
              {} virtual seconds, {} events, at most {} steps in a turn",
             self.lives,
             self.refused_starts,
@@ -147,6 +153,8 @@ impl fmt::Display for Counts {
             self.commits,
             self.assignments,
             self.admin,
+            self.reassignments,
+            self.cancellations,
             self.virtual_seconds,
             self.events,
             self.turn_steps_max,

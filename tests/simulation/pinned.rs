@@ -191,7 +191,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::MissingRingIgnored => (31, ELIGIBLE_AFTER_LOSS),
         Planted::CachingMarkIgnored => (5, ELIGIBLE_AFTER_LOSS),
         Planted::OldReplicaDroppedEarly => (0, &["a reassignment removes"]),
-        Planted::CancellationLosesIsr => (0, &["a reassignment removes"]),
+        Planted::CancellationLosesIsr => (1, &["a reassignment removes"]),
         Planted::StaleReplicaReused => (0, &["files of a removed replica"]),
         Planted::RemovedReplicaNotRevoked => (0, &["valid journal entries overlap"]),
         Planted::PowerLostStaysElectable => (3, &["may have lost records is electable"]),

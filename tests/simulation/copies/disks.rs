@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use corelog::io::simulation::{Files, NodeId as Host, World};
+use corelog::metadata::Partition;
 use corelog::model::NodeId;
 use corelog::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog::record::RecordBatchHeader;
@@ -48,7 +49,8 @@ impl Disks {
         for topic in WHOLE_TOPICS {
             let image = load.image();
             let made = image.topic(topic.name()).expect("it was made");
-            let state = &made.partitions[0];
+            note_own_start(world, load, topic, &made.partitions[0]);
+            let state = &load.state(topic);
             let least = self.min_in_sync_counts[topic as usize].get_or_insert(usize::MAX);
             *least = min_in_sync_count(made).min(*least);
             let kept_count = state.isr.len() + state.elr.len() + state.last_known.len();
@@ -61,6 +63,8 @@ impl Disks {
             if std::mem::replace(&mut self.seen[topic as usize], now) == now {
                 continue;
             }
+            self.checked
+                .retain(|(of, node), _| *of != topic as usize || state.replicas.contains(node));
             for &node in &state.replicas {
                 let key = (topic as usize, node);
                 let from = self.checked.remove(&key).filter(|it| {
@@ -83,8 +87,25 @@ impl Disks {
     }
 }
 
+/// A single replica deletes records without the controller. It checkpoints the new log start offset first.
+fn note_own_start(world: &World, load: &Load, topic: Topic, state: &Partition) {
+    let own_start = &load.own_starts[topic as usize];
+    if state.is_replicated() && state.has_log_start() {
+        return own_start.set(state.log_start);
+    }
+    let host = Host(state.original_replicas()[0].0 as u16);
+    if let Some(checkpoint) = world.with_files(host, |files| checkpoint(&files, topic)) {
+        own_start.update(|start| start.max(checkpoint.log_start_offset));
+    }
+}
+
+fn checkpoint(files: &Files<'_>, topic: Topic) -> Option<PartitionCheckpoint> {
+    let file = files.read_all(&segment_path(topic, 0).with_file_name(CHECKPOINT_FILE))?;
+    PartitionCheckpoint::decode(&file).ok()
+}
+
 pub fn min_in_sync_count(topic: &corelog::metadata::Topic) -> usize {
-    let copy_count = topic.partitions[0].replicas.len();
+    let copy_count = topic.partitions[0].replication_factor();
     match topic.overrides.get("min.insync.replicas") {
         Some(set) => copy_count.min(set.parse().expect("it was checked")),
         None => 1 + usize::from(copy_count >= 3),
@@ -127,9 +148,7 @@ pub fn compare(
 
 /// A start replays no entry below the recovery point.
 fn replayed<'a>(files: &Files<'_>, topic: Topic, entries: &'a [Journaled]) -> &'a [Journaled] {
-    let file = files.read_all(&segment_path(topic, 0).with_file_name(CHECKPOINT_FILE));
-    let checkpoint = file.and_then(|file| PartitionCheckpoint::decode(&file).ok());
-    let point = checkpoint.map(|checkpoint| checkpoint.recovery_point);
+    let point = checkpoint(files, topic).map(|checkpoint| checkpoint.recovery_point);
     let from = point.map_or((0, 0), |point| (point.segment.0, point.position.0));
     &entries[entries.partition_point(|entry| (entry.segment, entry.end()) <= from)..]
 }

@@ -13,7 +13,7 @@ use corelog::io::executor::sleep;
 use corelog::io::random::up_to;
 use corelog::io::simulation::NodeId;
 use corelog::metadata::{MetadataImage, Partition};
-use corelog::model::{PartitionIndex, TopicId, TopicPartition};
+use corelog::model::{Offset, PartitionIndex, TopicId, TopicPartition};
 use kafka_protocol::messages::FetchRequest;
 use kafka_protocol::messages::MetadataRequest;
 use kafka_protocol::messages::fetch_response::PartitionData;
@@ -22,6 +22,7 @@ use uuid::Uuid;
 
 use super::history::History;
 use super::journal::Journals;
+use super::mover::Moves;
 use crate::broker::PORT;
 use crate::counts::Counts;
 use crate::fetch_session::FetchSession;
@@ -81,6 +82,9 @@ pub struct Load {
     /// Whether running replicas of each topic may have their newest records only in memory.
     is_caching: [Cell<bool>; 3],
     pub journals: RefCell<Journals>,
+    pub moves: Moves,
+    /// The log start offset in the checkpoint of each topic's single replica, which the metadata does not know.
+    pub own_starts: [Cell<Offset>; 3],
     pub is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -110,6 +114,8 @@ impl Load {
             done_at: Default::default(),
             is_caching: Default::default(),
             journals: RefCell::default(),
+            moves: Moves::default(),
+            own_starts: Default::default(),
             is_over: Cell::new(false),
             counts: RefCell::default(),
         }
@@ -166,12 +172,14 @@ impl Load {
         &self.is_caching[topic as usize]
     }
 
+    /// With the log start offset of a single replica in place of the metadata's.
     pub fn state(&self, topic: Topic) -> Partition {
-        self.image()
-            .topic(topic.name())
-            .expect("it was made")
-            .partitions[0]
-            .clone()
+        let image = self.image();
+        let mut state = image.topic(topic.name()).expect("it was made").partitions[0].clone();
+        if !state.is_replicated() || !state.has_log_start() {
+            state.log_start = state.log_start.max(self.own_starts[topic as usize].get());
+        }
+        state
     }
 
     pub fn any_broker(&self) -> Way {

@@ -1,8 +1,8 @@
 //! Replicated partitions on three or five whole nodes, under load.
 //!
-//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`), what they were told (`history`), and
+//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`, `mover`), what they were told (`history`), and
 //! what the disks must hold by that (`disks`, `journal`,
-//! `disk_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
+//! `disk_rules`, `move_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
 //! thread for each seed. After a crash: the seed is all it takes.
 
 mod admin;
@@ -13,6 +13,8 @@ mod group;
 mod history;
 mod journal;
 mod load;
+mod move_rules;
+mod mover;
 mod offsets;
 mod producer;
 mod scenario;

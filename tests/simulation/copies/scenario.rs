@@ -21,8 +21,8 @@ use super::disk_rules;
 use super::disks::{self, Disks, WHOLE_TOPICS};
 use super::group::Member;
 use super::load::{Load, Topic};
-use super::offsets;
 use super::producer::Producer;
+use super::{move_rules, mover, offsets};
 use crate::cluster::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::counts::Counts;
 use crate::ledger::Place;
@@ -34,6 +34,7 @@ mod compaction;
 mod journal_faults;
 mod losses;
 mod majority_loss;
+mod moves;
 
 /// Small ones, so that things happen.
 const SETTINGS: [(&str, &str); 8] = [
@@ -50,6 +51,10 @@ const SETTINGS: [(&str, &str); 8] = [
 /// With these a node may end whose disk is full or fails.
 const DISK_ERRORS: &[&str] = &["os error", "an earlier write failed"];
 
+/// The kinds of strikes. The first ones take no records from a disk.
+const STRIKE_COUNT: i32 = 37;
+const HARMLESS_STRIKE_COUNT: i32 = 25;
+
 struct Scenario {
     stage: Stage,
     load: Rc<Load>,
@@ -64,6 +69,7 @@ struct Scenario {
     stall_max: Duration,
     /// The stalls within one blocking call add up.
     may_stall_until: Duration,
+    move_steps: Vec<Running<()>>,
 }
 
 pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
@@ -83,13 +89,17 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
     let Some(view) = formed.and(stage.views().next()) else {
         return stage.report(None, &Counts::default());
     };
+    let uses_moves = mover::are_used(seed, planted);
+    // Three replicas on three brokers have nowhere to go.
+    let needs_two_replicas = uses_moves && view.image.nodes().brokers().count() == 3;
     let load = Rc::new(Load::new(
         stage.first_broker..stage.machines.len(),
         stage.world.clock(stage.client_host),
         view.image.clone(),
-        stage.rng.random_bool(0.5),
+        stage.rng.random_bool(0.5) || needs_two_replicas,
         crate::fetch_session::are_used(seed, planted),
     ));
+    load.moves.are_used.set(uses_moves);
     let mut scenario = Scenario {
         stage,
         load,
@@ -99,6 +109,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         broken: None,
         stall_max: Duration::ZERO,
         may_stall_until: Duration::ZERO,
+        move_steps: Vec::new(),
     };
     let played = scenario.play();
     scenario
@@ -125,6 +136,9 @@ impl Scenario {
         clients.extend(
             WHOLE_TOPICS.map(|topic| self.spawn(move |it| Producer::new(it, topic).run_plain())),
         );
+        if self.load.moves.are_used.get() {
+            clients.push(self.spawn(mover::run));
+        }
         self.stage.run_for(300)?;
         if self.stage.rng.random_bool(0.3) {
             self.outlast_group_writes()?;
@@ -134,8 +148,9 @@ impl Scenario {
                 self.lose_cleaner_checkpoints()?;
             }
             if self.stage.rng.random_bool(0.06) {
-                self.cache_writes()?;
+                self.without_moves(Self::cache_writes)?;
             }
+            self.vary_moves()?;
             self.strike()?;
             self.stage.pause(2_500)?;
             for at in 0..self.stage.machines.len() {
@@ -146,13 +161,15 @@ impl Scenario {
             self.stage.pause(500)?;
         }
         if self.stage.rng.random_bool(0.25) {
-            self.check_disk_rules()?;
+            self.without_moves(Self::check_disk_rules)?;
         }
+        self.load.moves.pause_count.set(1);
         self.heal()?;
         self.load.is_over.set(true);
+        clients.append(&mut self.move_steps);
         self.finish("every request is answered", clients)?;
         if self.stage.rng.random_bool(0.15) {
-            self.resume_expired_producer()?;
+            self.without_moves(Self::resume_expired_producer)?;
         }
         // Each time of other copies.
         for _ in 0..3 {
@@ -164,7 +181,8 @@ impl Scenario {
             )?;
             self.move_leaders();
         }
-        self.heal()
+        self.heal()?;
+        self.expect_removed_replicas_deleted()
     }
 
     /// From now on the disks are checked after every step.
@@ -191,25 +209,35 @@ impl Scenario {
             {
                 world.tell(format_args!("{} is {:?}", topic.name, topic.partitions));
             }
-            disks.borrow_mut().check(world, &load, |node| {
-                harmed.borrow().contains(&(node.0 as usize))
-            })
+            let may_lack = |node: NodeId| harmed.borrow().contains(&(node.0 as usize));
+            if before.version() != load.image().version() {
+                move_rules::check_change(world, [&before, &load.image()], may_lack)?;
+            }
+            disks.borrow_mut().check(world, &load, may_lack)
         }));
         self.stage.run_for(20)
     }
 
     fn strike(&mut self) -> Option<()> {
         if self.stage.rng.random_bool(0.06) {
-            return self.lose_majority();
+            return self.without_moves(Self::lose_majority);
         }
+        self.strike_among(STRIKE_COUNT)
+    }
+
+    fn strike_among(&mut self, kind_count: i32) -> Option<()> {
+        self.begin_move()?;
         let stage = &mut self.stage;
         let state = self.load.state(Topic::ALL[stage.rng.random_range(0..3)]);
-        let aimed_at = [state.leader, state.leader, state.isr.last().copied(), None]
-            [stage.rng.random_range(0..4)];
+        let (follower, added) = (state.isr.last().copied(), state.adding.first().copied());
+        let aimed_at = [state.leader, state.leader, follower, added][stage.rng.random_range(0..4)];
         let at = aimed_at.map_or(stage.rng.random_range(0..stage.machines.len()), |it| {
             it.0 as usize
         });
-        let (host, kind) = (stage.machines[at].host, stage.rng.random_range(0..37));
+        let (host, kind) = (
+            stage.machines[at].host,
+            stage.rng.random_range(0..kind_count),
+        );
         stage.world.tell(format_args!("strike {kind} at node {at}"));
         match kind {
             0..4 => stage.kill(at),
@@ -273,11 +301,12 @@ impl Scenario {
             21 => self.use_up_descriptors(at),
             22..24 => self.move_leaders(),
             24 => self.answer_late(at)?,
-            25 => self.restart_in_turn()?,
-            26 => self.lose_all_power()?,
+            25 => self.without_moves(Self::restart_in_turn)?,
+            26 if self.is_synced => self.lose_all_power()?,
+            26 => self.without_moves(Self::lose_all_power)?,
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
-            28 => self.damage_all_but_one()?,
-            29 => self.damage_journals()?,
+            28 => self.without_moves(Self::damage_all_but_one)?,
+            29 => self.without_moves(Self::damage_journals)?,
             30 => self.stall_segment_writes(at),
             31 => self.restart_without_opening(at)?,
             _ => self.harm(at)?,
@@ -393,8 +422,13 @@ impl Scenario {
         self.heal()
     }
 
-    /// Ends all faults. Completes when every partition is led, and every copy is in sync and has all that is known.
+    /// Ends all faults. Completes when every partition is led, and every copy is in sync and has all that is known. No
+    /// reassignment is in progress then.
     fn heal(&mut self) -> Option<()> {
+        self.without_moves(Self::await_health)
+    }
+
+    fn await_health(&mut self) -> Option<()> {
         self.stage.end_faults();
         if let Some(at) = self.broken.take() {
             self.stage.lose_power(at);
@@ -409,7 +443,8 @@ impl Scenario {
                 load.image()
                     .topics()
                     .flat_map(|it| &it.partitions)
-                    .all(|it| it.isr.len() == it.replicas.len())
+                    .all(|it| it.isr.len() == it.replicas.len() && !it.is_reassigning())
+                    && load.moves.in_flight_count.get() == 0
                     && stage.is_whole()
                     && WHOLE_TOPICS.into_iter().all(|topic| {
                         load.state(topic)

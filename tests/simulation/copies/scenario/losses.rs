@@ -22,6 +22,7 @@ impl Scenario {
     /// One disk loses something.
     pub(super) fn harm(&mut self, at: usize) -> Option<()> {
         self.settle()?;
+        self.begin_move()?;
         self.harmed.borrow_mut().insert(at);
         let stage = &mut self.stage;
         let host = stage.machines[at].host;

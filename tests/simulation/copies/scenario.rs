@@ -140,6 +140,7 @@ impl Scenario {
             clients.push(self.spawn(mover::run));
         }
         self.stage.run_for(300)?;
+        self.vary_moves(3)?;
         if self.stage.rng.random_bool(0.3) {
             self.outlast_group_writes()?;
         }
@@ -150,7 +151,7 @@ impl Scenario {
             if self.stage.rng.random_bool(0.06) {
                 self.without_moves(Self::cache_writes)?;
             }
-            self.vary_moves()?;
+            self.vary_moves(20)?;
             self.strike()?;
             self.stage.pause(2_500)?;
             for at in 0..self.stage.machines.len() {

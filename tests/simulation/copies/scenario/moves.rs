@@ -30,14 +30,14 @@ impl Scenario {
         Some(())
     }
 
-    /// Sometimes plays one of the rare situations below.
-    pub(super) fn vary_moves(&mut self) -> Option<()> {
+    /// Plays one of the two situations below, each with a chance of one in `one_in`.
+    pub(super) fn vary_moves(&mut self, one_in: u32) -> Option<()> {
         if !self.load.moves.are_used.get() {
             return Some(());
         }
-        match self.stage.rng.random_range(0..20) {
-            0..2 => self.allow_single_replicas(),
-            2..4 => self.without_moves(Self::remove_and_return_replica),
+        match self.stage.rng.random_range(0..one_in) {
+            0 => self.allow_single_replicas(),
+            1 => self.without_moves(Self::remove_and_return_replica),
             _ => Some(()),
         }
     }

@@ -37,9 +37,12 @@ impl FileError {
 
     /// Whether the disk can no longer be trusted: it failed to read or write, or nobody knows what a failed fsync left.
     pub fn is_of_a_broken_disk(&self) -> bool {
-        let number = self.source.raw_os_error();
-        let is_broken = number.is_some_and(|number| [libc::EIO, libc::EROFS].contains(&number));
-        self.shortage().is_none() && (is_broken || self.operation.starts_with("sync"))
+        self.shortage().is_none() && (self.is_of_the_device() || self.operation.starts_with("sync"))
+    }
+
+    /// Whether the device failed, or the file system has stopped writing.
+    pub fn is_of_the_device(&self) -> bool {
+        matches!(self.source.raw_os_error(), Some(libc::EIO | libc::EROFS))
     }
 
     /// For `map_err`: names the operation and its path.

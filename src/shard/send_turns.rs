@@ -11,7 +11,7 @@ use crate::io::clock::{Clock, Monotonic};
 use crate::io::executor;
 use crate::io::turns::Turns;
 
-/// A response waits for a turn each time it has sent this much. A shorter response never waits.
+/// The responses that a connection sends together wait for a turn each time they have sent this much.
 pub const PIECE_BYTES: usize = 256 * 1024;
 
 /// The shard counts as having producers for this long after a produce request or an append.
@@ -19,6 +19,9 @@ const PRODUCING_FOR: Duration = Duration::from_millis(100);
 
 /// The executor checks its timers when it polls for I/O: once no task is runnable, or at the end of a time slice.
 const UNTIL_NEXT_POLL: Duration = Duration::from_micros(2);
+
+/// Without this limit, a stall of the whole process would earn a long turn.
+const TURN_MAX: Duration = Duration::from_millis(5);
 
 pub struct SendTurns {
     clock: Clock,
@@ -61,7 +64,8 @@ impl SendTurns {
         }
         executor::sleep(UNTIL_NEXT_POLL).await;
         let now = self.clock.monotonic();
-        self.turn_ends.set(Some(now + now.since(started) / 2));
+        self.turn_ends
+            .set(Some(now + TURN_MAX.min(now.since(started) / 2)));
     }
 }
 

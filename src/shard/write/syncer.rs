@@ -298,7 +298,8 @@ impl Syncer {
         }
     }
 
-    /// Syncs what the segments of `partitions` hold now with one syncfs. After a shortage they are still unsynced.
+    /// Syncs what the segments of `partitions` hold now with one syncfs, which also reports errors in the files of other programs. So
+    /// unless the device has failed, an error only leaves the segments unsynced. Their own fdatasyncs still report their errors.
     async fn sync_file_system<'a>(
         self: &Rc<Self>,
         partitions: impl Iterator<Item = &'a Rc<HostedPartition>>,
@@ -315,8 +316,14 @@ impl Syncer {
         };
         let plans: Vec<_> = partitions.map(plan).collect();
         let path = log_dir.path().to_owned();
-        if let Err(error) = blocking::run(move || dir::sync_file_system(&path)).await {
-            if error.shortage().is_none() {
+        let started = self.context.clock().monotonic();
+        let synced = blocking::run(move || dir::sync_file_system(&path)).await;
+        let took = self.context.clock().monotonic().since(started);
+        self.context
+            .metrics()
+            .record_fdatasync(took.as_nanos() as u64);
+        if let Err(error) = synced {
+            if error.is_of_the_device() {
                 self.context.metrics().count(Counter::DiskErrors, 1);
                 log_dir.fail(&error);
             }

@@ -168,7 +168,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DeltaAppliedTwice => (0, DISAGREEMENT),
         Planted::TwoClustersFormed => (3, &["a second cluster"]),
         Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
-        Planted::RecordBeforeLevel => (1, &["written before its level"]),
+        Planted::RecordBeforeLevel => (1, &["written before its level: a record"]),
         Planted::LevelRisesWithoutMember => (1, &["the level rose too early"]),
         Planted::TruncateToHighWatermark => (1, LACK),
         Planted::TruncationSkipped => (1, LACK),

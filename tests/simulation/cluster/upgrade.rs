@@ -10,9 +10,10 @@ use corelog::io::executor::sleep;
 use corelog::io::random::up_to;
 use corelog::io::simulation::Running;
 use corelog::metadata::{ClusterLevel, MetadataImage, layout_version_of};
-use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
+use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
-use kafka_protocol::messages::{CreateTopicsRequest, TopicName, UpdateFeaturesRequest};
+use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, TopicName, UpdateFeaturesRequest};
 use rand::RngExt;
 
 use super::machine::Machine;
@@ -47,9 +48,10 @@ impl Upgrade {
             check_rise(machines, pinned.get())
         }));
         let brokers = broker_addresses(stage);
+        let replicas = [0, 1].map(|at| BrokerId(stage.first_broker as i32 + at));
         let user = stage
             .world
-            .spawn_on(stage.client_host, "user", || use_new_level(brokers));
+            .spawn_on(stage.client_host, "user", || use_new_level(brokers, replicas));
         Some(Self {
             is_pinned,
             operator: None,
@@ -137,26 +139,49 @@ async fn raise_level(brokers: Vec<SocketAddr>) {
     }
 }
 
-/// Completes when a broker has accepted a change that needs the newest level.
-async fn use_new_level(brokers: Vec<SocketAddr>) {
-    let config = CreatableTopicConfig::default()
-        .with_name(GATED_CONFIG.into())
-        .with_value(Some("1".into()));
+/// Completes when the cluster has accepted both a config and a reassignment, which need the newest level.
+async fn use_new_level(brokers: Vec<SocketAddr>, [first, second]: [BrokerId; 2]) {
+    let (mut has_config, mut has_reassigned) = (false, false);
     for number in 0.. {
-        let topic = CreatableTopic::default()
-            .with_name(TopicName(format!("gated-{number}").into()))
-            .with_num_partitions(1)
-            .with_replication_factor(1)
-            .with_configs(vec![config.clone()]);
-        let request = CreateTopicsRequest::default().with_topics(vec![topic]);
-        let response = any_broker_after_pause(&brokers)
-            .await
-            .ask(7, &request)
-            .await;
-        if response.is_ok_and(|response| response.topics[0].error_code == 0) {
+        let mut client = any_broker_after_pause(&brokers).await;
+        let name = TopicName(format!("upgrade-{number}").into());
+        if !has_reassigned {
+            has_reassigned = add_replica(&mut client, [first, second]).await;
+        }
+        if !has_config {
+            let config = CreatableTopicConfig::default().with_name(GATED_CONFIG.into()).with_value(Some("1".into()));
+            has_config = create(&mut client, on_broker(name, first).with_configs(vec![config])).await;
+        }
+        if has_config && has_reassigned {
             return;
         }
     }
+}
+
+async fn add_replica(client: &mut Client, replicas: [BrokerId; 2]) -> bool {
+    let name = TopicName("reassigned".into());
+    create(client, on_broker(name.clone(), replicas[0])).await;
+    let partition = ReassignablePartition::default().with_replicas(Some(replicas.into()));
+    let topic = ReassignableTopic::default().with_name(name).with_partitions(vec![partition]);
+    let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
+    client.ask(0, &request).await.is_ok_and(|response| {
+        response.error_code == 0 && response.responses[0].partitions[0].error_code == 0
+    })
+}
+
+fn on_broker(name: TopicName, broker: BrokerId) -> CreatableTopic {
+    let assignment = CreatableReplicaAssignment::default().with_broker_ids(vec![broker]);
+    CreatableTopic::default()
+        .with_name(name)
+        .with_num_partitions(-1)
+        .with_replication_factor(-1)
+        .with_assignments(vec![assignment])
+}
+
+async fn create(client: &mut Client, topic: CreatableTopic) -> bool {
+    let request = CreateTopicsRequest::default().with_topics(vec![topic]);
+    let response = client.ask(7, &request).await;
+    response.is_ok_and(|response| response.topics[0].error_code == 0)
 }
 
 /// A cluster at the newest level has no member of the old release, and no pin that the operator has not overridden.

@@ -57,12 +57,14 @@ impl TopicChange {
 
     /// The partitions that exist both before and after, and whose state differs.
     pub fn changed_partitions(&self) -> impl Iterator<Item = PartitionChange<'_>> {
-        let before = self.before.iter().flat_map(|it| it.partitions_from(0));
-        let after = self.after.iter().flat_map(|it| &it.partitions);
-        let both = before
-            .zip(after)
-            .map(|((id, before), after)| PartitionChange { id, before, after });
-        both.filter(|it| it.before != it.after)
+        let versions = self.before.as_deref().zip(self.after.as_deref());
+        versions.into_iter().flat_map(|(old, new)| {
+            old.partitions_unshared_with(Some(new))
+                .filter_map(|(id, before)| {
+                    let after = new.partition(id.partition)?;
+                    (before != after).then_some(PartitionChange { id, before, after })
+                })
+        })
     }
 
     /// The topic with all its partitions, if it was deleted.
@@ -90,9 +92,11 @@ fn replicas_only_in<'a>(
     let epoch_in_other =
         move |id: TopicPartition| other?.partition(id.partition)?.assignment_epoch(node);
     topic.into_iter().flat_map(move |topic| {
-        topic.partitions_from(0).filter_map(move |(id, state)| {
-            let epoch = state.assignment_epoch(node)?;
-            (epoch_in_other(id) != Some(epoch)).then_some((topic, id))
-        })
+        topic
+            .partitions_unshared_with(other)
+            .filter_map(move |(id, state)| {
+                let epoch = state.assignment_epoch(node)?;
+                (epoch_in_other(id) != Some(epoch)).then_some((topic, id))
+            })
     })
 }

@@ -1,18 +1,17 @@
 //! The immutable metadata image, and how records are applied to it.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::sync::Arc;
 
-use rustc_hash::FxHashMap;
-
 use super::cluster_id::ClusterId;
-use super::delta::{MetadataDelta, TopicChange};
+use super::delta::MetadataDelta;
 use super::level::ClusterLevel;
 use super::nodes::{Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
 use super::record::{AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord};
+use super::replica_counts::ReplicaCounts;
 use super::topic::Topic;
+use super::topic_table::TopicTable;
 use crate::config::{BrokerConfig, ConfigError, Overrides};
 use crate::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
@@ -34,15 +33,15 @@ use crate::model::{
 )]
 pub struct ImageVersion(pub u64);
 
-/// The cluster's metadata at one point in the metadata log. An image is immutable: `apply` builds the next image, which shares all
-/// unchanged data with this one. A clone increments four reference counts.
+/// The cluster's metadata at one point in the metadata log. An image is immutable: `apply` builds the next image, which shares
+/// nearly all unchanged data with this one. A clone only increments reference counts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetadataImage {
     cluster_id: ClusterId,
     version: ImageVersion,
     nodes: Arc<Nodes>,
-    ids: Arc<BTreeMap<TopicName, TopicId>>,
-    topics: Arc<FxHashMap<TopicId, Arc<Topic>>>,
+    topics: TopicTable,
+    replica_counts: Arc<ReplicaCounts>,
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
     next_producer_id: ProducerId,
 }
@@ -81,8 +80,8 @@ impl MetadataImage {
             cluster_id,
             version: ImageVersion::default(),
             nodes: Arc::default(),
-            ids: Arc::default(),
-            topics: Arc::default(),
+            topics: TopicTable::default(),
+            replica_counts: Arc::default(),
             broker_settings: Arc::default(),
             next_producer_id: ProducerId(0),
         }
@@ -120,11 +119,11 @@ impl MetadataImage {
     }
 
     pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
-        self.topic_by_id(*self.ids.get(name)?)
+        self.topics.by_name(name)
     }
 
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
-        self.topics.get(&id)
+        self.topics.by_id(id)
     }
 
     pub fn partition(&self, id: TopicPartition) -> Option<&Partition> {
@@ -133,20 +132,21 @@ impl MetadataImage {
 
     #[cfg(test)]
     pub(crate) fn topic_count(&self) -> usize {
-        self.topics.len()
+        self.topics().count()
     }
 
     #[cfg(test)]
     pub(crate) fn partition_count(&self) -> usize {
-        self.topics
-            .values()
-            .map(|topic| topic.partitions.len())
-            .sum()
+        self.replica_counts.partition_count()
+    }
+
+    pub fn replica_counts(&self) -> &ReplicaCounts {
+        &self.replica_counts
     }
 
     /// All topics, sorted by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<Topic>> {
-        self.ids.values().filter_map(|id| self.topics.get(id))
+        self.topics.sorted_from("")
     }
 
     /// The number of partitions without a leader, which Kafka calls offline partitions.
@@ -157,10 +157,7 @@ impl MetadataImage {
 
     /// The topics whose name is `first` or sorts after it, sorted by name.
     pub fn topics_from<'a>(&'a self, first: &str) -> impl Iterator<Item = &'a Arc<Topic>> {
-        let range = self
-            .ids
-            .range::<str, _>((Bound::Included(first), Bound::Unbounded));
-        range.filter_map(|(_, id)| self.topics.get(id))
+        self.topics.sorted_from(first)
     }
 
     /// The dynamic config of one broker, or the cluster-wide default if `node` is `None`.
@@ -187,28 +184,16 @@ impl MetadataImage {
         records
             .iter()
             .try_for_each(|record| next.apply_one(record))?;
+        for change in next.topics.changes_since(&self.topics) {
+            ReplicaCounts::follow(&mut next.replica_counts, &change);
+        }
         Ok(next)
     }
 
     /// The differences from an earlier image, however many changes lie between the two images.
     pub fn delta_since(&self, earlier: &Self) -> MetadataDelta {
-        let deleted = earlier
-            .topics()
-            .filter(|it| self.topic_by_id(it.id).is_none());
-        let deleted = deleted.map(|before| TopicChange {
-            before: Some(before.clone()),
-            after: None,
-        });
-        let changed = self.topics().filter_map(|after| {
-            let before = earlier.topic_by_id(after.id);
-            let is_same = before.is_some_and(|before| Arc::ptr_eq(before, after));
-            (!is_same).then(|| TopicChange {
-                before: before.cloned(),
-                after: Some(after.clone()),
-            })
-        });
         MetadataDelta {
-            topics: deleted.chain(changed).collect(),
+            topics: self.topics.changes_since(&earlier.topics),
             broker_settings_changed: self.broker_settings != earlier.broker_settings,
         }
     }
@@ -256,10 +241,7 @@ impl MetadataImage {
             }
             MetadataRecord::TopicDeleted { topic_id } => {
                 let id = topic_id_from(*topic_id);
-                let topic = Arc::make_mut(&mut self.topics)
-                    .remove(&id)
-                    .ok_or(ApplyError::NoSuchTopic(id))?;
-                Arc::make_mut(&mut self.ids).remove(topic.name.as_str());
+                self.topics.remove(id).ok_or(ApplyError::NoSuchTopic(id))?;
                 Ok(())
             }
             MetadataRecord::PartitionsAdded {
@@ -352,7 +334,7 @@ impl MetadataImage {
             name: name.into(),
             reason,
         })?;
-        if self.ids.contains_key(&name) || self.topics.contains_key(&id) {
+        if self.topic(name.as_str()).is_some() || self.topic_by_id(id).is_some() {
             return Err(ApplyError::TopicExists(name.to_string()));
         }
         if partitions.is_empty() {
@@ -360,12 +342,11 @@ impl MetadataImage {
         }
         let topic = Topic {
             id,
-            name: name.clone(),
+            name,
             partitions: partitions.iter().map(Partition::from).collect(),
             overrides: settings.iter().cloned().collect(),
         };
-        Arc::make_mut(&mut self.ids).insert(name, id);
-        Arc::make_mut(&mut self.topics).insert(id, Arc::new(topic));
+        self.topics.insert(topic);
         Ok(())
     }
 
@@ -373,13 +354,13 @@ impl MetadataImage {
     /// changes itself, so one small record is enough for any number of partitions. A failover is therefore a single log entry, and a broker
     /// can start even on a full disk.
     fn follow_fencing(&mut self, broker: NodeId, loss: Loss) {
-        for topic in Arc::make_mut(&mut self.topics).values_mut() {
+        let unchanged = self.topics.clone();
+        for topic in unchanged.sorted_from("") {
             let mut led_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
             for leader in topic.partitions.iter().filter_map(|it| it.leader) {
                 *led_counts.entry(leader).or_default() += 1;
             }
-            for index in 0..topic.partitions.len() {
-                let before = &topic.partitions[index];
+            for (index, before) in (0..).zip(&topic.partitions) {
                 let burden = |node| led_counts.get(&node).copied().unwrap_or(0);
                 let Some(after) = before.after_fencing(broker, loss, &self.nodes, burden) else {
                     continue;
@@ -387,7 +368,9 @@ impl MetadataImage {
                 if let Some(leader) = after.leader.filter(|_| after.leader != before.leader) {
                     *led_counts.entry(leader).or_default() += 1;
                 }
-                Arc::make_mut(topic).partitions[index] = after;
+                *self
+                    .partition_mut(topic.id.0.as_u128(), index)
+                    .expect("it was just read") = after;
             }
         }
     }
@@ -402,10 +385,7 @@ impl MetadataImage {
     }
 
     fn topic_mut(&mut self, id: TopicId) -> Result<&mut Topic, ApplyError> {
-        let topic = Arc::make_mut(&mut self.topics)
-            .get_mut(&id)
-            .ok_or(ApplyError::NoSuchTopic(id))?;
-        Ok(Arc::make_mut(topic))
+        self.topics.get_mut(id).ok_or(ApplyError::NoSuchTopic(id))
     }
 }
 

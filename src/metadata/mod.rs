@@ -12,11 +12,14 @@ mod level;
 mod member;
 mod nodes;
 mod partition;
+mod partitions;
 mod petition;
 mod reassignment;
 mod record;
 mod registration;
+mod replica_counts;
 mod topic;
+mod topic_table;
 mod update;
 
 pub use cluster_id::ClusterId;
@@ -26,6 +29,7 @@ pub use level::{ClusterLevel, LevelSupport};
 pub use member::{DirectoryId, Member, Seat};
 pub use nodes::{NodeRecord, Nodes, UnfittingNode};
 pub use partition::{Candidate, LogEnd, Loss, Partition};
+pub use partitions::Partitions;
 pub use petition::{IsrChange, Petition, Wish};
 pub use reassignment::AssignmentHistory;
 pub use record::{
@@ -33,5 +37,6 @@ pub use record::{
     RecordError, decode_records, encode_records, layout_version_of,
 };
 pub use registration::{Ending, Registration};
+pub use replica_counts::ReplicaCounts;
 pub use topic::Topic;
 pub use update::{MetadataUpdate, MetadataVersion};

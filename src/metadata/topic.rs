@@ -1,6 +1,7 @@
 //! The metadata of one topic.
 
 use super::partition::Partition;
+use super::partitions::Partitions;
 use crate::config::Overrides;
 use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
@@ -10,7 +11,7 @@ pub struct Topic {
     pub id: TopicId,
     pub name: TopicName,
     /// Indexed by partition number. Never empty.
-    pub partitions: Vec<Partition>,
+    pub partitions: Partitions,
     /// The topic's config overrides.
     pub overrides: Overrides,
 }
@@ -36,14 +37,28 @@ impl Topic {
         &self,
         first: i32,
     ) -> impl Iterator<Item = (TopicPartition, &Partition)> {
-        let topic = self.id;
-        let id = move |index: usize| TopicPartition {
-            topic,
-            partition: PartitionIndex(index as i32),
-        };
         let partitions = self.partitions.iter().enumerate();
         partitions
             .skip(first.max(0) as usize)
-            .map(move |(index, partition)| (id(index), partition))
+            .map(|(index, partition)| (self.id_of(index), partition))
+    }
+
+    /// The partitions that may differ from those of `other`, which is another version of this topic. Most unchanged partitions are skipped
+    /// without a comparison.
+    pub(super) fn partitions_unshared_with<'a>(
+        &'a self,
+        other: Option<&'a Self>,
+    ) -> impl Iterator<Item = (TopicPartition, &'a Partition)> {
+        let unshared = self
+            .partitions
+            .unshared_with(other.map(|other| &other.partitions));
+        unshared.map(|(index, partition)| (self.id_of(index), partition))
+    }
+
+    fn id_of(&self, index: usize) -> TopicPartition {
+        TopicPartition {
+            topic: self.id,
+            partition: PartitionIndex(index as i32),
+        }
     }
 }

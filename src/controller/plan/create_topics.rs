@@ -24,7 +24,7 @@ pub(super) fn plan(
         *named.entry(&topic.name).or_default() += 1;
     }
     let mut placement = Placement::of(image);
-    let mut dotted = DottedNames::of(image, topics);
+    let mut dotted = DottedNames::default();
     let mut plan_one = |topic: &NewTopic| {
         let name = TopicName::new(&topic.name)?;
         if named[topic.name.as_str()] > 1 {
@@ -36,10 +36,12 @@ pub(super) fn plan(
         if name.as_str() == CLUSTER_METADATA_TOPIC {
             return Err(CreateTopicError::ClusterMetadata);
         }
-        if let Some(other) = dotted.collision(&topic.name) {
+        if let Some(other) =
+            existing_collision(image, &topic.name).or(dotted.collision(&topic.name))
+        {
             return Err(CreateTopicError::Collides {
                 name: topic.name.clone(),
-                other: other.clone(),
+                other: other.into(),
             });
         }
         let broker_count = image.nodes().brokers().count();
@@ -76,22 +78,12 @@ fn random_topic_id() -> TopicId {
     }
 }
 
-/// Topic names that contain '.' or '_', keyed by the name with each '.' replaced by '_'. Kafka derives metric names that way, so two topics
+/// The planned topic names that contain '.' or '_', keyed by the name with each '.' replaced by '_'. Kafka derives metric names that way, so two topics
 /// must not have the same key.
+#[derive(Default)]
 struct DottedNames(BTreeMap<String, String>);
 
 impl DottedNames {
-    /// Collects the names of the existing topics. Collects nothing if no name in `wanted` can collide.
-    fn of(image: &MetadataImage, wanted: &[NewTopic]) -> Self {
-        let mut names = Self(BTreeMap::new());
-        if wanted.iter().any(|topic| has_dots(&topic.name)) {
-            image
-                .topics()
-                .for_each(|topic| names.add(topic.name.as_str()));
-        }
-        names
-    }
-
     fn add(&mut self, name: &str) {
         if has_dots(name) {
             self.0.insert(without_dots(name), name.to_owned());
@@ -99,12 +91,33 @@ impl DottedNames {
     }
 
     /// Returns the known name that collides with `name`, if any.
-    fn collision(&self, name: &str) -> Option<&String> {
+    fn collision(&self, name: &str) -> Option<&str> {
         match has_dots(name) {
-            true => self.0.get(&without_dots(name)),
+            true => self.0.get(&without_dots(name)).map(String::as_str),
             false => None,
         }
     }
+}
+
+/// Returns the existing topic whose name differs from `name` only in '.' and '_'. The search tries both characters at each such position,
+/// and keeps only the prefixes that some topic has.
+fn existing_collision<'a>(image: &'a MetadataImage, name: &str) -> Option<&'a str> {
+    let is_in_use = |prefix: &String| {
+        let next = image.topics_from(prefix).next();
+        next.is_some_and(|topic| topic.name.as_str().starts_with(prefix))
+    };
+    let mut parts = name.split(['.', '_']);
+    let mut prefixes = vec![parts.next()?.to_owned()];
+    for part in parts {
+        let longer = prefixes
+            .iter()
+            .flat_map(|prefix| ['.', '_'].map(|dot| format!("{prefix}{dot}{part}")));
+        prefixes = longer.filter(is_in_use).collect();
+    }
+    prefixes
+        .iter()
+        .find_map(|name| image.topic(name))
+        .map(|topic| topic.name.as_str())
 }
 
 fn has_dots(name: &str) -> bool {
@@ -188,4 +201,26 @@ fn overrides(settings: &[(String, Option<String>)]) -> Result<Overrides, ConfigE
     }
     check_topic_overrides(&overrides)?;
     Ok(overrides)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{ClusterId, Partition};
+
+    #[test]
+    fn a_name_collides_if_it_differs_only_in_dots_and_underscores() {
+        let names = ["a.b.x", "a_b.c", "a_b.cd", "_e."];
+        let created = (1..).zip(names).map(|(topic_id, name)| MetadataRecord::TopicCreated {
+            topic_id,
+            name: name.into(),
+            partitions: vec![(&Partition::new(vec![NodeId(1)])).into()],
+            settings: Vec::new(),
+        });
+        let empty = MetadataImage::new(ClusterId::from_bits(1));
+        let image = empty.apply(&created.collect::<Vec<_>>()).unwrap();
+        for (name, other) in [("a.b_c", Some("a_b.c")), (".e_", Some("_e.")), ("a.b", None), ("a.b.y", None), ("a", None)] {
+            assert_eq!(existing_collision(&image, name), other, "{name}");
+        }
+    }
 }

@@ -32,6 +32,7 @@ struct Load {
 
 impl Placement {
     pub fn of(image: &MetadataImage) -> Self {
+        let counts = image.replica_counts();
         let nodes = image.nodes();
         let brokers = nodes.brokers().map(|broker| Load {
             node: broker.node,
@@ -40,18 +41,14 @@ impl Placement {
                 .take_while(|it| it.rack != broker.rack)
                 .count(),
             is_fenced: broker.is_fenced,
-            leader_count: 0,
-            replica_count: 0,
+            leader_count: counts.preferred_count(broker.node),
+            replica_count: counts.replica_count(broker.node),
         });
-        let mut placement = Self {
+        Self {
             brokers: brokers.collect(),
-            partition_count: 0,
-            successions: BTreeMap::new(),
-        };
-        for partition in image.topics().flat_map(|it| &it.partitions) {
-            placement.count_one(partition.replicas.iter().copied());
+            partition_count: counts.partition_count(),
+            successions: counts.successions().clone(),
         }
-        placement
     }
 
     /// Adds planned partitions to the load counts.
@@ -71,9 +68,9 @@ impl Placement {
     }
 
     /// Places `count` new partitions for a topic whose existing partitions are `present`.
-    pub fn spread(
+    pub fn spread<'a>(
         &self,
-        present: &[Partition],
+        present: impl IntoIterator<Item = &'a Partition>,
         count: usize,
         replication_factor: i16,
     ) -> Result<Vec<PartitionRecord>, LayoutError> {
@@ -90,7 +87,7 @@ impl Placement {
         self.check_room(count)?;
         let (mut led_by_broker, mut led_by_rack) = (vec![0; brokers], vec![0; brokers]);
         for at in present
-            .iter()
+            .into_iter()
             .filter_map(|it| self.position(*it.replicas.first()?))
         {
             led_by_broker[at] += 1;

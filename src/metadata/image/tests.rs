@@ -1,6 +1,7 @@
 //! Tests of applying records to the metadata image.
 
 use super::*;
+use crate::metadata::TopicChange;
 use crate::model::PartitionIndex;
 
 fn partitions(count: usize) -> Vec<PartitionRecord> {

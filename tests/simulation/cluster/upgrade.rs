@@ -10,10 +10,17 @@ use corelog::io::executor::sleep;
 use corelog::io::random::up_to;
 use corelog::io::simulation::Running;
 use corelog::metadata::{ClusterLevel, MetadataImage, layout_version_of};
-use kafka_protocol::messages::alter_partition_reassignments_request::{ReassignablePartition, ReassignableTopic};
-use kafka_protocol::messages::create_topics_request::{CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::alter_partition_reassignments_request::{
+    ReassignablePartition, ReassignableTopic,
+};
+use kafka_protocol::messages::create_topics_request::{
+    CreatableReplicaAssignment, CreatableTopic, CreatableTopicConfig,
+};
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
-use kafka_protocol::messages::{AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, TopicName, UpdateFeaturesRequest};
+use kafka_protocol::messages::{
+    AlterPartitionReassignmentsRequest, BrokerId, CreateTopicsRequest, TopicName,
+    UpdateFeaturesRequest,
+};
 use rand::RngExt;
 
 use super::machine::Machine;
@@ -49,9 +56,9 @@ impl Upgrade {
         }));
         let brokers = broker_addresses(stage);
         let replicas = [0, 1].map(|at| BrokerId(stage.first_broker as i32 + at));
-        let user = stage
-            .world
-            .spawn_on(stage.client_host, "user", || use_new_level(brokers, replicas));
+        let user = stage.world.spawn_on(stage.client_host, "user", || {
+            use_new_level(brokers, replicas)
+        });
         Some(Self {
             is_pinned,
             operator: None,
@@ -149,8 +156,14 @@ async fn use_new_level(brokers: Vec<SocketAddr>, [first, second]: [BrokerId; 2])
             has_reassigned = add_replica(&mut client, [first, second]).await;
         }
         if !has_config {
-            let config = CreatableTopicConfig::default().with_name(GATED_CONFIG.into()).with_value(Some("1".into()));
-            has_config = create(&mut client, on_broker(name, first).with_configs(vec![config])).await;
+            let config = CreatableTopicConfig::default()
+                .with_name(GATED_CONFIG.into())
+                .with_value(Some("1".into()));
+            has_config = create(
+                &mut client,
+                on_broker(name, first).with_configs(vec![config]),
+            )
+            .await;
         }
         if has_config && has_reassigned {
             return;
@@ -162,7 +175,9 @@ async fn add_replica(client: &mut Client, replicas: [BrokerId; 2]) -> bool {
     let name = TopicName("reassigned".into());
     create(client, on_broker(name.clone(), replicas[0])).await;
     let partition = ReassignablePartition::default().with_replicas(Some(replicas.into()));
-    let topic = ReassignableTopic::default().with_name(name).with_partitions(vec![partition]);
+    let topic = ReassignableTopic::default()
+        .with_name(name)
+        .with_partitions(vec![partition]);
     let request = AlterPartitionReassignmentsRequest::default().with_topics(vec![topic]);
     client.ask(0, &request).await.is_ok_and(|response| {
         response.error_code == 0 && response.responses[0].partitions[0].error_code == 0

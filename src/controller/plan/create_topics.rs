@@ -211,15 +211,23 @@ mod tests {
     #[test]
     fn a_name_collides_if_it_differs_only_in_dots_and_underscores() {
         let names = ["a.b.x", "a_b.c", "a_b.cd", "_e."];
-        let created = (1..).zip(names).map(|(topic_id, name)| MetadataRecord::TopicCreated {
-            topic_id,
-            name: name.into(),
-            partitions: vec![(&Partition::new(vec![NodeId(1)])).into()],
-            settings: Vec::new(),
-        });
+        let created = (1..)
+            .zip(names)
+            .map(|(topic_id, name)| MetadataRecord::TopicCreated {
+                topic_id,
+                name: name.into(),
+                partitions: vec![(&Partition::new(vec![NodeId(1)])).into()],
+                settings: Vec::new(),
+            });
         let empty = MetadataImage::new(ClusterId::from_bits(1));
         let image = empty.apply(&created.collect::<Vec<_>>()).unwrap();
-        for (name, other) in [("a.b_c", Some("a_b.c")), (".e_", Some("_e.")), ("a.b", None), ("a.b.y", None), ("a", None)] {
+        for (name, other) in [
+            ("a.b_c", Some("a_b.c")),
+            (".e_", Some("_e.")),
+            ("a.b", None),
+            ("a.b.y", None),
+            ("a", None),
+        ] {
             assert_eq!(existing_collision(&image, name), other, "{name}");
         }
     }

@@ -56,7 +56,7 @@ impl Upgrade {
         }));
         let brokers = broker_addresses(stage);
         let replicas = [0, 1].map(|at| BrokerId(stage.first_broker as i32 + at));
-        let user = stage.world.spawn_on(stage.client_host, "user", || {
+        let user = stage.world.spawn_on(stage.client_host, "user", move || {
             use_new_level(brokers, replicas)
         });
         Some(Self {

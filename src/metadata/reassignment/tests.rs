@@ -1,6 +1,11 @@
 use super::*;
-use crate::metadata::{IsrChange, LogEnd, Petition, Wish};
+use crate::metadata::{IsrChange, LogEnd, MetadataRecord, Petition, Wish, encode_records};
 use crate::model::{BrokerEpoch, PartitionIndex, TopicId, TopicPartition};
+
+const ID: TopicPartition = TopicPartition {
+    topic: TopicId::ZERO,
+    partition: PartitionIndex(0),
+};
 
 fn ids(nodes: &[i32]) -> Vec<NodeId> {
     nodes.iter().copied().map(NodeId).collect()
@@ -17,10 +22,7 @@ fn started(original: &[i32], target: &[i32]) -> Partition {
 
 fn granted(from: NodeId, state: &Partition, wish: Wish) -> Option<Partition> {
     let petition = Petition {
-        partition: TopicPartition {
-            topic: TopicId::ZERO,
-            partition: PartitionIndex(0),
-        },
+        partition: ID,
         from,
         broker_epoch: BrokerEpoch(1),
         leader_epoch: state.leader_epoch,
@@ -165,4 +167,12 @@ fn a_fenced_single_replica_stays_the_only_one_that_can_lead() {
     assert!(
         cancelled.isr == ids(&[4]) && cancelled.last_known.is_empty() && cancelled.has_log_start()
     );
+}
+
+/// Data directories hold these bytes.
+#[test]
+fn the_archived_layout_is_pinned() {
+    let state = moved(&started(&[1, 2, 3], &[1, 2]), &[1, 3], 1);
+    let bytes = encode_records(&Vec::from_iter(MetadataRecord::setting(ID, &state)));
+    assert_eq!((bytes.len(), crc32fast::hash(&bytes)), (264, 379_328_585));
 }

@@ -17,6 +17,8 @@ pub struct Demand {
     pub compression_ratio: Sourced<f64>,
     /// Of each partition, the leader's included.
     pub copies: Sourced<u64>,
+    /// Racks or availability zones.
+    pub racks: Sourced<u64>,
     pub retention_s: Sourced<u64>,
     /// Consumer groups that each read everything.
     pub reader_groups: Sourced<u64>,

@@ -4,6 +4,7 @@ use serde::Serialize;
 
 use super::broker_capacity::BrokerCapacity;
 use super::constraint::{BrokerCounts, Constraint, ConstraintReport, Resource, binding};
+use super::cross_rack::CrossRack;
 use super::demand::Demand;
 use super::notation;
 use super::source::{Source, Sourced};
@@ -36,6 +37,7 @@ pub struct Estimate {
     pub chosen_brokers: Sourced<u64>,
     pub refill: Refill,
     pub cache: Cache,
+    pub cross_rack: CrossRack,
     pub consumer_group: ConsumerGroup,
     pub database_model: DatabaseModel,
     pub remarks: Vec<String>,
@@ -209,6 +211,7 @@ impl Estimate {
             brokers: counts,
             refill,
             cache,
+            cross_rack: CrossRack::of(&demand, chosen.value),
             consumer_group: ConsumerGroup::of(&demand, chosen.value),
             database_model: DatabaseModel::of(&demand),
             constraints: constraints

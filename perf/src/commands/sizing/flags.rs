@@ -55,6 +55,9 @@ pub struct DemandArgs {
     /// Replicas per partition, including the leader [default: 3]
     #[arg(long = "replication-factor", aliases = ["replication", "copies"], value_name = "COUNT", value_parser = value_parser!(u64).range(1..=100), allow_hyphen_values = true)]
     pub copies: Option<u64>,
+    /// Racks or availability zones, for the cross-rack traffic [default: 3]
+    #[arg(long, value_name = "COUNT", value_parser = value_parser!(u64).range(1..=10_000), allow_hyphen_values = true)]
+    pub racks: Option<u64>,
     /// Retention time [default: 7d]
     #[arg(long, value_name = "TIME", value_parser = quantity::duration, allow_hyphen_values = true)]
     pub retention: Option<Duration>,
@@ -221,6 +224,7 @@ const IN_THE_BYTES: u64 = 0;
 const MESSAGE_BYTES: u64 = 1_000;
 pub const REQUEST_BYTES: u64 = 1_000_000;
 const COPIES: u64 = 3;
+const RACKS: u64 = 3;
 const RETENTION_S: u64 = 7 * 86_400;
 const CONSUMER_BYTES_PER_S: u64 = 50_000_000;
 const SEGMENT_BYTES: u64 = 1_000_000_000;
@@ -268,6 +272,7 @@ impl DemandArgs {
             peak_factor,
             compression_ratio: Sourced::flag_or(self.compression_ratio, 1.0),
             copies: Sourced::flag_or(self.copies, COPIES),
+            racks: Sourced::flag_or(self.racks, RACKS),
             retention_s: Sourced::flag_or(seconds("retention", self.retention)?, RETENTION_S),
             reader_groups: readers,
             cold_reader_groups: cold_readers,

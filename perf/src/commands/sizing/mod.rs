@@ -6,6 +6,7 @@
 mod broker_capacity;
 mod chart;
 mod constraint;
+mod cross_rack;
 mod demand;
 mod estimate;
 mod flags;

@@ -55,6 +55,7 @@ pub fn demand_rows(estimate: &Estimate) -> Vec<Row> {
             count(demand.copies.value),
             &demand.copies.source,
         ),
+        row("racks", count(demand.racks.value), &demand.racks.source),
         row(
             "retention",
             seconds(demand.retention_s.value as f64),
@@ -237,6 +238,11 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
     } else {
         String::new()
     };
+    let cross = &estimate.cross_rack;
+    let (from_leaders, from_followers) = (
+        cross.consume_from_leaders_bytes_per_s,
+        cross.consume_from_followers_bytes_per_s,
+    );
     vec![
         (
             "consumer lag served from memory",
@@ -245,6 +251,25 @@ pub fn consequence_rows(estimate: &Estimate) -> Vec<Row> {
                 "an upper bound: each broker caches {} (half of its memory) and appends {} as leader and follower{at_peak}",
                 bytes(cache.broker_bytes as f64),
                 bytes_per_s(cache.append_bytes_per_s)
+            ),
+        ),
+        (
+            "cross-rack traffic",
+            bytes_per_s(cross.total_bytes_per_s(from_leaders)),
+            format!(
+                "on average, over {}: producers {}, replication {}, consumers {}",
+                counted(count(cross.racks), "rack"),
+                bytes_per_s(cross.produce_bytes_per_s),
+                bytes_per_s(cross.replication_bytes_per_s),
+                bytes_per_s(from_leaders)
+            ),
+        ),
+        (
+            "with reads from followers",
+            bytes_per_s(cross.total_bytes_per_s(from_followers)),
+            format!(
+                "consumers {}, if replica.selector.class and client.rack are set",
+                bytes_per_s(from_followers)
             ),
         ),
         (

@@ -3,6 +3,7 @@
 mod bad_input;
 mod batch_size;
 mod cache;
+mod cross_rack;
 mod load;
 mod pages;
 mod reports;

@@ -85,6 +85,7 @@ pub fn demand(day_s: u64) -> Demand {
         peak_factor: Sourced::text(1.0),
         compression_ratio: Sourced::text(1.0),
         copies: Sourced::text(COPIES),
+        racks: Sourced::new(COPIES, Source::Default),
         retention_s: Sourced::text(RETENTION_DAYS * day_s),
         reader_groups: Sourced::text(1),
         cold_reader_groups: Sourced::text(0),

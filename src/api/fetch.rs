@@ -1,5 +1,6 @@
-//! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (fetch sessions from 7 on), KIP-320 (leader epochs), KIP-516 (topic ids
-//! from 13 on), KIP-595 (diverging epoch from 12 on). Followers do not use this API. They replicate over the peer listener.
+//! Fetch (key 1), versions 4 to 18. KIP-74 (max bytes), KIP-227 (fetch sessions from 7 on), KIP-320 (leader epochs), KIP-392 (reads from
+//! followers from 11 on), KIP-516 (topic ids from 13 on), KIP-595 (diverging epoch from 12 on). Followers do not send this request. They
+//! replicate over the peer listener.
 //!
 //! This file decides when a fetch reads and when it waits. A fetch in a session differs only in its selection of partitions: the session
 //! makes the selection, and extends it with the partitions that change during the wait.
@@ -19,6 +20,7 @@ use crate::api::fetch_reply::{encode, refuse, refuse_each, response_of};
 use crate::api::fetch_selection::Selection;
 use crate::api::fetch_session_cache::Session;
 use crate::api::owners::{Asked, ByOwner};
+use crate::api::read_client;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::REPLY_GRANT_BYTES_MIN;
 use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
@@ -119,9 +121,10 @@ impl Fetch {
         mut session: Option<Box<Session>>,
         held: HeldReply,
     ) -> Self {
+        let client = read_client::of_fetch(&context, id.version, &request);
         let selection = match &mut session {
-            Some(session) => session.partitions.select(&context, id.version),
-            None => Selection::of_request(&context, id.version, request.topics),
+            Some(session) => session.partitions.select(&context, id.version, client),
+            None => Selection::of_request(&context, id.version, client, request.topics),
         };
         let room_bytes = match &session {
             Some(session) => session.partitions.room_bytes(),
@@ -166,7 +169,10 @@ impl Fetch {
         if let Some(session) = &mut self.session
             && session.partitions.take_changes(poll)
         {
-            self.selection = session.partitions.select(&self.context, self.id.version);
+            let client = self.selection.client();
+            self.selection = session
+                .partitions
+                .select(&self.context, self.id.version, client);
         }
     }
 
@@ -274,8 +280,8 @@ impl Fetch {
     /// Enough to answer: what was asked for, or anything that the client should learn at once.
     fn is_enough(&self, answers: &[Option<ReadReply>]) -> bool {
         let is_urgent = answers.iter().flatten().any(|answer| match answer {
-            Ok(done) => done.diverging_epoch.is_some(),
-            // The long poll waits for the high watermark of a new leader.
+            Ok(done) => done.diverging_epoch.is_some() || done.preferred_replica.is_some(),
+            // The long poll waits for the high watermark of a new leader or of a follower.
             Err(error) => !matches!(error, PartitionError::OffsetNotAvailable),
         });
         // An owner reads only what is enough.
@@ -474,6 +480,7 @@ mod tests {
             records_bytes,
             unread: Default::default(),
             diverging_epoch: None,
+            preferred_replica: None,
         }))
     }
 

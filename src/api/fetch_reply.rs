@@ -79,6 +79,7 @@ fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPar
                 end_offset: end.offset,
             }),
             current_leader: None,
+            preferred_read_replica: done.preferred_replica,
             records: done.records.into_vec(),
         },
         Err(PartitionError::OffsetNotAvailable) if version < OFFSET_NOT_AVAILABLE_FROM => {

@@ -7,7 +7,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::context::ApiContext;
 use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use crate::protocol::fetch_response;
-use crate::shard::command::ReadItem;
+use crate::shard::command::{ReadClient, ReadItem};
 
 /// From this version on topics are named by id.
 pub const TOPIC_IDS_FROM: i16 = 13;
@@ -27,6 +27,7 @@ pub struct Selection {
     pub topics: Vec<TopicSlots>,
     /// One for each slot that is not refused, in the same order.
     pub asked: Vec<ReadItem>,
+    client: ReadClient,
     has_refusal: bool,
 }
 
@@ -53,7 +54,7 @@ impl Position {
         }
     }
 
-    fn read_item(self, topic: TopicId) -> ReadItem {
+    fn read_item(self, topic: TopicId, client: ReadClient) -> ReadItem {
         ReadItem {
             partition: TopicPartition {
                 topic,
@@ -63,14 +64,31 @@ impl Position {
             max_bytes: self.max_bytes,
             current_epoch: self.current_epoch,
             last_fetched_epoch: self.last_fetched_epoch,
+            client,
         }
     }
 }
 
 impl Selection {
+    pub fn new(client: ReadClient) -> Self {
+        Self {
+            client,
+            ..Self::default()
+        }
+    }
+
+    pub fn client(&self) -> ReadClient {
+        self.client
+    }
+
     /// Every partition that a request names.
-    pub fn of_request(context: &ApiContext, version: i16, topics: Vec<FetchTopic>) -> Self {
-        let mut selection = Self::default();
+    pub fn of_request(
+        context: &ApiContext,
+        version: i16,
+        client: ReadClient,
+        topics: Vec<FetchTopic>,
+    ) -> Self {
+        let mut selection = Self::new(client);
         for topic in topics {
             let positions = topic.partitions.iter().map(Position::of);
             let id = TopicId(topic.topic_id);
@@ -103,7 +121,7 @@ impl Selection {
                     Some(ResponseError::UnknownTopicOrPartition)
                 }
                 Ok(topic) => {
-                    self.asked.push(position.read_item(topic.id));
+                    self.asked.push(position.read_item(topic.id, self.client));
                     None
                 }
             };

@@ -29,7 +29,7 @@ use crate::io::clock::Monotonic;
 use crate::metrics::Counter;
 use crate::model::{Offset, PartitionIndex, TopicId};
 use crate::protocol::fetch_response::{FetchedPartition, FetchedTopic};
-use crate::shard::command::{Command, ReadItem, WatchItem};
+use crate::shard::command::{Command, ReadClient, ReadItem, WatchItem};
 use crate::shard::long_poll::LongPoll;
 use crate::shard::session_watch::{SessionChanges, Watch};
 
@@ -166,12 +166,12 @@ impl SessionPartitions {
     }
 
     /// The active partitions, in the order in which they are read.
-    pub fn select(&mut self, context: &ApiContext, version: i16) -> Selection {
+    pub fn select(&mut self, context: &ApiContext, version: i16, client: ReadClient) -> Selection {
         self.selected = self.active.values().copied().collect();
         let entries = &self.entries;
         let is_same_topic =
             |one: &usize, other: &usize| entries[*one].topic == entries[*other].topic;
-        let mut selection = Selection::default();
+        let mut selection = Selection::new(client);
         for keys in self.selected.chunk_by(is_same_topic) {
             let topic = &entries[keys[0]].topic;
             let positions = keys.iter().map(|key| entries[*key].position);
@@ -296,8 +296,11 @@ impl SessionPartitions {
     }
 }
 
-/// The high watermark and the log start offset. `None` for an error or a diverging epoch, which every response repeats.
+/// The high watermark and the log start offset. `None` for an error, a diverging epoch or a preferred read replica, which
+/// every response repeats.
 fn marks_of(fetched: &FetchedPartition<Bytes>) -> Option<(Offset, Offset)> {
-    (fetched.error_code == 0 && fetched.diverging_epoch.is_none())
-        .then_some((fetched.high_watermark, fetched.log_start_offset))
+    (fetched.error_code == 0
+        && fetched.diverging_epoch.is_none()
+        && fetched.preferred_read_replica.is_none())
+    .then_some((fetched.high_watermark, fetched.log_start_offset))
 }

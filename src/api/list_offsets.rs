@@ -8,6 +8,7 @@ use kafka_protocol::messages::list_offsets_response::{
 
 use crate::api::context::ApiContext;
 use crate::api::owners::Questions;
+use crate::api::read_client;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::model::{LeaderEpoch, PartitionIndex, TimestampMs};
 use crate::shard::command::{Command, ListOffsetsItem, OffsetAt};
@@ -27,6 +28,7 @@ const LEADER_EPOCH_FROM: i16 = 4;
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 5;
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest) -> PendingReply {
+    let client = read_client::of_list_offsets(request.replica_id.0);
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
@@ -42,6 +44,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest
                         partition,
                         current_epoch: LeaderEpoch(asked.current_leader_epoch),
                         at,
+                        client,
                     })
                 },
             );

@@ -60,6 +60,7 @@ pub mod offset_for_leader_epoch;
 mod offsets_topic;
 pub mod owners;
 pub mod produce;
+mod read_client;
 pub mod reply;
 pub mod reply_budget;
 pub mod sync_group;

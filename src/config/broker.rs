@@ -14,7 +14,7 @@ use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs};
 use super::overrides::Overrides;
 use super::peer_listener::PeerConfigs;
-use super::replication::ReplicationConfig;
+use super::replication::{ReplicationConfig, parse_selector};
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
 use crate::model::NodeId;
@@ -194,6 +194,8 @@ impl BrokerConfig {
                 high_watermark_interval_ms: values
                     .number("replica.high.watermark.checkpoint.interval.ms")?,
                 lag_time_max_ms: values.number("replica.lag.time.max.ms")?,
+                selects_replicas_by_rack: parse_selector(&text("replica.selector.class"))
+                    == Ok(true),
                 rebalance_interval_s: values
                     .parsed("auto.leader.rebalance.enable", parse_boolean)?
                     .then_some(values.number("leader.imbalance.check.interval.seconds")?),

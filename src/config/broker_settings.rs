@@ -5,6 +5,7 @@ use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;
 use super::cores;
 use super::listener;
+use super::replication::parse_selector;
 use super::setting::{Setting, Synonym, Unit};
 use super::topic_settings::{
     COMPRESSION_TYPES, GZIP_LEVELS, INFLATION_BOUND, LZ4_LEVELS, ZSTD_LEVELS,
@@ -499,6 +500,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .bytes()
         .doc("Speed at which a broker scans its replicated logs for damage, once after each start. \
              0 disables the scan. Kafka has no such config."),
+    Setting::string("replica.selector.class", "").unset().check(Check::Form(|raw| parse_selector(raw).map(drop))).doc(
+        "With org.apache.kafka.common.replica.RackAwareReplicaSelector, a leader points each consumer to an in-sync replica whose \
+         broker.rack is the consumer's client.rack. If unset, consumers read from the leader.",
+    ),
     Setting::int("socket.request.max.bytes", "104857600")
         .high()
         .at_least(1)

@@ -230,7 +230,7 @@ mod tests {
             .filter(|entry| entry.value.is_none());
         assert_eq!(
             unset.map(|entry| entry.setting.name).collect::<Vec<_>>(),
-            ["broker.rack", "cluster.level.pin"]
+            ["broker.rack", "cluster.level.pin", "replica.selector.class"]
         );
         for (broker_count, name, value, source) in [
             (1, "default.replication.factor", "1", Source::Default),

@@ -48,7 +48,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         Only(&["false"], "metrics are served only over HTTP, at admin.listener"),
         "kafka.csv.metrics.reporter.enabled",
     ),
-    (Only(&[], "consumers always fetch from the leader"), "replica.selector.class"),
     (Only(&[], "config providers are not supported; values are used literally"), "config.providers"),
     (Only(&[], "a log directory cannot be cordoned"), "cordoned.log.dirs"),
     (

@@ -1,6 +1,8 @@
 //! The configs for replication factors and for keeping replicas in sync.
 
-/// Copies of a partition where nobody says, and there are brokers enough.
+const RACK_AWARE_SELECTOR: &str = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
+
+/// The replication factor if no config sets one and the cluster has enough brokers.
 const USUAL_FACTOR: usize = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -11,6 +13,8 @@ pub struct ReplicationConfig {
     pub lag_time_max_ms: u64,
     /// `None`: `auto.leader.rebalance.enable` is off.
     pub rebalance_interval_s: Option<u64>,
+    /// `replica.selector.class` is Kafka's rack-aware selector.
+    pub selects_replicas_by_rack: bool,
 }
 
 impl ReplicationConfig {
@@ -22,6 +26,17 @@ impl ReplicationConfig {
     /// `offsets.topic.replication.factor`, likewise.
     pub fn offsets_factor(&self, broker_count: usize) -> i16 {
         self.offsets_factor.unwrap_or(usual_factor(broker_count))
+    }
+}
+
+/// Parses `replica.selector.class`, and returns whether it is the rack-aware selector.
+pub(super) fn parse_selector(raw: &str) -> Result<bool, String> {
+    match raw.trim() {
+        "" => Ok(false),
+        RACK_AWARE_SELECTOR => Ok(true),
+        _ => Err(format!(
+            "only {RACK_AWARE_SELECTOR} is supported: Java classes cannot be loaded"
+        )),
     }
 }
 

@@ -84,6 +84,10 @@ pub enum Planted {
     LeaderCheckSkipped,
     /// A follower takes all that it has for confirmed, and shows it once it leads.
     FollowerBeyondHighWatermark,
+    /// A follower serves consumers up to the end of its log.
+    FollowerServesUncommitted,
+    /// A follower reports an offset above its high watermark as out of range.
+    FollowerRejectsLaterOffset,
     /// A broker that has lost power may lead like one that was killed.
     PowerLostStaysElectable,
     /// A coordinator treats a write that timed out as if it were not in the log.
@@ -115,7 +119,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 54] = [
+    pub const ALL: [Self; 56] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -156,6 +160,8 @@ impl Planted {
         Self::LoneAckWithoutLease,
         Self::LeaderCheckSkipped,
         Self::FollowerBeyondHighWatermark,
+        Self::FollowerServesUncommitted,
+        Self::FollowerRejectsLaterOffset,
         Self::PowerLostStaysElectable,
         Self::TimedOutGroupWriteDropped,
         Self::JournalFreedEarly,

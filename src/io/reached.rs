@@ -34,10 +34,14 @@ pub enum Reached {
     StaleDirectoryReplaced,
     /// A new replica found the journal entries of a removed one.
     StaleEntriesVoided,
+    /// A leader pointed a consumer to a follower.
+    ConsumerRedirected,
+    /// A follower served records to a consumer.
+    ReadFromFollower,
 }
 
 impl Reached {
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 19] = [
         Self::RingWrapped,
         Self::RingFull,
         Self::JournalBypassed,
@@ -55,6 +59,8 @@ impl Reached {
         Self::ReplicaRemovedAtStart,
         Self::StaleDirectoryReplaced,
         Self::StaleEntriesVoided,
+        Self::ConsumerRedirected,
+        Self::ReadFromFollower,
     ];
 
     #[inline(always)]

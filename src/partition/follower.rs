@@ -9,6 +9,8 @@ pub struct Follower {
     epoch: LeaderEpoch,
     /// `None` until the leader has verified that this log is a prefix of the leader's log. Any truncation happens before that.
     leader_high_watermark: Option<Offset>,
+    /// The number of the subscription on which the leader is sending. `None` while the follower gets no new records.
+    subscription: Option<u64>,
 }
 
 impl Follower {
@@ -17,6 +19,7 @@ impl Follower {
             leader,
             epoch,
             leader_high_watermark: None,
+            subscription: None,
         }
     }
 
@@ -37,8 +40,20 @@ impl Follower {
         self.leader_high_watermark.is_some_and(|end| offset < end)
     }
 
-    pub(super) fn hear(&mut self, high_watermark: Offset) {
+    pub fn is_subscribed(&self) -> bool {
+        self.subscription.is_some()
+    }
+
+    pub(super) fn hear(&mut self, subscription: u64, high_watermark: Offset) {
         self.leader_high_watermark = Some(high_watermark);
+        self.subscription = Some(subscription);
+    }
+
+    /// Returns whether the leader was sending on `subscription`. An older subscription may end after a newer one has begun.
+    pub(super) fn on_unsubscribed(&mut self, subscription: u64) -> bool {
+        self.subscription
+            .take_if(|current| *current == subscription)
+            .is_some()
     }
 
     /// The follower's high watermark, given that its log is durable up to `durable`. `None` until the leader has accepted the log.

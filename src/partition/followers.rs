@@ -157,6 +157,14 @@ impl Followers {
         reported.max_by_key(|(node, durable)| (*durable, *node == preferred))
     }
 
+    /// The in-sync followers that are in contact and have the log up to `offset`, each with its durable end.
+    pub fn readable_at(&self, offset: Offset) -> impl Iterator<Item = (NodeId, Offset)> {
+        self.in_sync()
+            .filter(|follower| follower.is_subscribed && !follower.is_silent)
+            .filter_map(|follower| Some((follower.node, follower.durable?)))
+            .filter(move |(_, durable)| *durable >= offset)
+    }
+
     /// Whether the controller may assume that the replica on `node` has all committed records.
     pub fn may_be_elected(&self, node: NodeId) -> bool {
         self.is_joining(node)

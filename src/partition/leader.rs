@@ -1,9 +1,8 @@
-//! The state of a replica in the leader role: its followers, pending acks and waiting fetches. The state lasts for one leader epoch.
+//! The state of a replica in the leader role: its followers and its pending acks. The state lasts for one leader epoch.
 
 use crate::io::clock::Monotonic;
 use crate::metadata::Partition;
 use crate::model::{LeaderEpoch, NodeId, Offset};
-use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::partition::followers::Followers;
 use crate::partition::pending_acks::PendingAcks;
 
@@ -31,9 +30,8 @@ pub struct HandOver {
     pub since: Monotonic,
 }
 
-/// `A` is the token of a pending ack, returned when its batch can be acknowledged. `W` is the token of a waiting fetch, returned when there
-/// is enough data to read.
-pub struct Leader<A, W> {
+/// `A` is the token of a pending ack, returned when its batch can be acknowledged.
+pub struct Leader<A> {
     epoch: LeaderEpoch,
     elected_at: Monotonic,
     /// A previous leader may have committed records up to this offset.
@@ -44,7 +42,6 @@ pub struct Leader<A, W> {
     is_hand_over_paused: bool,
     acks_of_leader: PendingAcks<A>,
     acks_of_all: PendingAcks<A>,
-    waiters: FetchWaiters<W>,
 }
 
 /// The pending acks and waiting fetches that can complete after the log has advanced.
@@ -66,7 +63,7 @@ impl<A, W> Default for Progress<A, W> {
     }
 }
 
-impl<A, W: WaitsForBytes> Leader<A, W> {
+impl<A> Leader<A> {
     pub(super) fn new(epoch: LeaderEpoch, inherited_end: Offset, now: Monotonic) -> Self {
         Self {
             epoch,
@@ -77,7 +74,6 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
             hand_over: None,
             acks_of_leader: PendingAcks::default(),
             acks_of_all: PendingAcks::default(),
-            waiters: FetchWaiters::default(),
         }
     }
 
@@ -135,34 +131,12 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         self.acks_of_leader.push(Offset(i64::MAX), token);
     }
 
-    /// Registers a waiting fetch. Bytes that become visible to consumers from now on count towards `token`, up to `room_bytes`. The token
-    /// is returned once the fetch has enough bytes.
-    pub fn wait_for_data(&mut self, token: W, room_bytes: u64) {
-        self.waiters.push(token, room_bytes);
-    }
-
-    /// Tells the fetch sessions that watch the partition to look at it again. Wakes no fetch.
-    pub fn report_to_sessions(&mut self) {
-        self.waiters.note_change();
-    }
-
-    /// Returns the acks and fetches that can complete, now that the local log is durable up to `durable` and the high watermark has
-    /// advanced by `grown_bytes`.
-    pub(super) fn advance(
-        &mut self,
-        durable: Offset,
-        high_watermark: Offset,
-        grown_bytes: u64,
-    ) -> Progress<A, W> {
-        Progress {
-            acks: self
-                .acks_of_leader
-                .complete(durable)
-                .chain(self.acks_of_all.complete(high_watermark))
-                .collect(),
-            waiters: self.waiters.on_grown(grown_bytes).collect(),
-            needs_sync: false,
-        }
+    /// Returns the acks that can complete, now that the local log is durable up to `durable`.
+    pub(super) fn advance(&mut self, durable: Offset, high_watermark: Offset) -> Vec<A> {
+        let of_leader = self.acks_of_leader.complete(durable);
+        of_leader
+            .chain(self.acks_of_all.complete(high_watermark))
+            .collect()
     }
 
     /// Removes and returns the pending acks of level `acks` for which `is_over` is true. These stop waiting without being acknowledged.
@@ -173,16 +147,9 @@ impl<A, W: WaitsForBytes> Leader<A, W> {
         }
     }
 
-    /// Removes and returns all pending acks and waiting fetches, because this leader will commit nothing more.
-    pub fn give_up(&mut self) -> Progress<A, W> {
-        Progress {
-            acks: self
-                .acks_of_leader
-                .fail_all()
-                .chain(self.acks_of_all.fail_all())
-                .collect(),
-            waiters: self.waiters.fire_all().collect(),
-            needs_sync: false,
-        }
+    /// Removes and returns all pending acks, because this leader will commit nothing more.
+    pub(super) fn give_up(&mut self) -> Vec<A> {
+        let of_leader = self.acks_of_leader.fail_all();
+        of_leader.chain(self.acks_of_all.fail_all()).collect()
     }
 }

@@ -7,7 +7,7 @@ use crate::metadata::LogEnd;
 use crate::model::{LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::durable_end::DurableEnd;
-use crate::partition::fetch_waiters::WaitsForBytes;
+use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::partition::follower::Follower;
 use crate::partition::high_watermark::HighWatermark;
 use crate::partition::leader::{Acks, Leader, Leadership, Progress};
@@ -18,17 +18,19 @@ use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Ve
 /// How long a new leader expects its followers to report. By then the controller has fenced a silent one.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
 
+/// `A` is the token of a pending ack. `W` is the token of a waiting fetch, returned when there is enough data to read or the role ends.
 pub struct Replica<A, W> {
     log: Log,
     producers: ProducerState,
     durable: DurableEnd,
     confirmed_end: HighWatermark,
-    role: Role<A, W>,
+    role: Role<A>,
+    waiters: FetchWaiters<W>,
 }
 
-/// The replica's current role. Pending acks and waiting fetches belong to the role, not to the log.
-enum Role<A, W> {
-    Leader(Box<Leader<A, W>>),
+/// The replica's current role. Pending acks belong to the role, not to the log.
+enum Role<A> {
+    Leader(Box<Leader<A>>),
     Follower(Follower),
     /// The replica has no role. It appends nothing, commits nothing and serves no reads.
     Resigned,
@@ -94,6 +96,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         confirmed_end.on_appended(log.end());
         Self {
             role: Role::Resigned,
+            waiters: FetchWaiters::default(),
             durable: DurableEnd::new(flush_messages, log.end().offset),
             confirmed_end,
             log,
@@ -140,10 +143,33 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
 
     /// Ends the current role, and returns its pending acks and waiting fetches. Writes in flight continue.
     pub fn resign(&mut self) -> Progress<A, W> {
-        match std::mem::replace(&mut self.role, Role::Resigned) {
-            Role::Leader(mut leader) => leader.give_up(),
-            Role::Follower(_) | Role::Resigned => Progress::default(),
+        let waiting = self.give_up();
+        self.role = Role::Resigned;
+        waiting
+    }
+
+    /// Removes and returns all pending acks and waiting fetches. The role stays.
+    pub fn give_up(&mut self) -> Progress<A, W> {
+        Progress {
+            acks: self.leader_mut().map(Leader::give_up).unwrap_or_default(),
+            waiters: self.waiters.fire_all().collect(),
+            needs_sync: false,
         }
+    }
+
+    /// Registers a waiting fetch. Bytes that become visible to consumers from now on count towards `token`, up to `room_bytes`. The token
+    /// is returned once the fetch has enough bytes.
+    pub fn wait_for_data(&mut self, token: W, room_bytes: u64) {
+        assert!(
+            !matches!(self.role, Role::Resigned),
+            "only a leader or a follower serves fetches"
+        );
+        self.waiters.push(token, room_bytes);
+    }
+
+    /// Tells the fetch sessions that watch the partition to look at it again. Wakes no fetch.
+    pub fn report_to_sessions(&mut self) {
+        self.waiters.note_change();
     }
 
     pub fn log(&self) -> &Log {
@@ -162,14 +188,14 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         &mut self.producers
     }
 
-    pub fn leader(&self) -> Result<&Leader<A, W>, NotLeader> {
+    pub fn leader(&self) -> Result<&Leader<A>, NotLeader> {
         match &self.role {
             Role::Leader(leader) => Ok(leader),
             Role::Follower(_) | Role::Resigned => Err(NotLeader),
         }
     }
 
-    pub fn leader_mut(&mut self) -> Result<&mut Leader<A, W>, NotLeader> {
+    pub fn leader_mut(&mut self) -> Result<&mut Leader<A>, NotLeader> {
         match &mut self.role {
             Role::Leader(leader) => Ok(leader),
             Role::Follower(_) | Role::Resigned => Err(NotLeader),
@@ -252,11 +278,26 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Records that the leader has accepted this log as a prefix of its own, and that the leader's high watermark is `high_watermark`.
-    pub fn hear_leader(&mut self, high_watermark: Offset) {
-        if let Role::Follower(follower) = &mut self.role {
-            follower.hear(high_watermark);
-            self.raise_high_watermark();
+    /// Returns the waiting fetches that now have enough bytes.
+    #[must_use]
+    pub fn hear_leader(&mut self, subscription: u64, high_watermark: Offset) -> Vec<W> {
+        let Role::Follower(follower) = &mut self.role else {
+            return Vec::new();
+        };
+        follower.hear(subscription, high_watermark);
+        let grown_bytes = self.raise_high_watermark();
+        self.waiters.on_grown(grown_bytes).collect()
+    }
+
+    /// Records the end of a follower's subscription. Returns the waiting fetches, for which no more records will arrive.
+    #[must_use]
+    pub fn on_unsubscribed(&mut self, subscription: u64) -> Vec<W> {
+        if let Role::Follower(follower) = &mut self.role
+            && follower.on_unsubscribed(subscription)
+        {
+            return self.waiters.fire_all().collect();
         }
+        Vec::new()
     }
 
     /// Appends batches received from the leader. Returns them as the error if the log has no room yet.
@@ -397,12 +438,13 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let durable = self.durable.advance(written, synced);
         let grown_bytes = self.raise_high_watermark();
         let high_watermark = self.high_watermark();
-        let done = self
+        let acks = self
             .leader_mut()
-            .map(|it| it.advance(durable.up_to, high_watermark, grown_bytes));
+            .map(|leader| leader.advance(durable.up_to, high_watermark));
         Progress {
+            acks: acks.unwrap_or_default(),
+            waiters: self.waiters.on_grown(grown_bytes).collect(),
             needs_sync: durable.needs_sync,
-            ..done.unwrap_or_default()
         }
     }
 

@@ -11,67 +11,95 @@
 use crate::metadata::LogEnd;
 use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 
-/// Items of one message, which then fits into a frame. The others go with the next one.
+/// The most items in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
 
-/// What every item begins with. One whose subscription is over at the other end is passed over.
+/// Identifies the subscription of an item. The receiver ignores an item whose subscription has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Ticket {
     pub partition: TopicPartition,
     pub leader_epoch: LeaderEpoch,
-    /// Rises with each subscription in one life of the follower's shard, over all its connections.
+    /// Increases with each subscription of the follower's shard, over all its connections, until the process exits.
     pub number: u64,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Report {
-    /// The credit: nothing more is sent while so many bytes of batches are not acknowledged.
+    /// The leader stops sending while this many bytes of batches are unacknowledged.
     pub window_bytes: u32,
-    /// Since the last report somebody has waited for the shard: a client of its own, or of any of its leaders.
+    /// Since the last report, the shard has served a client or has received batches that a producer was waiting for.
     pub has_clients: bool,
-    /// Messages that have arrived since the last report, of those that want a receipt.
+    /// How many messages that ask for a receipt have arrived since the last report.
     pub receipt_count: u32,
     pub items: Vec<(Ticket, FromFollower)>,
 }
 
-/// The follower's disk guard level, unless it is 0, travels as one more item at the end of every report: a `Cancel` for this partition, which no topic
-/// has, with the level as the ticket's number. A leader that does not know the item finds nothing to cancel.
-const GUARD_LEVEL_PARTITION: TopicPartition = TopicPartition {
-    topic: TopicId::ZERO,
-    partition: PartitionIndex(-1),
-};
+/// The state of the follower's shard, which every report carries.
+///
+/// Each field that is not 0 travels as one more item at the end of the report: a `Cancel` for a partition that no topic has, with the value
+/// as the ticket's number. A leader of an earlier release that does not know an item finds nothing to cancel.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct FollowerStatus {
+    /// Consumers read from follower replicas of this shard, so the shard wants each new high watermark at once.
+    pub has_consumers: bool,
+    /// This item comes last, because earlier releases look for it only there.
+    pub guard_level: u64,
+}
+
+const GUARD_LEVEL_INDEX: PartitionIndex = PartitionIndex(-1);
+const HAS_CONSUMERS_INDEX: PartitionIndex = PartitionIndex(-2);
 
 impl Report {
-    pub fn push_guard_level(&mut self, level: u64) {
-        if level > 0 {
+    pub fn push_status(&mut self, status: FollowerStatus) {
+        self.push_value(HAS_CONSUMERS_INDEX, status.has_consumers.into());
+        self.push_value(GUARD_LEVEL_INDEX, status.guard_level);
+    }
+
+    pub fn pop_status(&mut self) -> FollowerStatus {
+        let guard_level = self.pop_value(GUARD_LEVEL_INDEX);
+        FollowerStatus {
+            has_consumers: self.pop_value(HAS_CONSUMERS_INDEX) > 0,
+            guard_level,
+        }
+    }
+
+    fn push_value(&mut self, index: PartitionIndex, value: u64) {
+        if value > 0 {
             let ticket = Ticket {
-                partition: GUARD_LEVEL_PARTITION,
+                partition: status_partition(index),
                 leader_epoch: LeaderEpoch::UNKNOWN,
-                number: level,
+                number: value,
             };
             self.items.push((ticket, FromFollower::Cancel));
         }
     }
 
-    pub fn pop_guard_level(&mut self) -> u64 {
+    fn pop_value(&mut self, index: PartitionIndex) -> u64 {
         self.items
-            .pop_if(|(ticket, _)| ticket.partition == GUARD_LEVEL_PARTITION)
+            .pop_if(|(ticket, _)| ticket.partition == status_partition(index))
             .map_or(0, |(ticket, _)| ticket.number)
+    }
+}
+
+fn status_partition(index: PartitionIndex) -> TopicPartition {
+    TopicPartition {
+        topic: TopicId::ZERO,
+        partition: index,
     }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum FromFollower {
-    /// In the place of any earlier one for the partition.
+    /// Replaces any earlier subscription to the partition.
     Subscribe(Position),
-    /// The same of a damaged log. It would drop this much, and does so when the leader has read all of that in its own.
+    /// A damaged follower asks for a repair. It deletes these offsets once the leader has read them successfully in its own log.
     AskRefill(Span),
     /// The log is durable up to here.
     Acknowledge(Offset),
     Cancel,
 }
 
-/// Where a follower stands; all of its log is durable.
+/// The end of a follower's log, all of which is durable, and the follower's high watermark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Position {
     pub end: LogEnd,
@@ -88,21 +116,21 @@ pub type Delivery = Vec<(Ticket, FromLeader)>;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum FromLeader {
-    /// The subscription stands, and so many bytes follow; perhaps none.
+    /// The subscription is accepted, and `size_bytes` of batches follow the message. The size is 0 if only the high watermark is new.
     Batches {
         size_bytes: u32,
-        /// Of the run of whole batches that they are, or are the next part of. A connection has one run in parts at a time; between its
-        /// parts come whole runs of other partitions.
+        /// The size of the run that these bytes belong to. A connection sends one run at a time in parts. Whole runs of other partitions may
+        /// come between the parts.
         run_bytes: u32,
-        /// They are of a backlog, and clients wait for the same network and disk.
+        /// The batches are catch-up data, and must yield to clients that use the same network and disk.
         makes_way: bool,
         high_watermark: Offset,
     },
-    /// The subscription is over.
+    /// The subscription has ended, and the follower must truncate.
     Cut(Cut),
 }
 
-/// Whether the follower is to say that it has taken this message off the socket.
+/// Whether the follower must send a receipt once it has read this message from the socket.
 pub fn wants_receipt(delivery: &Delivery) -> bool {
     delivery.iter().any(|(_, it)| {
         matches!(
@@ -115,14 +143,14 @@ pub fn wants_receipt(delivery: &Delivery) -> bool {
     })
 }
 
-/// What a follower is to do with its log before it subscribes again.
+/// How a follower must truncate its log before it subscribes again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Cut {
-    /// The leader's last epoch that is not after the follower's, and where it ends there (KIP-279).
+    /// The leader's last epoch that is not after the follower's last epoch, and its end offset in the leader's log (KIP-279).
     Diverged(LogEnd),
-    /// The leader's log does not reach back to the follower's, and begins here.
+    /// The follower's log ends before the leader's log starts. The follower discards its log and restarts at this offset.
     StartOver(Offset),
-    /// The leader can give back what the follower has from here on.
+    /// The leader can restore the follower's records from this offset on.
     Refill(Offset),
 }
 
@@ -136,7 +164,29 @@ mod tests {
         let item_bytes = size_of::<rkyv::Archived<(Ticket, FromFollower)>>()
             .max(size_of::<rkyv::Archived<(Ticket, FromLeader)>>());
         assert!(
-            (ITEMS_PER_MESSAGE_MAX + 1) * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES
+            (ITEMS_PER_MESSAGE_MAX + 2) * item_bytes + size_of::<ArchivedReport>() <= PIECE_BYTES
         );
+    }
+
+    #[test]
+    fn a_status_travels_as_cancellations_with_the_guard_level_last() {
+        for (has_consumers, guard_level, item_count) in [(false, 0, 0), (true, 0, 1), (true, 2, 2)]
+        {
+            let status = FollowerStatus {
+                has_consumers,
+                guard_level,
+            };
+            let mut report = Report {
+                window_bytes: 0,
+                has_clients: false,
+                receipt_count: 0,
+                items: Vec::new(),
+            };
+            report.push_status(status);
+            assert_eq!(report.items.len(), item_count);
+            assert_eq!(report.clone().pop_value(GUARD_LEVEL_INDEX), guard_level);
+            assert_eq!(report.pop_status(), status);
+            assert!(report.items.is_empty());
+        }
     }
 }

@@ -44,6 +44,8 @@ pub struct FetchedPartition<R> {
     pub diverging_epoch: Option<EpochEnd>,
     /// Who leads instead, with NOT_LEADER_OR_FOLLOWER and FENCED_LEADER_EPOCH.
     pub current_leader: Option<CurrentLeader>,
+    /// The follower from which the consumer should fetch instead (KIP-392).
+    pub preferred_read_replica: Option<NodeId>,
     /// Whole batches, one behind the other.
     pub records: Vec<R>,
 }
@@ -60,6 +62,7 @@ impl<R> FetchedPartition<R> {
             aborted_transactions: None,
             diverging_epoch: None,
             current_leader: None,
+            preferred_read_replica: None,
             records: Vec::new(),
         }
     }
@@ -209,7 +212,9 @@ impl<R: AsRef<[u8]>> Encoder<R> {
         }
         self.aborted_transactions(partition.aborted_transactions.as_deref());
         if self.version >= 11 {
-            self.head.put_i32(NO_PREFERRED_READ_REPLICA);
+            let preferred = partition.preferred_read_replica;
+            self.head
+                .put_i32(preferred.map_or(NO_PREFERRED_READ_REPLICA, |node| node.0));
         }
         self.records(partition.records);
         let is_flexible = self.is_flexible();
@@ -363,6 +368,7 @@ mod tests {
                 node: NodeId(2),
                 epoch: LeaderEpoch(5),
             }),
+            preferred_read_replica: Some(NodeId(3)),
             records: vec![
                 Bytes::from_static(b"first slice, "),
                 Bytes::new(),
@@ -465,7 +471,11 @@ mod tests {
                     -1
                 }
             );
-            assert_eq!(theirs.preferred_read_replica.0, -1);
+            let preferred = ours.preferred_read_replica.filter(|_| version >= 11);
+            assert_eq!(
+                theirs.preferred_read_replica.0,
+                preferred.map_or(-1, |node| node.0)
+            );
             assert_eq!(theirs.records.as_deref(), Some(&ours.records.concat()[..]));
             let aborted = theirs.aborted_transactions.as_ref().map(|aborted| {
                 let pair = |it: &messages::fetch_response::AbortedTransaction| {

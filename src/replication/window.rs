@@ -3,6 +3,9 @@
 //! A batch counts against the window from the time it is sent until it is durable on the follower. A slow follower therefore holds at most
 //! one window of memory plus one run of batches at each end. The batches that it has missed (its backlog) are later read from the log. This
 //! catch-up has its own share of the window, and yields to clients as long as it gains on the logs.
+//!
+//! Throttled catch-up has a share of at most the same size on top of the window. Its acknowledgements may be held back for long, and that
+//! must not stall the other subscriptions.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -24,16 +27,26 @@ const BACKLOG_PART: usize = 4;
 /// priority over latency.
 const HURRIED_PERIODS: u32 = 8;
 
+/// Throttled catch-up keeps this much time's worth of its rate in flight. That covers a round trip and a write, and keeps bursts short.
+const THROTTLED_SECONDS: f64 = 0.125;
+const THROTTLED_BYTES_MIN: usize = 64 * 1024;
+
+/// The priority class of a run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lane {
+    /// Batches that producers may be waiting for.
     Live,
+    /// Catch-up.
     Backlog,
+    /// Catch-up under a replication throttle.
+    Throttled,
 }
 
 #[derive(Debug, Default)]
 pub struct Window {
     granted_bytes: Cell<usize>,
-    used_bytes: [Cell<usize>; 2],
+    throttled_bytes: Cell<usize>,
+    used_bytes: [Cell<usize>; 3],
     /// Neither broker served clients in the last period.
     is_alone: Cell<bool>,
     hurried_period_count: Cell<u32>,
@@ -55,22 +68,31 @@ impl Window {
             .set(bytes.clamp(WINDOW_BYTES_MIN, WINDOW_BYTES_MAX));
     }
 
-    pub fn is_open(&self, lane: Lane) -> bool {
-        let backlog_bytes = self.granted_bytes.get() / BACKLOG_PART;
-        self.used_bytes[lane as usize].get()
-            < match lane {
-                Lane::Live => self.granted_bytes.get() - backlog_bytes,
-                Lane::Backlog => backlog_bytes,
-            }
+    /// Sizes the throttled share for a rate.
+    pub fn set_throttle(&self, bytes_per_second: f64) {
+        self.throttled_bytes
+            .set((bytes_per_second * THROTTLED_SECONDS) as usize);
     }
 
-    pub fn backlog_bytes(&self) -> usize {
-        self.granted_bytes.get() / BACKLOG_PART
+    pub fn is_open(&self, lane: Lane) -> bool {
+        self.used_bytes[lane as usize].get() < self.share_bytes(lane)
+    }
+
+    pub fn share_bytes(&self, lane: Lane) -> usize {
+        let backlog_bytes = self.granted_bytes.get() / BACKLOG_PART;
+        match lane {
+            Lane::Live => self.granted_bytes.get() - backlog_bytes,
+            Lane::Backlog => backlog_bytes,
+            Lane::Throttled => {
+                backlog_bytes.min(self.throttled_bytes.get().max(THROTTLED_BYTES_MIN))
+            }
+        }
     }
 
     /// Whether catch-up data is in flight and must yield to clients, by keeping the queues of the network and the follower's disk short.
     pub fn backlog_makes_way(&self) -> bool {
-        self.used_bytes[Lane::Backlog as usize].get() > 0
+        let is_in_flight = |lane: Lane| self.used_bytes[lane as usize].get() > 0;
+        (is_in_flight(Lane::Backlog) || is_in_flight(Lane::Throttled))
             && !self.is_alone.get()
             && self.hurried_period_count.get() == 0
     }
@@ -98,6 +120,10 @@ impl InFlight {
             window: window.clone(),
             runs: VecDeque::new(),
         }
+    }
+
+    pub fn window(&self) -> &Window {
+        &self.window
     }
 
     /// Charges the window for a run of batches that ends at `end`.
@@ -139,6 +165,19 @@ mod tests {
         assert!(!window.is_open(Lane::Live) && window.is_open(Lane::Backlog));
         drop(sent);
         assert!(window.is_open(Lane::Live));
+    }
+
+    #[test]
+    fn the_throttled_share_follows_the_rate_within_its_bounds() {
+        let window = Window::default();
+        window.grant(WINDOW_BYTES_MAX);
+        let share_bytes = |rate| {
+            window.set_throttle(rate);
+            window.share_bytes(Lane::Throttled)
+        };
+        assert_eq!(share_bytes(0.0), THROTTLED_BYTES_MIN);
+        assert_eq!(share_bytes(8e6), 1_000_000);
+        assert_eq!(share_bytes(f64::MAX), WINDOW_BYTES_MAX / BACKLOG_PART);
     }
 
     #[test]

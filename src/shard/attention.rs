@@ -23,12 +23,12 @@ impl Attention {
         }
     }
 
-    /// For something else than a partition.
+    /// Wakes the task without adding a partition.
     pub fn wake(&self) {
         self.signal.raise();
     }
 
-    /// For a task that has left calls waiting.
+    /// Wakes the task if partitions are still queued.
     pub fn wake_if_called(&self) {
         if !self.order.borrow().is_empty() {
             self.wake();
@@ -41,7 +41,7 @@ impl Attention {
         Some(id)
     }
 
-    /// Completes when there was a call or a wake since it last did.
+    /// Completes when there has been a `call` or a `wake` since the previous wait.
     pub async fn wait(&self) {
         self.signal.wait().await;
     }

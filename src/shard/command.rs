@@ -12,7 +12,7 @@ use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
 use crate::metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
-use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use crate::model::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition};
 use crate::partition::leader::Acks;
 use crate::partition::replica::{NotLeader, ProducerRefusal};
 use crate::record::InvalidBatch;
@@ -98,9 +98,7 @@ pub enum PartitionError {
     NotEnoughReplicasAfterAppend,
     #[error("the records were not acknowledged before the timeout; they may still be committed")]
     TimedOut,
-    #[error(
-        "the leader was just elected, and its high watermark may be behind the previous leader's"
-    )]
+    #[error("the high watermark of this new leader or follower may be behind the partition's")]
     OffsetNotAvailable,
     #[error("disk usage has reached {}: writes are rejected until space is freed", .0.setting())]
     NoRoom(Room),
@@ -187,6 +185,20 @@ pub struct ReadItem {
     pub current_epoch: LeaderEpoch,
     /// The leader epoch of the last record that the client has read, if it says so (KIP-595).
     pub last_fetched_epoch: LeaderEpoch,
+    pub client: ReadClient,
+}
+
+/// Which replicas may answer a client (KIP-392).
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum ReadClient {
+    #[default]
+    LeaderOnly,
+    /// A consumer that may read from any replica.
+    AnyReplica,
+    /// Like `AnyReplica`, and a leader points the consumer to an in-sync follower in the rack of this broker.
+    InRackOf(NodeId),
+    /// A tool that inspects replicas (replica id -2). A follower answers it even while the follower is out of sync.
+    Debugging,
 }
 
 /// A partition that a fetch session has found idle: the item's offset was the high watermark.
@@ -209,6 +221,8 @@ pub struct ReadDone {
     pub unread: Unread,
     /// The client has read records that this log lacks: where the last epoch that both may share ends. There are no records then.
     pub diverging_epoch: Option<LogEnd>,
+    /// The follower from which the client should fetch instead. There are no records then.
+    pub preferred_replica: Option<NodeId>,
 }
 
 /// What a partition has for a fetch that has not been read.
@@ -229,6 +243,7 @@ pub struct ListOffsetsItem {
     pub partition: TopicPartition,
     pub current_epoch: LeaderEpoch,
     pub at: OffsetAt,
+    pub client: ReadClient,
 }
 
 /// Which offset ListOffsets asks for.

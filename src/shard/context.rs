@@ -17,6 +17,7 @@ use crate::partition::followers::Followers;
 use crate::record::InflateBounds;
 use crate::shard::attention::Attention;
 use crate::shard::disk_scheduler::DiskScheduler;
+use crate::shard::follower_reads::FollowerReads;
 use crate::shard::lease::ShardLease;
 use crate::shard::log_dir::LogDir;
 use crate::shard::memory_share::MemoryShare;
@@ -69,6 +70,7 @@ pub struct ShardContext {
     ahead: ReadAhead,
     disk: DiskScheduler,
     send_turns: SendTurns,
+    follower_reads: FollowerReads,
     is_stopping: Cell<bool>,
 }
 
@@ -94,6 +96,7 @@ impl ShardContext {
             reviews: Attention::default(),
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
+            follower_reads: FollowerReads::default(),
             disk: DiskScheduler::new(
                 clock.clone(),
                 setup.log_dir.clone(),
@@ -274,6 +277,10 @@ impl ShardContext {
 
     pub fn send_turns(&self) -> &SendTurns {
         &self.send_turns
+    }
+
+    pub(super) fn follower_reads(&self) -> &FollowerReads {
+        &self.follower_reads
     }
 
     /// The time by which ages are judged; see [`RetentionClock`].

@@ -4,6 +4,7 @@
 //! work          in flight per shard   rate of the whole broker
 //! write-back    1 MiB                 none
 //! catch-up      2 writes              replica.catchup.busy.bytes.per.second
+//! throttled     see the window        leader.replication.throttled.rate and follower.replication.throttled.rate
 //! compaction    1 operation           log.cleaner.io.max.bytes.per.second; beside clients also log.cleaner.io.busy.bytes.per.second
 //! scrubbing     1 read                replica.scrub.bytes.per.second
 //! deletion      1 step per removal    log.delete.bytes.per.second
@@ -15,7 +16,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::config::DiskRates;
+use crate::config::{DiskRates, ThrottleSide};
 use crate::io::clock::{Clock, Monotonic};
 use crate::io::executor;
 use crate::io::reached::Reached;
@@ -44,6 +45,16 @@ const WAIT_MIN: Duration = Duration::from_millis(1);
 
 /// One piece of work costs at most this, so that a raised rate or a stop takes effect soon.
 const COST_SECONDS_MAX: f64 = 60.0;
+
+/// A wait for a replication throttle rereads the rate this often.
+const THROTTLE_RECHECK_SECONDS: f64 = 0.1;
+
+/// Bytes that were charged to a replication throttle. A throttle pays its debts in the order in which all shards charged them.
+#[derive(Clone, Copy, Debug)]
+pub struct ThrottleDebt {
+    side: ThrottleSide,
+    total_bytes: u64,
+}
 
 pub struct DiskScheduler {
     clock: Clock,
@@ -116,6 +127,41 @@ impl DiskScheduler {
         let slot = self.catch_up_writes.take().await;
         self.pace(Background::CatchUp, size_bytes as u64).await;
         slot
+    }
+
+    /// In bytes per second. A rate of 0 counts as 1.
+    pub fn throttle_rate(&self, side: ThrottleSide) -> f64 {
+        let rates = self.rates.get();
+        match side {
+            ThrottleSide::Leader => rates.leader_throttle.max(1.0),
+            ThrottleSide::Follower => rates.follower_throttle.max(1.0),
+        }
+    }
+
+    pub fn charge_throttle(&self, side: ThrottleSide, size_bytes: usize) -> ThrottleDebt {
+        let (rate, now) = (self.throttle_rate(side), self.clock.monotonic());
+        let budgets = self.log_dir.throttle_budgets();
+        let total_bytes = budgets.charge(side, size_bytes as u64, rate, now);
+        ThrottleDebt { side, total_bytes }
+    }
+
+    pub async fn until_paid(&self, debt: ThrottleDebt) {
+        while let Some(wait) = self.throttle_wait(debt) {
+            Reached::BackgroundWorkWaited.count();
+            executor::sleep(wait).await;
+        }
+    }
+
+    /// How long to wait before checking `debt` again. `None` if it is paid.
+    fn throttle_wait(&self, debt: ThrottleDebt) -> Option<Duration> {
+        let (rate, now) = (self.throttle_rate(debt.side), self.clock.monotonic());
+        let paid_bytes = self
+            .log_dir
+            .throttle_budgets()
+            .paid_bytes(debt.side, rate, now);
+        let seconds = (debt.total_bytes as f64 - paid_bytes) / rate;
+        (seconds >= WAIT_MIN.as_secs_f64())
+            .then(|| Duration::from_secs_f64(seconds.min(THROTTLE_RECHECK_SECONDS)))
     }
 
     /// Counts `size_bytes` of `work`, and completes when that work may continue.
@@ -218,6 +264,40 @@ mod tests {
             other.charge(Background::CatchUp, MB);
         };
         assert_eq!(ms_for_100_mb(&disk, Background::CatchUp, beside), 2_000);
+    }
+
+    /// Lets simulated time pass until `debt` is paid, and returns that time, rounded to 10 ms.
+    fn ms_until_paid(disk: &DiskScheduler, debt: ThrottleDebt) -> u128 {
+        let started = disk.clock.monotonic();
+        while let Some(wait) = disk.throttle_wait(debt) {
+            disk.clock.advance(wait);
+        }
+        (disk.clock.monotonic().since(started).as_millis() + 5) / 10 * 10
+    }
+
+    #[test]
+    fn shards_share_each_throttle_and_a_pause_saves_up_only_100_ms() {
+        let disk = scheduler(RATES);
+        let other = DiskScheduler::new(disk.clock.clone(), disk.log_dir.clone(), RATES);
+        for (side, ms) in [
+            (ThrottleSide::Leader, 3_900),
+            (ThrottleSide::Follower, 9_900),
+        ] {
+            other.charge_throttle(side, 50 * MB as usize);
+            let debt = disk.charge_throttle(side, 50 * MB as usize);
+            assert_eq!(ms_until_paid(&disk, debt), ms);
+        }
+    }
+
+    #[test]
+    fn a_new_throttle_rate_applies_to_bytes_that_already_wait() {
+        let disk = scheduler(DiskRates {
+            leader_throttle: 0.0,
+            ..RATES
+        });
+        let debt = disk.charge_throttle(ThrottleSide::Leader, 50 * MB as usize);
+        disk.set_rates(RATES);
+        assert_eq!(ms_until_paid(&disk, debt), 2_000);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use crate::shard::disk_guard::{DiskGuard, Room};
-use crate::shard::paid_until::PaidUntil;
+use crate::shard::paid_until::{PaidUntil, ThrottleBudgets};
 use crate::shard::shared_high_watermarks::SharedHighWatermarks;
 use crate::storage::journal::stored::StoredJournal;
 
@@ -24,6 +24,7 @@ struct Inner {
     high_watermarks: SharedHighWatermarks,
     journal: StoredJournal,
     paid_until: PaidUntil,
+    throttle_budgets: ThrottleBudgets,
 }
 
 impl LogDir {
@@ -40,6 +41,7 @@ impl LogDir {
                 high_watermarks: SharedHighWatermarks::default(),
                 journal,
                 paid_until: PaidUntil::default(),
+                throttle_budgets: ThrottleBudgets::default(),
             }),
         }
     }
@@ -79,6 +81,10 @@ impl LogDir {
 
     pub(super) fn paid_until(&self) -> &PaidUntil {
         &self.inner.paid_until
+    }
+
+    pub(super) fn throttle_budgets(&self) -> &ThrottleBudgets {
+        &self.inner.throttle_budgets
     }
 
     /// The first failure counts; it alone is logged.

@@ -18,6 +18,7 @@ pub mod command;
 pub mod context;
 pub mod disk_guard;
 mod disk_scheduler;
+mod follower_reads;
 mod groups;
 mod growth_budget;
 mod hosted;

@@ -3,10 +3,14 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use crate::config::ThrottleSide;
 use crate::io::clock::Monotonic;
 
 /// Work may make up for this much unused time, such as the delay of a late timer.
 const UNUSED_MAX: Duration = Duration::from_millis(5);
+
+/// A throttle saves up at most this much time. That makes up for the reads and round trips between two runs.
+const THROTTLE_CREDIT_SECONDS_MAX: f64 = 0.1;
 
 /// The background work that has a rate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,5 +39,47 @@ impl PaidUntil {
         }];
         *until = *until + now.since(*until).saturating_sub(UNUSED_MAX) + cost;
         until.since(now)
+    }
+}
+
+/// The budgets of the two replication throttles. They count bytes instead of time, so a new rate also applies to bytes that already wait.
+#[derive(Debug, Default)]
+pub struct ThrottleBudgets(Mutex<[Budget; 2]>);
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Budget {
+    charged_bytes: u64,
+    paid_bytes: f64,
+    paid_at: Monotonic,
+}
+
+impl ThrottleBudgets {
+    /// Adds `size_bytes`, and returns the total charged so far. The bytes are paid for when `paid_bytes` reaches that total.
+    pub fn charge(&self, side: ThrottleSide, size_bytes: u64, rate: f64, now: Monotonic) -> u64 {
+        self.with(side, rate, now, |budget| {
+            budget.charged_bytes += size_bytes;
+            budget.charged_bytes
+        })
+    }
+
+    /// The total that has been paid for by `now`. The time since the previous call pays at `rate`, in bytes per second.
+    pub fn paid_bytes(&self, side: ThrottleSide, rate: f64, now: Monotonic) -> f64 {
+        self.with(side, rate, now, |budget| budget.paid_bytes)
+    }
+
+    fn with<T>(
+        &self,
+        side: ThrottleSide,
+        rate: f64,
+        now: Monotonic,
+        work: impl FnOnce(&mut Budget) -> T,
+    ) -> T {
+        let mut budgets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let budget = &mut budgets[side as usize];
+        let earned_bytes = rate * now.since(budget.paid_at).as_secs_f64();
+        let paid_bytes_max = budget.charged_bytes as f64 + rate * THROTTLE_CREDIT_SECONDS_MAX;
+        budget.paid_bytes = paid_bytes_max.min(budget.paid_bytes + earned_bytes);
+        budget.paid_at = budget.paid_at.max(now);
+        work(budget)
     }
 }

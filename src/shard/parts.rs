@@ -127,6 +127,7 @@ impl Parts {
         let fetchers = ReplicaFetchers::new(
             &context,
             &table,
+            &replies,
             &intake,
             &truncations,
             &follower_connections,
@@ -180,7 +181,7 @@ impl Parts {
                 .borrow()
                 .leader()
                 .is_ok_and(|it| it.hand_over().is_some());
-            if hands_over || partition.is_replicated.get() {
+            if hands_over || partition.replication.is_replicated() {
                 self.roles.resign(&partition, &PartitionError::Stopping);
             }
         }

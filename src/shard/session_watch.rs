@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! connection's core                           owner's core
-//! SessionChanges::watch(key)  --Watch-->      if the partition still is as the session last saw it, its leader keeps the watch
+//! SessionChanges::watch(key)  --Watch-->      if the partition still is as the session last saw it, its replica keeps the watch
 //! SessionChanges::take        <--(shared)--   the first change reports the key, and ends the watch
 //! ```
 //!
@@ -14,6 +14,8 @@
 //! | The role ends (new leader epoch, deletion, truncation), the shard stops or the log directory fails | `Replies::dismiss` |
 //! | The log start offset advances | `Retention` |
 //! | The leader has neither a lease nor contact with its ISR | `Polls::report_lost_contact` |
+//! | A follower's subscription ends | `Replica::on_unsubscribed` |
+//! | A follower's metadata changes, for example when it leaves the ISR | `ReplicaFetchers::run` |
 //!
 //! If a fetch of the session is waiting at that moment, the watch turns into a waiter of that fetch's long poll. The owner therefore counts
 //! bytes towards `min_bytes` and wakes the fetch exactly as it does without a session.

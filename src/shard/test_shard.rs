@@ -304,6 +304,7 @@ impl TestShard {
                     max_bytes: 1,
                     current_epoch: LeaderEpoch::UNKNOWN,
                     last_fetched_epoch: LeaderEpoch::UNKNOWN,
+                    client: Default::default(),
                 }],
                 bounds: ReadBounds::Whole { max_bytes: 1 },
                 min_bytes: 0,

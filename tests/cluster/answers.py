@@ -26,7 +26,8 @@ def a_follower_names_the_leader_and_its_endpoint_to_producers_and_consumers(clus
     p0 = with_abc(cluster, "hints")
     topic_id = base64.urlsafe_b64decode(p0.segments(1)[0].with_name("partition.metadata").read_text().split()[-1] + "==")
     produce = b"\0" + int16(-1) + int32(1000) + ONE + compact(p0.topic.encode()) + ONE + int32(0) + compact(batch("x")) + 3 * UNTAGGED
-    fetch = struct.pack(">iiibii", 0, 0, 1 << 20, 0, 0, -1) + ONE + topic_id + ONE + struct.pack(">iiqiqi", 0, -1, 0, -1, -1, 1 << 20)
+    # A follower serves this version, but leaves a last fetched epoch that it does not know to the leader.
+    fetch = struct.pack(">iiibii", 0, 0, 1 << 20, 0, 0, -1) + ONE + topic_id + ONE + struct.pack(">iiqiqi", 0, -1, 0, 1000, -1, 1 << 20)
     fetch += 2 * UNTAGGED + compact(b"") + compact(b"") + UNTAGGED
     host, port = cluster.clients[1].split(":")
     for key, version, body in ((PRODUCE, 10, produce), (FETCH, 16, fetch)):

@@ -23,6 +23,7 @@ mod options;
 mod pinned;
 mod probe;
 mod producer;
+mod replication_timing;
 mod runner;
 mod scenario;
 mod struck;

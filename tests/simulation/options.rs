@@ -40,6 +40,9 @@ pub struct Options {
     /// Such clusters with replicated partitions under load
     #[arg(long, conflicts_with = "cluster")]
     pub copies: bool,
+    /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
+    #[arg(long)]
+    pub replication_timing: bool,
     /// Runs each seed twice and compares
     #[arg(long)]
     pub twice: bool,

@@ -124,6 +124,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::LoneAckWithoutLease
         | Planted::LeaderCheckSkipped
         | Planted::FollowerBeyondHighWatermark
+        | Planted::FollowerServesUncommitted
+        | Planted::FollowerRejectsLaterOffset
         | Planted::TimedOutGroupWriteDropped
         | Planted::DurableAcrossHole
         | Planted::RevokeSkipped
@@ -181,6 +183,8 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::LoneAckWithoutLease => (40, LACK),
         Planted::LeaderCheckSkipped => (1, STALE_LEADER),
         Planted::FollowerBeyondHighWatermark => (0, LACK),
+        Planted::FollowerServesUncommitted => (0, &["shown above the high watermark"]),
+        Planted::FollowerRejectsLaterOffset => (0, &["is out of range"]),
         Planted::TimedOutGroupWriteDropped => (18, &["a settled offset has changed"]),
         Planted::JournalFreedEarly => (3, LOSS),
         Planted::DurableAcrossHole => (0, LACK),

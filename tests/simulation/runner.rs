@@ -4,6 +4,7 @@ use std::fmt::{self, Write as _};
 use std::io::{Write, stdout};
 use std::iter;
 use std::num::NonZero;
+use std::ops::Range;
 use std::process::ExitCode;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -17,7 +18,7 @@ use crate::counts::Counts;
 use crate::options::{Kind, Options, PlantedFault};
 use crate::scenario::{self, Report};
 use crate::struck::Struck;
-use crate::{cluster, copies, pinned};
+use crate::{cluster, copies, pinned, replication_timing};
 
 /// Within so many seeds a planted fault is found.
 const PLANTED_WITHIN: u64 = 500;
@@ -25,12 +26,21 @@ const PLANTED_WITHIN: u64 = 500;
 /// Within so many seeds every kind of work succeeds.
 const ALL_WORK_WITHIN: u64 = 50;
 
+/// The seeds of `--replication-timing` that run each time.
+const TIMING_SEEDS: Range<u64> = 0..2;
+
 /// Of a trace, what is printed before the failure.
 const TRACE_LINES_SHOWN: usize = 60;
 const TRACE_CHARS_SHOWN: usize = 180;
 
 pub fn run(options: &Options) -> ExitCode {
-    let passed = if let (Some(fault), None) = (options.planted, options.seed) {
+    let passed = if options.replication_timing {
+        check_replication_timing(
+            options
+                .seeds
+                .map_or(TIMING_SEEDS, |range| range.from..range.to),
+        )
+    } else if let (Some(fault), None) = (options.planted, options.seed) {
         find(fault.0, 0..PLANTED_WITHIN)
     } else if options.all_planted {
         for_all(&Planted::ALL, |fault| find(fault, 0..PLANTED_WITHIN))
@@ -270,6 +280,15 @@ fn pass_again(seeds: &[(u64, &str)], options: &Options) -> bool {
     })
 }
 
+fn check_replication_timing(seeds: Range<u64>) -> bool {
+    for_all(&Vec::from_iter(seeds), |seed| {
+        let failure = replication_timing::run(seed).failure;
+        let verdict = failure.as_deref().unwrap_or("passed");
+        println!("replication timing, seed {seed}: {verdict}");
+        failure.is_none()
+    })
+}
+
 fn run_pinned(options: &Options) -> bool {
     let of = |kind| Options {
         cluster: kind == Kind::Cluster,
@@ -288,5 +307,5 @@ fn run_pinned(options: &Options) -> bool {
     let is_same = digests.iter().all(|it| *it == again);
     let verdict = if is_same { "the same" } else { "DIFFERENT" };
     println!("seed 7 again and again: {verdict}");
-    once_failed && planted && is_same
+    check_replication_timing(TIMING_SEEDS) && once_failed && planted && is_same
 }

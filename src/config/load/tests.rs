@@ -142,7 +142,7 @@ fn a_setting_that_somebody_relies_on_is_refused() {
         "security.inter.broker.protocol=SSL",
         "security.inter.broker.protocol=sasl_plaintext",
         "controller.listener.names=SASL_SSL",
-        "replica.selector.class=org.apache.kafka.common.replica.RackAwareReplicaSelector",
+        "replica.selector.class=org.example.Selector",
         "metric.reporters=org.apache.kafka.common.metrics.JmxReporter,org.example.Reporter",
         "max.connection.creation.rate=10",
         "max.connections.per.ip=0",

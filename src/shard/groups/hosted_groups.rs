@@ -142,7 +142,7 @@ impl HostedGroups {
             .partition
             .until(|it| is_confirmed(it) || !self.is_loading())
             .await;
-        if waited.is_err() && self.partition.is_replicated.get() {
+        if waited.is_err() && self.partition.replication.is_replicated() {
             return self.resign();
         }
         let turn = loads.take().await;

@@ -38,7 +38,7 @@ pub struct LeaderCheck {
 impl HostedPartition {
     /// Whether the controller cannot have fenced this broker for its silence. A single replica has no successor, and needs no lease.
     pub fn has_lease(&self, context: &ShardContext) -> bool {
-        !self.is_replicated.get() || context.holds_lease()
+        !self.replication.is_replicated() || context.holds_lease()
     }
 
     /// Whether another broker may lead by now: the lease has expired, or this leader has begun a leadership transfer.
@@ -86,7 +86,7 @@ impl HostedPartition {
     }
 
     fn is_transferring(&self) -> bool {
-        self.is_replicated.get()
+        self.replication.is_replicated()
             && self
                 .replica
                 .borrow()

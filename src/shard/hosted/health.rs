@@ -7,10 +7,10 @@ use crate::io::clock::Monotonic;
 use crate::metadata::{Loss, Partition};
 use crate::model::{LeaderEpoch, NodeId, Offset};
 
-/// After a setback a copy subscribes again no sooner.
+/// The back-off between a setback and the next subscription.
 const REST: Duration = Duration::from_millis(500);
 
-/// The rest doubles with each setback on a full disk in a row, up to this. Each attempt costs the leader a window of batches.
+/// The back-off doubles with each consecutive setback on a full disk, up to this limit. Each attempt costs the leader a window of batches.
 const FULL_DISK_REST_MAX: Duration = Duration::from_secs(16);
 
 #[derive(Debug, Default)]
@@ -20,7 +20,7 @@ pub struct Health {
     is_known_compacted: Cell<bool>,
     setback_count: Cell<u64>,
     rests_until: Cell<Monotonic>,
-    /// The last rest, if a full disk caused it and nothing was appended since.
+    /// The last back-off, if a full disk caused it and nothing was appended since.
     full_disk_rest: Cell<Option<Duration>>,
     is_being_cut: Cell<bool>,
 }
@@ -28,12 +28,12 @@ pub struct Health {
 #[derive(Clone, Copy, Debug)]
 pub struct Damage {
     pub from: Offset,
-    /// Up to this one a leader may count on what the copy has acknowledged.
+    /// A leader of this epoch or an earlier one may still rely on the replica's acknowledgements.
     pub found_in: LeaderEpoch,
 }
 
 impl Damage {
-    /// Whether the controller or a leader still takes the copy of `me` for sound.
+    /// Whether the controller or a leader still assumes that the replica on `me` is intact.
     pub fn is_counted_on(self, state: &Partition, me: NodeId) -> bool {
         state.counts_on(me, Loss::Everything) || state.leader_epoch <= self.found_in
     }
@@ -44,7 +44,7 @@ impl Health {
         self.damage.get()
     }
 
-    /// True if none was known.
+    /// Returns whether this is the first damage found.
     pub fn on_damage(&self, found: Damage) -> bool {
         let before = self.damage.get();
         self.damage.set(Some(before.map_or(found, |it| Damage {
@@ -54,13 +54,13 @@ impl Health {
         before.is_none()
     }
 
-    /// What is deleted does no harm. Damage further on is found again.
+    /// Forgets damage in deleted records. Damage at later offsets will be found again.
     pub fn forget_damage_below(&self, log_start: Offset) {
         self.damage
             .update(|it| it.filter(|it| it.from >= log_start));
     }
 
-    /// Deleted records before this batch, which a segment still holds, do not read.
+    /// Records that a segment holds unreadable records before this batch, all of which are below the log start offset.
     pub fn set_readable_from(&self, batch: Offset) {
         self.readable_from.set(batch);
     }
@@ -78,7 +78,7 @@ impl Health {
         self.is_known_compacted.get()
     }
 
-    /// Batches that it was sent were dropped, which ends its subscription.
+    /// Records that the follower has dropped received batches, which ends its subscription.
     pub fn on_setback(&self, is_full: bool, now: Monotonic) {
         self.setback_count.update(|it| it + 1);
         let rest = match self.full_disk_rest.get() {
@@ -104,7 +104,7 @@ impl Health {
         self.setback_count.get()
     }
 
-    /// It rests because its disk had no room.
+    /// Whether the follower is backing off because its disk was full.
     pub fn is_full(&self, now: Monotonic) -> bool {
         self.has_met_full_disk() && now < self.rests_until.get()
     }
@@ -113,7 +113,7 @@ impl Health {
         self.is_being_cut.set(is_so);
     }
 
-    /// It neither rests nor is being cut.
+    /// Whether the follower is neither backing off nor being truncated.
     pub fn is_ready(&self, now: Monotonic) -> bool {
         !self.is_being_cut.get() && now >= self.rests_until.get()
     }

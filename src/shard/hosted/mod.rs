@@ -6,6 +6,7 @@
 //! Runs on: the shard's core.
 //! After a crash: nothing remains, because all of this state is in memory.
 
+mod appends;
 pub(super) mod authority;
 pub(super) mod checkpoints;
 pub(super) mod directory;
@@ -13,6 +14,7 @@ pub(super) mod health;
 pub(super) mod list;
 pub(super) mod parked;
 pub(super) mod partition;
+mod replication;
 pub(super) mod replies;
 pub(super) mod schedule;
 mod streams;

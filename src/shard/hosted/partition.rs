@@ -1,23 +1,23 @@
 //! A partition as its shard hosts it: the replica, and the state that the parts working on the partition share.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::sync::Arc;
 
 use crate::config::TopicConfig;
 use crate::io::clock::Monotonic;
-use crate::io::disk::DiskError;
 use crate::io::event::Event;
 use crate::metrics::Counter;
 use crate::model::{FilePosition, LeaderEpoch, Offset, TopicName, TopicPartition};
 use crate::partition::follower::Follower;
 use crate::partition::leader::Progress;
 use crate::partition::replica::{NotLeader, Replica};
-use crate::shard::command::PartitionError;
+use crate::shard::command::{PartitionError, ReadClient};
 use crate::shard::context::ShardContext;
+use crate::shard::hosted::appends::Appends;
 use crate::shard::hosted::checkpoints::{Checkpointed, Checkpoints};
 use crate::shard::hosted::directory::Directory;
 use crate::shard::hosted::health::{Damage, Health};
 use crate::shard::hosted::parked::ParkedBatches;
+use crate::shard::hosted::replication::Replication;
 use crate::shard::hosted::streams::Streams;
 use crate::shard::hosted::token::AppendToken;
 use crate::shard::hosted::unsynced_names::UnsyncedNames;
@@ -26,7 +26,7 @@ use crate::shard::log_dir::LogDir;
 use crate::shard::long_poll::DataWaiter;
 use crate::storage::log::{LogId, SegmentKey};
 
-/// The replica, with what this product hands back to those who wait.
+/// The replica, with the broker's tokens for pending acks and waiting fetches.
 pub type HostedReplica = Replica<AppendToken, DataWaiter>;
 
 pub type HostedProgress = Progress<AppendToken, DataWaiter>;
@@ -36,62 +36,56 @@ pub struct HostedPartition {
     pub topic: TopicName,
     pub config: Cell<TopicConfig>,
     pub replica: RefCell<HostedReplica>,
-    pub is_replicated: Cell<bool>,
+    pub replication: Replication,
     pub streams: Streams,
-    /// What was last appended is of a backlog, and clients wait for the same disk.
-    pub makes_way: Cell<bool>,
     pub health: Health,
-    /// Where its leader has asked that a replicated log start.
-    pub wanted_start: Cell<Offset>,
     pub directory: Directory,
     pub parked: ParkedBatches,
+    pub appends: Appends,
     pub preparation: Preparation,
     pub places: Places,
     pub writes: WriteState,
     pub new_names: UnsyncedNames,
     pub checkpoints: Checkpoints,
-    pub last_append: Cell<Monotonic>,
-    /// Its log or its role has changed, a segment was replaced, or a task that works on it has ended.
+    /// Fires when the log or the role changes, when a segment is replaced, and when a task that works on the partition ends.
     pub changes: Event,
-    /// Why what was appended cannot be written for now: the system is short of something. Nothing more is appended meanwhile.
-    pub write_shortage: RefCell<Option<Arc<DiskError>>>,
-    /// What those are told who still ask for it.
+    /// The error for requests that arrive after the partition was closed.
     why_gone: OnceCell<PartitionError>,
     log_id: LogId,
     log_dir: LogDir,
 }
 
-/// Where a partition stands in its shard's lists.
+/// Which of the shard's lists and schedules contain the partition.
 #[derive(Default)]
 pub struct Places {
-    /// Of those with something to write.
+    /// It has bytes to write.
     pub dirty: Cell<bool>,
-    /// Of those whose newest bytes wait for a journal block or for write-back memory.
+    /// Its newest bytes wait for a journal block or for write-back memory.
     pub unjournaled: Cell<bool>,
-    /// Of those with entries in the part of the journal that is not being freed yet.
+    /// It has entries in the part of the journal that is not being freed yet.
     pub journaled: Cell<bool>,
-    /// Of those that hold write-back memory.
+    /// It holds write-back memory.
     pub gathering: Cell<bool>,
-    /// Of those whose next background write waits for its turn.
+    /// Its next background write waits for the disk scheduler.
     pub backlogged: Cell<bool>,
-    /// Of those with acknowledged bytes that are only in memory: when these are written.
+    /// When its acknowledged bytes that are only in memory will be written.
     pub write_back_due: Cell<Option<Monotonic>>,
-    /// Of those with written bytes that no fdatasync covers: when `flush.ms` is over.
+    /// When `flush.ms` expires for its written bytes that no fdatasync covers.
     pub sync_due: Cell<Option<Monotonic>>,
-    /// Of those that the next round of fdatasyncs covers.
+    /// The next round of fdatasyncs covers it.
     pub wants_sync: Cell<bool>,
-    /// Of those that were appended to lately: when it is looked at next.
+    /// When it will next be checked for idleness, if it had recent appends.
     pub active: Cell<Option<Monotonic>>,
 }
 
-/// How it stands with the space ahead of the log's end.
+/// The state of the preallocated space after the log's end.
 #[derive(Default)]
 pub struct Preparation {
-    /// A task prepares space or a segment.
+    /// A task is preparing space or a segment.
     pub is_under_way: Cell<bool>,
     /// The next segment's file is being named after the log's end, so nothing may be appended.
     pub is_rolling: Cell<bool>,
-    /// The last attempt failed, and the operator was told.
+    /// The last attempt failed, and the failure was logged.
     pub is_out_of_space: Cell<bool>,
     pub spare: Cell<Spare>,
 }
@@ -130,20 +124,17 @@ impl HostedPartition {
             topic,
             config: Cell::new(config),
             directory: Directory::new(replica.log().directory()),
-            is_replicated: Cell::new(false),
+            replication: Replication::default(),
             streams: Streams::new(partition),
-            makes_way: Cell::new(false),
             health: Health::default(),
-            wanted_start: Cell::default(),
             parked: ParkedBatches::default(),
             preparation: Preparation::default(),
             places: Places::default(),
             writes: WriteState::default(),
             new_names: UnsyncedNames::default(),
             checkpoints: Checkpoints::new(checkpointed),
-            last_append: Cell::new(checkpointed.at),
+            appends: Appends::new(checkpointed.at),
             changes: Event::new(),
-            write_shortage: RefCell::default(),
             why_gone: OnceCell::new(),
             log_id: replica.log().id(),
             log_dir,
@@ -151,7 +142,7 @@ impl HostedPartition {
         }
     }
 
-    /// From here on its directory is another partition's, or nobody's.
+    /// Marks the partition as closed. From now on, its directory may belong to another partition.
     pub fn set_gone(&self, why: PartitionError) {
         assert!(
             self.why_gone.set(why).is_ok(),
@@ -181,16 +172,22 @@ impl HostedPartition {
 
     /// The result of a fetch has changed, although the high watermark and the role have not.
     pub fn report_to_sessions(&self) {
-        if let Ok(leader) = self.replica.borrow_mut().leader_mut() {
-            leader.report_to_sessions();
-        }
+        self.replica.borrow_mut().report_to_sessions();
+    }
+
+    /// Whether this replica may answer reads of `client`. A follower must be undamaged, and its leader must have accepted its log.
+    pub fn serves(&self, client: ReadClient) -> bool {
+        self.leader_epoch().is_ok()
+            || client != ReadClient::LeaderOnly
+                && self.follower().is_some_and(|role| role.is_accepted())
+                && self.health.damage().is_none()
     }
 
     pub fn follower(&self) -> Option<Follower> {
         self.replica.borrow().follower()
     }
 
-    /// Its log is not what was written, at the offset `from`. Says whether another copy has all that was confirmed.
+    /// Records that the log is damaged at `from`. Returns whether another replica has all committed records.
     pub fn report_damage(&self, from: Offset, context: &ShardContext) -> bool {
         let image = context.newest_image();
         let Some(state) = image
@@ -214,7 +211,7 @@ impl HostedPartition {
             .any(|it| *it != context.me() && state.is_electable(*it))
     }
 
-    /// Completes when `is_so`, which is looked at after each of its `changes`; an error where that may never come.
+    /// Completes when `is_so` returns true, which is checked after each of the `changes`. Fails if the partition becomes unusable.
     pub async fn until(&self, is_so: impl Fn(&Self) -> bool) -> Result<(), PartitionError> {
         loop {
             let changed = self.changes.wait();
@@ -232,7 +229,7 @@ impl HostedPartition {
             .await
     }
 
-    /// For a reader whose file is not opened any more: completes when the segment has left the log or a cleaned one has its place.
+    /// Completes when the segment has been deleted or replaced by a compacted one. A reader waits here if the segment's file is retired.
     pub async fn segment_replaced(&self, key: SegmentKey) -> Result<(), PartitionError> {
         self.until(|it| !it.replica.borrow().log().has_segment(key))
             .await
@@ -266,12 +263,8 @@ impl HostedPartition {
         self.log_id
     }
 
-    pub fn write_shortage(&self) -> Option<Arc<DiskError>> {
-        self.write_shortage.borrow().clone()
-    }
-
-    /// From here on no index file of its segments is read or made anew: of a deleted partition they may be another's. Completes when
-    /// nobody does any more.
+    /// Stops all reads and rebuilds of the segments' index files, whose names another partition may reuse. Completes when none is in
+    /// progress.
     pub async fn retire_indexes(&self) {
         let sealed: Vec<_> = self
             .replica
@@ -291,13 +284,13 @@ impl HostedPartition {
         self.replica.borrow().log().end().offset > self.checkpoints.last().offset
     }
 
-    /// Whether a checkpoint now would say something new of the log's end or its high watermark.
+    /// Whether the log end or the high watermark has advanced since the last checkpoint.
     pub fn is_behind(&self) -> bool {
         self.has_grown()
             || self.replica.borrow().high_watermark() > self.checkpoints.last().high_watermark
     }
 
-    /// Whether it follows, has dropped batches for lack of space, and the disk guard would refuse them again.
+    /// Whether this follower has dropped batches for lack of space, and the disk guard would refuse them again.
     pub fn awaits_room(&self) -> bool {
         self.health.has_met_full_disk()
             && !self.log_dir.room().takes(true)

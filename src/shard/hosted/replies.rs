@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::io::planted::Planted;
 use crate::metrics::Counter;
-use crate::partition::leader::{Acks, Leader};
+use crate::partition::leader::Acks;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
@@ -90,18 +90,14 @@ impl Replies {
         partition.changes.notify();
     }
 
-    /// Nothing more will be confirmed, though the partition keeps its role and may be read: dismisses everybody who waits.
+    /// Fails all pending acks and wakes all long polls, because nothing more will be committed. The partition keeps its role and stays readable.
     pub fn give_up(&self, partition: &HostedPartition, why: &PartitionError) {
-        let waiting = partition
-            .replica
-            .borrow_mut()
-            .leader_mut()
-            .map(Leader::give_up);
-        self.dismiss(partition, waiting.unwrap_or_default(), why);
+        let waiting = partition.replica.borrow_mut().give_up();
+        self.dismiss(partition, waiting, why);
         self.refuse_parked(partition, why);
     }
 
-    /// An I/O error: the log directory goes offline, and everybody who waits for this partition is dismissed.
+    /// Handles an I/O error: takes the log directory offline, and fails the partition's waiting requests.
     pub fn fail(&self, partition: &HostedPartition, error: &dyn std::fmt::Display) {
         if partition.is_gone() {
             return;

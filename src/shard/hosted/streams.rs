@@ -26,7 +26,7 @@ impl Streams {
         stream.call(self.partition);
     }
 
-    /// There may be something to send.
+    /// Tells each stream that the partition may have something to send.
     pub fn call(&self) {
         self.all
             .borrow()
@@ -35,7 +35,7 @@ impl Streams {
             .for_each(|it| it.call(self.partition));
     }
 
-    /// The role is over; each looks a last time.
+    /// Calls each stream one last time, because the role has ended.
     pub fn dismiss(&self) {
         self.call();
         self.all.take();

@@ -10,7 +10,7 @@ use rustc_hash::FxHashMap;
 
 use crate::metadata::Loss;
 use crate::model::{LeaderEpoch, Offset, TopicPartition};
-use crate::shard::command::PartitionError;
+use crate::shard::command::{PartitionError, ReadClient};
 use crate::shard::hosted::health::Damage;
 use crate::shard::hosted::partition::HostedPartition;
 
@@ -46,7 +46,7 @@ impl PartitionTable {
         self.open.borrow().get(&id).cloned()
     }
 
-    /// The partition if this broker leads it, or what its clients are told. That it exists has been seen in an image.
+    /// The partition if this broker leads it, or else the error for its clients. The caller has found the partition in an image.
     pub fn led(&self, id: TopicPartition) -> Result<Rc<HostedPartition>, PartitionError> {
         let Some(partition) = self.get(id) else {
             let pending = self.pending.borrow();
@@ -58,7 +58,7 @@ impl PartitionTable {
         Ok(partition)
     }
 
-    /// The same for a client that names the leader epoch in which it believes. A follower checks that too, as Kafka's does.
+    /// Like `led`, for a client that sends its current leader epoch. As in Kafka, a follower reports a wrong epoch first.
     pub fn led_in(
         &self,
         id: TopicPartition,
@@ -72,7 +72,23 @@ impl PartitionTable {
         })
     }
 
-    /// Those that are open.
+    /// Like `led_in`, but also returns a follower that may answer reads of `client`.
+    pub fn readable(
+        &self,
+        id: TopicPartition,
+        given: LeaderEpoch,
+        client: ReadClient,
+    ) -> Result<Rc<HostedPartition>, PartitionError> {
+        match self.led_in(id, given) {
+            Err(PartitionError::NotLeader) => self
+                .get(id)
+                .filter(|partition| partition.serves(client))
+                .ok_or(PartitionError::NotLeader),
+            other => other,
+        }
+    }
+
+    /// All open partitions.
     pub fn all(&self) -> Vec<Rc<HostedPartition>> {
         self.open.borrow().values().cloned().collect()
     }
@@ -138,7 +154,7 @@ impl PartitionTable {
     }
 }
 
-/// The leader epoch that a client believes in must be the leader's (KIP-320).
+/// Checks a client's current leader epoch against the replica's (KIP-320).
 pub fn check_epoch(current: LeaderEpoch, given: LeaderEpoch) -> Result<(), PartitionError> {
     if !given.is_known() || given == current {
         Ok(())

@@ -68,7 +68,7 @@ impl Roles {
         {
             return self.resign(partition, &PartitionError::NotLeader);
         }
-        let was_replicated = partition.is_replicated.replace(state.is_replicated());
+        let was_replicated = partition.replication.set_replicated(state.is_replicated());
         match state
             .leader
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
@@ -157,7 +157,7 @@ impl Roles {
         self.groups.on_resigned(partition.partition);
         partition.streams.dismiss();
         partition.parked.drop_copied();
-        partition.wanted_start.take();
+        partition.replication.on_role_ended();
         let waiting = partition.replica.borrow_mut().resign();
         self.replies.dismiss(partition, waiting, why);
     }

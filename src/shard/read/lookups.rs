@@ -7,7 +7,7 @@ use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use crate::shard::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
-    OffsetAt, PartitionError, ProducersReply,
+    OffsetAt, PartitionError, ProducersReply, ReadClient,
 };
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -52,7 +52,9 @@ impl Lookups {
 
     pub async fn list_offset(&self, item: ListOffsetsItem) -> ListOffsetsReply {
         loop {
-            let partition = self.table.led_in(item.partition, item.current_epoch)?;
+            let partition = self
+                .table
+                .readable(item.partition, item.current_epoch, item.client)?;
             match self.look_up(&partition, item).await {
                 Err(LookUpError::SegmentReplaced(key)) => partition.segment_replaced(key).await?,
                 Err(LookUpError::Refused(why)) => return Err(why),
@@ -66,22 +68,28 @@ impl Lookups {
         partition: &Rc<HostedPartition>,
         item: ListOffsetsItem,
     ) -> Result<Option<ListedOffset>, LookUpError> {
+        let is_debugging = item.client == ReadClient::Debugging;
         let knows_end = match item.at {
             OffsetAt::Nowhere | OffsetAt::Earliest => Ok(()),
+            _ if is_debugging => Ok(()),
             _ => partition.check_knows_end(&self.context).await,
         };
-        let epoch = partition.leader_epoch().map_err(PartitionError::from)?;
+        let epoch = match partition.follower() {
+            Some(role) if is_debugging => role.epoch(),
+            _ => partition.leader_epoch().map_err(PartitionError::from)?,
+        };
         check_epoch(epoch, item.current_epoch)?;
         let without_time = |offset| TimestampedOffset {
             timestamp: TimestampMs::NONE,
             offset,
         };
-        let settled = partition
-            .replica
-            .borrow()
-            .settled_high_watermark()
-            .ok_or(PartitionError::OffsetNotAvailable);
-        let settled = knows_end.and(settled);
+        // As in Kafka, a debugging client gets the end of this replica's log instead of the high watermark.
+        let latest = if is_debugging {
+            Some(partition.replica.borrow().durable_end())
+        } else {
+            partition.replica.borrow().settled_high_watermark()
+        };
+        let settled = knows_end.and(latest.ok_or(PartitionError::OffsetNotAvailable));
         let found = match item.at {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
@@ -268,6 +276,7 @@ mod tests {
             }
             assert_eq!(ends, [(0, 1), (0, 1), (2, 2), (2, 2), (4, 2), (-1, -1)]);
             let item = ListOffsetsItem {
+                client: ReadClient::LeaderOnly,
                 partition: partition.partition,
                 current_epoch: LeaderEpoch(4),
                 at: OffsetAt::Latest,
@@ -285,6 +294,7 @@ mod tests {
             let at = OffsetAt::Timestamp(shard.parts.context.clock().now());
             shard.fill_segments(&partition, 2).await;
             let item = ListOffsetsItem {
+                client: ReadClient::LeaderOnly,
                 partition: partition.partition,
                 current_epoch: LeaderEpoch::UNKNOWN,
                 at,

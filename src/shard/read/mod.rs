@@ -6,7 +6,10 @@
 //! After a crash: nothing to recover, because reads change nothing.
 
 mod count;
+mod follower_position;
 pub(super) mod lookups;
 pub(super) mod polls;
 mod position;
 pub(super) mod reader;
+mod replica_selector;
+mod reply;

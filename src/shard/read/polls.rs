@@ -38,7 +38,7 @@ impl Polls {
         })
     }
 
-    /// Tells `poll` once all its owners together have counted enough, or when a read of one of its partitions would fail or diverge.
+    /// Tells `poll` once all its owners together have counted enough, or when a read of one of its partitions would fail, diverge or be redirected.
     pub fn await_data(self: &Rc<Self>, items: Vec<ReadItem>, poll: Weak<LongPoll>) {
         let mut waiter = DataWaiter::Poll(poll);
         if items.len() <= READ_ITEMS_PER_SLICE {
@@ -58,7 +58,7 @@ impl Polls {
     /// Keeps the watch until the partition changes. Returns false if the partition has changed since the session saw it idle.
     pub fn watch(&self, watched: WatchItem) -> bool {
         let item = &watched.item;
-        let Ok(partition) = self.table.led(item.partition) else {
+        let Some(partition) = self.table.get(item.partition) else {
             return false;
         };
         let is_valid = matches!(check_position(&partition, item, &self.context), Ok(None));
@@ -69,10 +69,7 @@ impl Polls {
         }
         self.has_had_watches.set(true);
         let room_bytes = item.max_bytes.max(1) as u64;
-        replica
-            .leader_mut()
-            .expect("this shard leads the partition")
-            .wait_for_data(DataWaiter::Watch(watched.watch), room_bytes);
+        replica.wait_for_data(DataWaiter::Watch(watched.watch), room_bytes);
         true
     }
 
@@ -95,7 +92,7 @@ impl Polls {
             if waiter.is_over() {
                 return;
             }
-            let Ok(partition) = self.table.led(item.partition) else {
+            let Some(partition) = self.table.get(item.partition) else {
                 self.replies.wake(waiter);
                 return;
             };
@@ -111,10 +108,7 @@ impl Polls {
                 return;
             }
             let room_bytes = (item.max_bytes.max(1) as u64).saturating_sub(bytes);
-            replica
-                .leader_mut()
-                .expect("this shard leads the partition")
-                .wait_for_data(waiter.clone(), room_bytes);
+            replica.wait_for_data(waiter.clone(), room_bytes);
         }
     }
 }
@@ -135,6 +129,7 @@ mod tests {
             max_bytes: 1 << 20,
             current_epoch: LeaderEpoch::UNKNOWN,
             last_fetched_epoch: LeaderEpoch::UNKNOWN,
+            client: Default::default(),
         }
     }
 

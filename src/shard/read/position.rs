@@ -4,23 +4,38 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::metadata::LogEnd;
-use crate::shard::command::{PartitionError, ReadItem, ReadReply};
+use crate::model::NodeId;
+use crate::shard::command::{PartitionError, ReadClient, ReadItem, ReadReply};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::{PartitionTable, check_epoch};
+use crate::shard::read::follower_position;
+use crate::shard::read::replica_selector::preferred_replica;
 
 /// For this long after an election a fetch waits for the new leader's high watermark, even if other partitions have records. Clients back off
 /// much longer after an error.
 const NEW_LEADER_WAIT_MAX: Duration = Duration::from_millis(100);
 
-/// `Some`: the consumer's records diverge from the log, at this end of an epoch at the latest.
+/// Why a fetch gets no records, although it has no error.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Detour {
+    /// The consumer's records diverge from the log, at this end of an epoch at the latest.
+    Diverged(LogEnd),
+    /// The consumer should fetch from this follower.
+    Redirected(NodeId),
+}
+
+/// Returns `Ok(None)` if this replica can serve the position.
 pub fn check_position(
     partition: &HostedPartition,
     item: &ReadItem,
     context: &ShardContext,
-) -> Result<Option<LogEnd>, PartitionError> {
+) -> Result<Option<Detour>, PartitionError> {
     let replica = partition.replica.borrow();
-    let epoch = replica.leader()?.epoch();
+    let Ok(leader) = replica.leader() else {
+        return Ok(follower_position::check(partition, item, context)?.map(Detour::Diverged));
+    };
+    let epoch = leader.epoch();
     check_epoch(epoch, item.current_epoch)?;
     let (offset, last_epoch) = (item.offset, item.last_fetched_epoch);
     let (start, end) = (replica.log().start(), replica.log().end().offset);
@@ -40,7 +55,14 @@ pub fn check_position(
     if !replica.can_answer_fetch(offset, context.clock().monotonic()) {
         return Err(PartitionError::OffsetNotAvailable);
     }
-    Ok(diverging)
+    Ok(match (diverging, item.client) {
+        (Some(end), _) => Some(Detour::Diverged(end)),
+        (None, ReadClient::InRackOf(broker)) => {
+            preferred_replica(leader.followers(), &context.newest_image(), broker, offset)
+                .map(Detour::Redirected)
+        }
+        (None, _) => None,
+    })
 }
 
 /// Whether [`await_new_leaders`] or [`confirm_rejections`] may change this reply.
@@ -96,6 +118,7 @@ pub async fn confirm_rejections(
         }
         let checked = match table.led(item.partition) {
             Ok(partition) => partition.check_knows_end(context).await,
+            Err(_) if is_rejected_by_follower(context, table, item) => Ok(()),
             Err(why) => Err(why),
         };
         if let Err(why) = checked {
@@ -103,6 +126,20 @@ pub async fn confirm_rejections(
         }
         executor::yield_if_needed().await;
     }
+}
+
+/// Checks the position again, because the first rejection may have come from this replica while it was still the leader.
+fn is_rejected_by_follower(
+    context: &ShardContext,
+    table: &PartitionTable,
+    item: &ReadItem,
+) -> bool {
+    table.get(item.partition).is_some_and(|partition| {
+        matches!(
+            follower_position::check(&partition, item, context),
+            Ok(Some(_)) | Err(PartitionError::OffsetOutOfRange { .. })
+        )
+    })
 }
 
 fn is_rejection(reply: &ReadReply) -> bool {
@@ -164,9 +201,12 @@ mod tests {
                     max_bytes: 1,
                     current_epoch: LeaderEpoch::UNKNOWN,
                     last_fetched_epoch: LeaderEpoch(epoch),
+                    client: ReadClient::LeaderOnly,
                 };
                 match check_position(&partition, &item, &shard.parts.context) {
-                    Ok(end) => Ok(end.map(|end| (end.epoch.0, end.offset.0))),
+                    Ok(None) => Ok(None),
+                    Ok(Some(Detour::Diverged(end))) => Ok(Some((end.epoch.0, end.offset.0))),
+                    Ok(Some(detour)) => panic!("{detour:?}"),
                     Err(PartitionError::OffsetOutOfRange { .. }) => Err("out of range"),
                     Err(error) => panic!("{error}"),
                 }

@@ -4,17 +4,14 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use smallvec::SmallVec;
-
 use crate::io::executor;
-use crate::metadata::LogEnd;
+use crate::io::planted::Planted;
 use crate::metrics::{Counter, Stage};
-use crate::model::FilePosition;
 use crate::model::api_key::FETCH;
 use crate::model::limits::READ_BLOCK_BYTES;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
-    PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
+    PartitionError, ReadBounds, ReadClient, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
 };
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -23,6 +20,7 @@ use crate::shard::read::count::{Count, counted_bytes};
 use crate::shard::read::position::{
     await_new_leaders, check_position, confirm_rejections, needs_second_look,
 };
+use crate::shard::read::reply::{detoured, done, nothing};
 use crate::storage::log::{Ahead, ReadPlace, ReadPlan};
 use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
@@ -77,6 +75,7 @@ struct ReadProgress {
 /// A partition's read that goes on.
 struct PendingRead {
     partition: Rc<HostedPartition>,
+    client: ReadClient,
     wanted: Wanted,
     plan: ReadPlan,
 }
@@ -216,10 +215,12 @@ impl Reader {
 
     /// What the partition has, unread.
     fn offer(&self, item: &ReadItem) -> ReadReply {
-        let partition = self.table.led_in(item.partition, item.current_epoch)?;
+        let partition = self
+            .table
+            .readable(item.partition, item.current_epoch, item.client)?;
         let replica = partition.replica.borrow();
-        if let Some(end) = check_position(&partition, item, &self.context)? {
-            return Ok(diverged(&partition, end));
+        if let Some(detour) = check_position(&partition, item, &self.context)? {
+            return Ok(detoured(&partition, detour));
         }
         let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
         let first_batch = match bytes {
@@ -250,7 +251,10 @@ impl Reader {
         item: ReadItem,
         progress: &mut ReadProgress,
     ) -> Option<Box<PendingRead>> {
-        let partition = match self.table.led_in(item.partition, item.current_epoch) {
+        let partition = match self
+            .table
+            .readable(item.partition, item.current_epoch, item.client)
+        {
             Ok(partition) => partition,
             Err(why) => {
                 progress.add(Err(why));
@@ -259,7 +263,7 @@ impl Reader {
         };
         let replica = partition.replica.borrow();
         if let Some(rejection) = check_position(&partition, &item, &self.context).transpose() {
-            progress.add(rejection.map(|end| diverged(&partition, end)));
+            progress.add(rejection.map(|detour| detoured(&partition, detour)));
             return None;
         }
         let is_full = progress.left_pieces == 0;
@@ -270,7 +274,11 @@ impl Reader {
                 false => item.max_bytes.min(progress.left_bytes),
             },
             first_whole: progress.may_exceed,
-            below: replica.high_watermark(),
+            below: if Planted::FollowerServesUncommitted.is_here() && replica.follower().is_some() {
+                replica.durable_end()
+            } else {
+                replica.high_watermark()
+            },
         };
         let is_at_end = item.offset >= wanted.below || wanted.max_bytes == 0 && !wanted.first_whole;
         let plan = if is_at_end {
@@ -289,6 +297,7 @@ impl Reader {
                 drop(replica);
                 return Some(Box::new(PendingRead {
                     partition,
+                    client: item.client,
                     wanted,
                     plan,
                 }));
@@ -302,6 +311,7 @@ impl Reader {
     async fn read_pending(&self, pending: PendingRead, progress: &mut ReadProgress) {
         let PendingRead {
             partition,
+            client,
             mut wanted,
             mut plan,
         } = pending;
@@ -392,10 +402,8 @@ impl Reader {
                 .record_stage(FETCH, Stage::Disk, read_ns);
         }
         match end {
-            // Only a leader can tell a high watermark with them.
-            Ok(()) if partition.leader_epoch().is_err() => {
-                progress.add(Err(PartitionError::NotLeader))
-            }
+            // The role has ended during the read, so there is no high watermark to report.
+            Ok(()) if !partition.serves(client) => progress.add(Err(PartitionError::NotLeader)),
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
                 progress.add(Ok(done(&partition, got)));
@@ -443,33 +451,6 @@ fn plan_again(
         });
     }
     Ok(replica.log().plan_read(wanted, place, steps))
-}
-
-fn nothing() -> ByteRun {
-    ByteRun::starting_at(FilePosition::ZERO)
-}
-
-fn diverged(partition: &HostedPartition, end: LogEnd) -> ReadDone {
-    ReadDone {
-        diverging_epoch: Some(end),
-        ..done(partition, nothing())
-    }
-}
-
-fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
-    let replica = partition.replica.borrow();
-    ReadDone {
-        high_watermark: replica.high_watermark(),
-        log_start: replica.log().start(),
-        records_bytes: run.len(),
-        records: if run.is_empty() {
-            SmallVec::new()
-        } else {
-            run.into_pieces()
-        },
-        unread: Unread::default(),
-        diverging_epoch: None,
-    }
 }
 
 impl Reading {

@@ -26,30 +26,40 @@ pub fn first_offset(partition: &HostedPartition) -> Offset {
         .max(partition.health.readable_from())
 }
 
-/// Reads at least one batch, starting at `from`, which must be in the written part of the log. Returns `None` if the caller has to retry
-/// later. If the cause is damage, this function has already reported the damage.
+/// Why a log has no batches to give.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Unreadable {
+    /// The cause is temporary: the batches are not written yet, their segment is being replaced, or the system is out of resources.
+    Retry,
+    /// The records have been deleted, or the log has been closed.
+    Gone,
+    /// The log is damaged at this offset. The damage has been reported.
+    Damaged,
+}
+
+/// Reads at least one batch, starting at `from`, which must be in the written part of the log.
 pub async fn read(
     context: &ShardContext,
     partition: &HostedPartition,
     from: Offset,
     max_bytes: usize,
-) -> Option<Gapless> {
+) -> Result<Gapless, Unreadable> {
     let (run, end) = read_stored(context, partition, from, max_bytes).await?;
     let made = Gapless::of(&run, from, end, partition.replica.borrow().log().epochs());
     if let Some(made) = made
         && (!made.had_gap || was_compacted(partition, from).await?)
     {
-        return Some(made);
+        return Ok(made);
     }
     let start = partition.replica.borrow().log().start();
     if from < start {
         partition
             .health
             .set_readable_from(batch_of(context, partition, start).await?);
-    } else {
-        partition.report_damage(from, context);
+        return Err(Unreadable::Gone);
     }
-    None
+    partition.report_damage(from, context);
+    Err(Unreadable::Damaged)
 }
 
 /// Like `read`, for a follower that lacks the batches. With `unclean.leader.election.enable`, the follower skips a record if this replica
@@ -59,10 +69,10 @@ pub async fn read_or_give_up(
     partition: &HostedPartition,
     from: Offset,
     max_bytes: usize,
-) -> Option<Gapless> {
-    let sound = read(context, partition, from, max_bytes).await;
-    if sound.is_some() || !partition.config.get().unclean_leader_election {
-        return sound;
+) -> Result<Gapless, Unreadable> {
+    match read(context, partition, from, max_bytes).await {
+        Err(Unreadable::Damaged) if partition.config.get().unclean_leader_election => {}
+        other => return other,
     }
     let (again, end) = read_stored(context, partition, from, max_bytes).await?;
     let replica = partition.replica.borrow();
@@ -70,17 +80,19 @@ pub async fn read_or_give_up(
     let is_lost = from >= start
         && Gapless::of(&again, from, end, epochs).is_none()
         && !partition.report_damage(from, context);
-    Gapless::without(from, epochs).filter(|_| is_lost)
+    Gapless::without(from, epochs)
+        .filter(|_| is_lost)
+        .ok_or(Unreadable::Damaged)
 }
 
-/// Returns the base offset of the batch that contains `offset`. Returns `offset` itself if no batch contains it or the batch is unreadable.
+/// Returns the base offset of the batch that contains `offset`. Returns `offset` itself if no batch contains it or the batch is damaged.
 pub async fn batch_of(
     context: &ShardContext,
     partition: &HostedPartition,
     offset: Offset,
-) -> Option<Offset> {
+) -> Result<Offset, Unreadable> {
     if offset == partition.replica.borrow().log().durable().offset {
-        return Some(offset);
+        return Ok(offset);
     }
     let (run, _) = read_stored(context, partition, offset, 1).await?;
     let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
@@ -88,11 +100,9 @@ pub async fn batch_of(
         .cursor()
         .copy_at(run.start(), &mut bytes)
         .then(|| RecordBatchHeader::from_array(&bytes));
-    Some(
-        header
-            .and_then(Result::ok)
-            .map_or(offset, |it| it.base_offset.min(offset)),
-    )
+    Ok(header
+        .and_then(Result::ok)
+        .map_or(offset, |header| header.base_offset.min(offset)))
 }
 
 /// Returns the stored batches and the end offset of their segment. The run is empty if the log is damaged at `from`.
@@ -101,12 +111,15 @@ async fn read_stored(
     partition: &HostedPartition,
     from: Offset,
     max_bytes: usize,
-) -> Option<(ByteRun, Offset)> {
+) -> Result<(ByteRun, Offset), Unreadable> {
     let (plan, end) = {
         let replica = partition.replica.borrow();
         let (log, written) = (replica.log(), replica.log().durable().offset);
-        if partition.is_gone() || !(log.base()..written).contains(&from) {
-            return None;
+        if partition.is_gone() || from < log.base() {
+            return Err(Unreadable::Gone);
+        }
+        if from >= written {
+            return Err(Unreadable::Retry);
         }
         let wanted = Wanted {
             offset: from,
@@ -128,9 +141,9 @@ async fn read_stored(
         ReadPlan::Disk(read) => {
             let key = read.key;
             match read_batches(read, &context.read_ahead().transient()).await {
-                _ if context.files().is_retired(key) => return None,
+                _ if context.files().is_retired(key) => return Err(Unreadable::Retry),
                 Ok(run) => Some(run),
-                Err(error) if error.shortage().is_some() => return None,
+                Err(error) if error.shortage().is_some() => return Err(Unreadable::Retry),
                 Err(error) => {
                     if partition.health.damage().is_none() {
                         tracing::warn!(%error, "cannot read batches for a follower");
@@ -140,17 +153,17 @@ async fn read_stored(
             }
         }
     };
-    Some((run.unwrap_or(ByteRun::starting_at(FilePosition::ZERO)), end))
+    Ok((run.unwrap_or(ByteRun::starting_at(FilePosition::ZERO)), end))
 }
 
-/// Whether compaction explains a gap in the segment that holds `offset`. `None`: it cannot be determined now.
+/// Whether compaction explains a gap in the segment that holds `offset`.
 ///
 /// Without the cleaner's checkpoint the segment itself decides: earlier releases left logs with gaps and no checkpoint when a first
 /// cleaning was interrupted, and a truncation on a full disk removes the file.
-async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Option<bool> {
+async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bool, Unreadable> {
     let health = &partition.health;
     if partition.config.get().cleanup_policy.compact || health.is_known_compacted() {
-        return Some(true);
+        return Ok(true);
     }
     let segment = {
         let replica = partition.replica.borrow();
@@ -175,12 +188,12 @@ async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Option<bo
     match found.await {
         Ok(true) => {
             health.set_known_compacted();
-            Some(true)
+            Ok(true)
         }
-        Ok(false) => Some(false),
+        Ok(false) => Ok(false),
         Err(error) => {
             tracing::warn!(%error, "cannot determine whether a gap in the log comes from compaction");
-            None
+            Err(Unreadable::Retry)
         }
     }
 }
@@ -195,7 +208,7 @@ mod tests {
     use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 
     #[test]
-    fn a_segment_that_is_gone_is_damage_whoever_reads_it() {
+    fn a_missing_segment_is_damage_for_replication_and_for_lookups() {
         TestShard::run(async |shard| {
             let written = shard.create("t", &[]).await;
             shard.fill_segments(&written, 3).await;
@@ -207,11 +220,13 @@ mod tests {
             for segment in [Offset(0), Offset(1)] {
                 fs::remove_file(partition.replica.borrow().log().segment_path(segment)).unwrap();
             }
-            assert!(
-                read(&shard.parts.context, &partition, Offset(1), 1)
-                    .await
-                    .is_none()
-            );
+            let failure = async |offset| {
+                let context = &shard.parts.context;
+                read(context, &partition, Offset(offset), 1).await.err()
+            };
+            assert_eq!(failure(-1).await, Some(Unreadable::Gone));
+            assert_eq!(failure(99).await, Some(Unreadable::Retry));
+            assert_eq!(failure(1).await, Some(Unreadable::Damaged));
             assert_eq!(partition.health.damage().unwrap().from, Offset(1));
             assert!(shard.offsets(&partition, 0).await.is_err());
             assert_eq!(partition.health.damage().unwrap().from, Offset(0));

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! backlog    reads older batches of a log, and detects damage
+//! throttle   decides which replication throttles apply
 //! repair     finds damaged replicas, and checks that the leader can restore them
 //! leader     the connections from followers: sends batches and counts acknowledgements
 //! follower   the connections to leaders: subscribes, appends, acknowledges and truncates
@@ -20,3 +21,4 @@ pub(super) mod follower;
 pub(super) mod isr;
 pub(super) mod leader;
 pub(super) mod repair;
+mod throttle;

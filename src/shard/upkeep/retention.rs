@@ -135,7 +135,7 @@ impl Retention {
             }
             offset
         };
-        if partition.is_replicated.get() {
+        if partition.replication.is_replicated() {
             return self.delete_everywhere(&partition, start).await;
         }
         partition.replica.borrow_mut().log_mut().plan_start(start);
@@ -172,7 +172,7 @@ impl Retention {
     /// Of several copies only the leader judges what is due.
     fn ask_for_due_start(&self, partition: &HostedPartition) {
         let replica = partition.replica.borrow();
-        if partition.is_replicated.get() && replica.leader().is_ok() {
+        if partition.replication.is_replicated() && replica.leader().is_ok() {
             let due = DueSegments::of(
                 replica.log(),
                 rules_of(partition),
@@ -193,7 +193,7 @@ impl Retention {
     }
 
     fn ask_for_start(&self, partition: &HostedPartition, start: Offset) {
-        partition.wanted_start.update(|it| it.max(start));
+        partition.replication.want_start(start);
         self.context.reviews().call(partition.partition);
     }
 
@@ -250,7 +250,7 @@ impl Retention {
 
     fn due(&self, partition: &HostedPartition) -> DueSegments {
         let replica = partition.replica.borrow();
-        let below = match partition.is_replicated.get() {
+        let below = match partition.replication.is_replicated() {
             true => replica.log().start(),
             false => replica.high_watermark(),
         };

@@ -92,7 +92,7 @@ impl Activity {
             && checkpoints_left > 0
         {
             let until_idle = Duration::from_millis(IDLE_AFTER_MS)
-                .saturating_sub(now.since(partition.last_append.get()));
+                .saturating_sub(now.since(partition.appends.last_at()));
             let until_old = interval.saturating_sub(now.since(partition.checkpoints.last().at));
             let wait = until_idle.min(until_old);
             self.active.set(

@@ -36,7 +36,7 @@ impl Caching {
     /// Whether the partition's new bytes may be acknowledged from memory. Until the mark exists, they take the usual path.
     pub fn applies_to(&self, partition: &Rc<HostedPartition>) -> bool {
         // Paced catch-up is acknowledged after its writes, so that the leader sends no faster than the disk scheduler admits them.
-        if !is_enabled(partition) || partition.makes_way.get() {
+        if !is_enabled(partition) || partition.appends.is_paced() {
             return false;
         }
         let mark = partition.writes.caching_mark.get();

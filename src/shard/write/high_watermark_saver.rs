@@ -50,7 +50,7 @@ impl HighWatermarkSaver {
     async fn collect(&self) {
         let mut entries = Vec::new();
         for partition in self.table.all() {
-            if partition.is_replicated.get() && !partition.is_gone() {
+            if partition.replication.is_replicated() && !partition.is_gone() {
                 let replica = partition.replica.borrow();
                 let entry =
                     StoredHighWatermark::new(replica.confirmed_end(), replica.log().epochs());
@@ -103,10 +103,10 @@ mod tests {
     /// The partition counts as unreplicated meanwhile, because the test shard has no controller and so no lease.
     async fn append(shard: &TestShard, partition: &HostedPartition, count: usize, bytes: usize) {
         for _ in 0..count {
-            partition.is_replicated.set(false);
+            partition.replication.set_replicated(false);
             let _ack = shard.produce(partition, bytes);
             shard.pass(1).await;
-            partition.is_replicated.set(true);
+            partition.replication.set_replicated(true);
         }
     }
 

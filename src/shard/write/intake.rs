@@ -144,7 +144,7 @@ impl Intake {
 
     /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
     pub fn append_copied(self: &Rc<Self>, partition: &Rc<HostedPartition>, run: CopiedRun) {
-        partition.makes_way.set(run.makes_way);
+        partition.appends.set_paced(run.makes_way);
         partition.parked.push_copied(run);
         // It may use the reserve, so that of equally full disks the leader's refuses first.
         if let Err(why) = self.checker.check_takes(partition, BatchSource::Broker) {
@@ -176,7 +176,7 @@ impl Intake {
         let partition = self.table.led(item.partition)?;
         self.checker
             .check_takes(&partition, BatchSource::Producer)?;
-        if let Some(why) = partition.write_shortage() {
+        if let Some(why) = partition.appends.shortage() {
             return Err(PartitionError::Shortage(why));
         }
         self.checker.check_copies(&partition, acks)?;
@@ -275,9 +275,9 @@ impl Intake {
                 (Ok(done), confirm_at)
             }
         };
-        partition.makes_way.set(false);
+        partition.appends.set_paced(false);
         // A single replica acknowledges what consumers can read. A leader that may have a successor acknowledges what the whole ISR has.
-        let acks = if !partition.is_replicated.get()
+        let acks = if !partition.replication.is_replicated()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {
             Acks::All
@@ -299,7 +299,7 @@ impl Intake {
     }
 
     fn on_appended(&self, partition: &Rc<HostedPartition>, size_bytes: usize, now: Monotonic) {
-        partition.last_append.set(now);
+        partition.appends.on_appended(now);
         let is_compacted = partition.config.get().cleanup_policy.compact;
         self.context.disk().on_appended(size_bytes, is_compacted);
         self.context.send_turns().on_produce();

@@ -54,7 +54,7 @@ impl SegmentWriter {
         let size_bytes = write.chunk.padded_len();
         // Write-back is never paced, because all partitions wait for its memory. The page that two runs share delays no other write.
         let makes_way =
-            partition.makes_way.get() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
+            partition.appends.is_paced() && urgency == Urgency::Awaited && size_bytes > PAGE_BYTES;
         let slot = if makes_way {
             Some(self.context.disk().admit_catch_up(size_bytes).await)
         } else {
@@ -108,18 +108,14 @@ impl SegmentWriter {
             self.context.metrics().count(Counter::ShortageRetries, 1);
             was_short = true;
             let error = Arc::new(error);
-            if partition
-                .write_shortage
-                .replace(Some(error.clone()))
-                .is_none()
-            {
+            if partition.appends.on_shortage(error.clone()) {
                 let (topic, index) = (&partition.topic, partition.partition.partition);
                 tracing::debug!(%topic, partition = %index, %error, "a write is pending");
             }
             executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
         };
         if was_short {
-            partition.write_shortage.replace(None);
+            partition.appends.end_shortage();
         }
         result
     }

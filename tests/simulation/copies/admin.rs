@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use corelog::config::ThrottleSide;
 use corelog::io::random::up_to;
 use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
 use kafka_protocol::messages::delete_records_request::{
@@ -102,6 +103,9 @@ pub async fn insist_on_config(
 
 /// Its error code.
 async fn step(load: &Load) -> Option<i16> {
+    if up_to(3) == 0 {
+        return change_throttle(load).await;
+    }
     if up_to(7) == 0 {
         let policy = ["delete", "compact", "compact"][up_to(2) as usize];
         return set_config(load, Some(Topic::Compacted), "cleanup.policy", policy).await;
@@ -156,6 +160,20 @@ async fn step(load: &Load) -> Option<i16> {
         }
         _ => delete_records(load).await?,
     })
+}
+
+/// The rates are well above the load, so that every follower still catches up.
+async fn change_throttle(load: &Load) -> Option<i16> {
+    let side = [ThrottleSide::Leader, ThrottleSide::Follower][up_to(1) as usize];
+    if up_to(1) == 0 {
+        let rate = ["1500000", "5000000"][up_to(1) as usize];
+        return set_config(load, None, side.rate_config(), rate).await;
+    }
+    let (topic, replicas) = (
+        Topic::ALL[up_to(2) as usize],
+        ["*", "*", ""][up_to(2) as usize],
+    );
+    set_config(load, Some(topic), side.replicas_config(), replicas).await
 }
 
 async fn delete_records(load: &Load) -> Option<i16> {

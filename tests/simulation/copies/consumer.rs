@@ -1,4 +1,7 @@
 //! A consumer of one partition. Like real ones it never goes back to an older leader epoch (KIP-320).
+//!
+//! A consumer that reads from followers (KIP-392) is held to the same rules, except that a follower's high watermark and log start offset
+//! may lag behind the leader's.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -23,6 +26,10 @@ pub struct Consumer {
     load: Rc<Load>,
     topic: Topic,
     way: Way,
+    /// The replica from which it fetches instead of the leader, until the first error.
+    follower: Option<Way>,
+    /// Empty if it reads only from the leader.
+    rack: String,
     era: u64,
     epoch: i32,
     position: i64,
@@ -38,6 +45,8 @@ impl Consumer {
     pub fn new(load: Rc<Load>, topic: Topic) -> Self {
         Self {
             way: load.any_broker(),
+            follower: None,
+            rack: String::new(),
             era: load.era.get(),
             load,
             topic,
@@ -60,6 +69,29 @@ impl Consumer {
                 self.position = self.log_start;
             }
             if self.fetch().await.is_none() {
+                self.find_way().await;
+            }
+        }
+    }
+
+    /// Fetches from the follower that the leader prefers for a random rack. Sometimes it tries any broker instead, which may be out of
+    /// sync, cut off or no replica at all.
+    pub async fn run_on_followers(mut self) {
+        while !self.load.is_over.get() {
+            think(150).await;
+            if self.era != self.load.era.get() {
+                self = Self::new(self.load, self.topic);
+            }
+            if self.rack.is_empty() || up_to(20) == 0 {
+                (self.rack, self.follower) = (format!("rack-{}", up_to(2)), None);
+            } else if up_to(10) == 0 {
+                self.follower = Some(self.load.any_broker());
+            }
+            if up_to(200) == 0 {
+                self.position = self.log_start;
+            }
+            if self.fetch().await.is_none() {
+                self.follower = None;
                 self.find_way().await;
             }
         }
@@ -171,15 +203,18 @@ impl Consumer {
         let request = FetchRequest::default()
             .with_max_wait_ms(300)
             .with_min_bytes(1)
+            .with_rack_id(self.rack.clone().into())
             .with_topics(vec![
                 FetchTopic::default()
                     .with_topic_id(self.load.id(self.topic))
                     .with_partitions(vec![asked]),
             ]);
+        let way = self.follower.as_mut().unwrap_or(&mut self.way);
+        let broker = way.broker;
         let answer = if self.load.uses_fetch_sessions {
-            self.way.fetch_in_session(16, &request).await?
+            way.fetch_in_session(16, &request).await?
         } else {
-            let mut response = self.way.ask(16, &request).await?;
+            let mut response = way.ask(16, &request).await?;
             response.responses.remove(0).partitions.remove(0)
         };
         if answer.current_leader.leader_epoch > self.epoch && up_to(1) == 0 {
@@ -187,6 +222,7 @@ impl Consumer {
                 Way::to(answer.current_leader.leader_id.0),
                 answer.current_leader.leader_epoch,
             );
+            self.follower = None;
             return Some(());
         }
         self.counts(answer.error_code)?;
@@ -199,6 +235,17 @@ impl Consumer {
             "a confirmed record is lost or changed: the log diverges before {offset}"
         );
         let mut rest = answer.records.as_deref().unwrap_or_default();
+        let preferred = answer.preferred_read_replica.0;
+        if preferred >= 0 {
+            let rack_of = |broker| format!("rack-{}", broker % 3);
+            assert!(
+                rest.is_empty() && rack_of(preferred) == self.rack && rack_of(broker) != self.rack,
+                "broker {broker} redirects a consumer in {:?} to broker {preferred}",
+                self.rack
+            );
+            self.follower = Some(Way::to(preferred));
+            return Some(());
+        }
         while let Ok(header) = RecordBatchHeader::parse(rest) {
             assert!(
                 header.crc_fits(
@@ -212,6 +259,11 @@ impl Consumer {
                 self.position <= answer.high_watermark,
                 "a batch is shown above the high watermark"
             );
+        }
+        if self.follower.is_some() {
+            // No leader may later report less than this follower did.
+            self.high_watermark = self.high_watermark.max(answer.high_watermark);
+            return Some(());
         }
         // A new leader that cannot settle serves the records below its own high watermark, which may be lower than an earlier one.
         let high_watermark = if offset < answer.high_watermark {
@@ -236,7 +288,9 @@ impl Consumer {
         if header.record_count > 0 {
             self.last = Some((header.leader_epoch.0, next));
             self.seen.insert(base);
-            self.load.on_done(self.topic, Work::Fetch);
+            if self.follower.is_none() {
+                self.load.on_done(self.topic, Work::Fetch);
+            }
             self.load
                 .history(self.topic)
                 .borrow_mut()

@@ -37,7 +37,11 @@ mod majority_loss;
 mod moves;
 
 /// Small ones, so that things happen.
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 9] = [
+    (
+        "replica.selector.class",
+        "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+    ),
     ("replica.lag.time.max.ms", "1500"),
     ("leader.imbalance.check.interval.seconds", "3"),
     ("log.retention.check.interval.ms", "1500"),
@@ -131,6 +135,7 @@ impl Scenario {
         for topic in Topic::ALL {
             clients.push(self.spawn(move |it| Producer::new(it, topic).run_idempotent()));
             clients.push(self.spawn(move |it| Consumer::new(it, topic).run()));
+            clients.push(self.spawn(move |load| Consumer::new(load, topic).run_on_followers()));
             clients.push(self.spawn(move |load| Consumer::new(load, topic).list_latest()));
         }
         clients.extend(

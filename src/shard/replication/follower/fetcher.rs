@@ -4,6 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
+use futures_lite::future;
 use rustc_hash::FxHashMap;
 
 use crate::io::planted::Planted;
@@ -13,17 +14,20 @@ use crate::model::{
     BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
 };
 use crate::peer::replication_message::{
-    Cut, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Position, Report, Ticket, wants_receipt,
+    Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
 };
 use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
+use crate::replication::reports::Reports;
 use crate::replication::run_check::{BadRun, RunCheck};
-use crate::replication::window::WINDOW_BYTES_MAX;
 use crate::shard::attention::Attention;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::placement;
+use crate::shard::replication::follower::held_acks::HeldAcks;
 use crate::shard::replication::follower::inbox::Inbox;
+use crate::shard::replication::follower::subscription::{self, Subscription};
 use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::write::intake::Intake;
 use crate::storage::copied_run::CopiedRun;
@@ -40,31 +44,44 @@ pub struct LeaderShard {
     shard: ShardId,
 }
 
-pub struct ReplicaFetcher {
-    context: Rc<ShardContext>,
+/// What all fetchers of a shard share.
+pub struct FetcherParts {
     table: Rc<PartitionTable>,
+    replies: Rc<Replies>,
     intake: Rc<Intake>,
     truncations: Rc<Truncations>,
+    /// Numbers the subscriptions.
+    ticket_count: Cell<u64>,
+}
+
+pub struct ReplicaFetcher {
+    context: Rc<ShardContext>,
+    parts: Rc<FetcherParts>,
     leader: LeaderShard,
     /// The partitions that follow this leader shard. The value is `None` while the partition is not ready to subscribe or there is no
     /// connection.
     members: RefCell<FxHashMap<TopicPartition, Option<Subscription>>>,
+    /// The work queue of the send task: partitions that may have something to report.
     due: Rc<Attention>,
-    /// The subscription counter, which all fetchers of this shard share.
-    ticket_count: Rc<Cell<u64>>,
-    window_bytes: Cell<usize>,
-    owes_pulse: Cell<bool>,
-    owed_receipt_count: Cell<u32>,
+    reports: RefCell<Reports>,
+    held_acks: HeldAcks,
 }
 
-struct Subscription {
-    ticket: Ticket,
-    partition: Rc<HostedPartition>,
-    /// The partition's `setback_count` at the time of the subscription.
-    setback_count: u64,
-    damaged_at: Option<Offset>,
-    received: LogEnd,
-    acknowledged: Offset,
+impl FetcherParts {
+    pub fn new(
+        table: &Rc<PartitionTable>,
+        replies: &Rc<Replies>,
+        intake: &Rc<Intake>,
+        truncations: &Rc<Truncations>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            table: table.clone(),
+            replies: replies.clone(),
+            intake: intake.clone(),
+            truncations: truncations.clone(),
+            ticket_count: Cell::new(0),
+        })
+    }
 }
 
 impl LeaderShard {
@@ -83,24 +100,17 @@ impl LeaderShard {
 impl ReplicaFetcher {
     pub fn new(
         context: &Rc<ShardContext>,
-        table: &Rc<PartitionTable>,
-        intake: &Rc<Intake>,
-        truncations: &Rc<Truncations>,
-        ticket_count: &Rc<Cell<u64>>,
+        parts: &Rc<FetcherParts>,
         leader: LeaderShard,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            table: table.clone(),
-            intake: intake.clone(),
-            truncations: truncations.clone(),
+            parts: parts.clone(),
             leader,
             members: RefCell::default(),
             due: Rc::default(),
-            ticket_count: ticket_count.clone(),
-            window_bytes: Cell::new(0),
-            owes_pulse: Cell::new(false),
-            owed_receipt_count: Cell::new(0),
+            reports: RefCell::default(),
+            held_acks: HeldAcks::default(),
         })
     }
 
@@ -114,48 +124,70 @@ impl ReplicaFetcher {
     }
 
     pub fn set_window_bytes(&self, bytes: usize) {
-        self.window_bytes.set(bytes.min(WINDOW_BYTES_MAX));
+        self.reports.borrow_mut().set_window_bytes(bytes);
     }
 
     /// Connects to the leader, and reconnects whenever the connection ends. Completes when no partition is left.
     pub async fn run(self: &Rc<Self>) {
+        future::or(self.stay_connected(), self.release_held_acks()).await;
+    }
+
+    async fn stay_connected(self: &Rc<Self>) {
         let mut pause = RECONNECT_PAUSE_MIN;
         while !self.members.borrow().is_empty() {
             let end = match self.connect().await {
                 Ok(flow) => {
                     pause = RECONNECT_PAUSE_MIN;
-                    self.owed_receipt_count.set(0);
-                    self.pulse();
-                    let LeaderShard { node, life, .. } = self.leader;
-                    let disconnects = self.context.cluster().disconnects();
-                    disconnects.on_connected(node, life);
-                    let end = flow
-                        .run(
-                            |it| self.clone().receive(it),
-                            |it| self.clone().send(it),
-                            || self.pulse(),
-                        )
-                        .await;
-                    // Record a disconnect only if partitions remain. The follower itself closes a connection that carries no partition.
-                    if self
-                        .members
-                        .borrow()
-                        .keys()
-                        .any(|id| self.member(*id).is_some())
-                    {
-                        disconnects.on_disconnected(node, life, self.context.clock().monotonic());
-                    }
-                    end
+                    self.replicate(flow).await
                 }
                 Err(end) => end,
             };
             tracing::debug!(leader = ?self.leader, %end, "the connection to a leader closed");
             self.members.borrow_mut().retain(|id, subscription| {
-                *subscription = None;
+                if let Some(subscription) = subscription.take() {
+                    subscription.end(&self.parts.replies);
+                }
                 self.member(*id).is_some()
             });
             executor::sleep(pause).await;
             pause = RECONNECT_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    /// Completes when the connection has ended.
+    async fn replicate(self: &Rc<Self>, flow: Flow) -> StreamEnd {
+        let served_count = self.context.disk().served_count();
+        self.reports.borrow_mut().on_connected(served_count);
+        self.on_heartbeat();
+        let LeaderShard { node, life, .. } = self.leader;
+        let disconnects = self.context.cluster().disconnects();
+        disconnects.on_connected(node, life);
+        let end = flow
+            .run(
+                |inflow| self.clone().receive(inflow),
+                |outflow| self.clone().send(outflow),
+                || self.on_heartbeat(),
+            )
+            .await;
+        // Record a disconnect only if partitions remain. The follower itself closes a connection that carries no partition.
+        if self
+            .members
+            .borrow()
+            .keys()
+            .any(|id| self.member(*id).is_some())
+        {
+            disconnects.on_disconnected(node, life, self.context.clock().monotonic());
+        }
+        end
+    }
+
+    async fn release_held_acks(&self) {
+        loop {
+            let (ticket, end) = self.held_acks.next_paid(self.context.disk()).await;
+            self.with(ticket, |subscription| {
+                subscription.on_throttle_paid(end);
+                self.due.call(ticket.partition);
+            });
         }
     }
 
@@ -176,130 +208,82 @@ impl ReplicaFetcher {
     }
 
     fn member(&self, id: TopicPartition) -> Option<Rc<HostedPartition>> {
-        self.table
-            .get(id)
-            .filter(|it| LeaderShard::of(it, &self.context) == Some(self.leader))
+        let partition = self.parts.table.get(id)?;
+        (LeaderShard::of(&partition, &self.context) == Some(self.leader)).then_some(partition)
     }
 
     /// Some events end a subscription without waking the send task, so this rechecks the subscriptions on each heartbeat.
-    fn pulse(&self) {
-        self.members
-            .borrow()
-            .iter()
-            .filter(|(_, it)| !it.as_ref().is_some_and(Subscription::stands))
-            .for_each(|(id, _)| self.due.call(*id));
-        self.owes_pulse.set(true);
+    fn on_heartbeat(&self) {
+        for (id, subscription) in self.members.borrow().iter() {
+            if !subscription.as_ref().is_some_and(Subscription::is_current) {
+                self.due.call(*id);
+            }
+        }
+        self.reports.borrow_mut().on_heartbeat();
         self.due.wake();
     }
 
     async fn send(self: Rc<Self>, mut outflow: Outflow) -> UntilEnd {
-        let mut served_count = self.context.disk().served_count();
+        let context = &self.context;
         while !self.members.borrow().is_empty() {
-            let news = std::iter::from_fn(|| self.due.take()).filter_map(|id| self.news_of(id));
-            let mut report = Report {
-                window_bytes: self.window_bytes.get() as u32,
-                has_clients: served_count != self.context.disk().served_count(),
-                receipt_count: self.owed_receipt_count.take(),
-                items: news.take(ITEMS_PER_MESSAGE_MAX).collect(),
-            };
-            if self.owes_pulse.take() || report.receipt_count > 0 || !report.items.is_empty() {
-                served_count = self.context.disk().served_count();
-                let (guard, now) = (
-                    self.context.log_dir().guard(),
-                    self.context.clock().monotonic(),
-                );
-                report.push_guard_level(guard.room_to_begin_leading(now) as u64);
-                outflow.send(&archive::encode(&report), &[]).await?;
-            } else {
+            let items = std::iter::from_fn(|| self.due.take()).filter_map(|id| self.next_item(id));
+            let items = items.take(ITEMS_PER_MESSAGE_MAX).collect();
+            let report = self
+                .reports
+                .borrow_mut()
+                .take(items, context.disk().served_count());
+            let Some(mut report) = report else {
                 self.due.wait().await;
-            }
+                continue;
+            };
+            let now = context.clock().monotonic();
+            report.push_status(FollowerStatus {
+                has_consumers: context.follower_reads().are_recent(now),
+                guard_level: context.log_dir().guard().room_to_begin_leading(now) as u64,
+            });
+            outflow.send(&archive::encode(&report), &[]).await?;
         }
         Err(StreamEnd::Closed)
     }
 
-    fn news_of(&self, id: TopicPartition) -> Option<(Ticket, FromFollower)> {
+    /// What the next report says about this partition, if anything.
+    fn next_item(&self, id: TopicPartition) -> Option<(Ticket, FromFollower)> {
         let mut members = self.members.borrow_mut();
-        let subscription = members.get_mut(&id)?;
-        if let Some(over) = subscription.take_if(|it| !it.stands()) {
+        let member = members.get_mut(&id)?;
+        if let Some(outdated) = member.take_if(|subscription| !subscription.is_current()) {
             self.due.call(id);
-            return Some((over.ticket, FromFollower::Cancel));
+            return Some((outdated.end(&self.parts.replies), FromFollower::Cancel));
         }
-        if let Some(it) = subscription {
-            let durable = match Planted::AckBeforeFollowerWrite.is_here() {
-                true => it.received.offset,
-                false => it.partition.replica.borrow().durable_end(),
-            };
-            if std::mem::replace(&mut it.acknowledged, durable) >= durable {
-                return None;
-            }
-            it.partition.health.on_progress();
-            return Some((it.ticket, FromFollower::Acknowledge(durable)));
+        if let Some(subscription) = member {
+            let durable = subscription.take_acknowledgement(&self.context)?;
+            return Some((subscription.ticket(), FromFollower::Acknowledge(durable)));
         }
         let Some(partition) = self.member(id) else {
             members.remove(&id);
             return None;
         };
-        let high_watermark = partition.replica.borrow().high_watermark();
-        let it = subscription.insert(self.subscribe(partition)?);
+        let subscription = member.insert(self.subscribe(partition)?);
         // When the follower role ends, the next report must cancel this subscription. The leader check relies on that.
-        it.partition.streams.add(&self.due);
-        let asked = match it.damaged_at {
-            None => FromFollower::Subscribe(Position {
-                end: it.received,
-                high_watermark,
-            }),
-            Some(offset) => {
-                FromFollower::AskRefill(Truncations::span_of_damage(&it.partition, offset))
-            }
-        };
-        Some((it.ticket, asked))
+        subscription.partition().streams.add(&self.due);
+        Some((subscription.ticket(), subscription.request()))
     }
 
-    /// Subscribes only when all batches received so far are durable. Otherwise a follower with a stalled disk would be sent a new window of
-    /// batches with each subscription.
     fn subscribe(&self, partition: Rc<HostedPartition>) -> Option<Subscription> {
-        let replica = partition.replica.borrow();
-        let (role, end, health) = (replica.follower()?, replica.log_end(), &partition.health);
-        let image = self.context.newest_image();
-        let state = image.partition(partition.partition)?;
-        // Retention stops at the follower's high watermark, which moves only with a subscription.
-        let could_free_space =
-            replica.high_watermark() < state.log_start && replica.log().start() < end.offset;
-        let is_ready = health.is_ready(self.context.clock().monotonic())
-            && (could_free_space || !partition.awaits_room())
-            && !health
-                .damage()
-                .is_some_and(|it| it.is_counted_on(state, self.context.me()))
-            && partition.check_usable().is_ok();
-        if !is_ready
-            || replica.durable_end() < end.offset
-            || partition.parked.first_extent().is_some()
-        {
+        if !subscription::is_ready(&partition, &self.context) {
             return None;
         }
-        if Planted::TruncateToHighWatermark.is_here() && replica.high_watermark() < end.offset {
-            self.truncations.obey(
-                &partition,
-                Cut::Diverged(LogEnd {
-                    offset: replica.high_watermark(),
-                    ..end
-                }),
-            );
-            return None;
+        if Planted::TruncateToHighWatermark.is_here() {
+            let replica = partition.replica.borrow();
+            let (end, offset) = (replica.log_end(), replica.high_watermark());
+            if offset < end.offset {
+                let cut = Cut::Diverged(LogEnd { offset, ..end });
+                self.parts.truncations.obey(&partition, cut);
+                return None;
+            }
         }
-        let number = self.ticket_count.replace(self.ticket_count.get() + 1);
-        Some(Subscription {
-            ticket: Ticket {
-                partition: partition.partition,
-                leader_epoch: role.epoch(),
-                number,
-            },
-            setback_count: health.setback_count(),
-            damaged_at: health.damage().map(|it| it.from),
-            received: end,
-            acknowledged: end.offset,
-            partition: partition.clone(),
-        })
+        let count = &self.parts.ticket_count;
+        let number = count.replace(count.get() + 1);
+        Some(Subscription::new(&self.context, partition, number))
     }
 
     async fn receive(self: Rc<Self>, inflow: Inflow) -> UntilEnd {
@@ -312,27 +296,35 @@ impl ReplicaFetcher {
                     FromLeader::Cut(cut) => self.take_cut(ticket, cut),
                     FromLeader::Batches {
                         size_bytes,
+                        run_bytes,
                         high_watermark,
                         ..
                     } => {
-                        if size_bytes > 0 {
-                            self.take_run(ticket, &mut inbox).await?;
+                        if size_bytes > 0
+                            && let Some(run) = self.receive_run(ticket, &mut inbox).await?
+                        {
+                            // The follower role may have ended while the bytes were arriving.
+                            self.with(ticket, |subscription| match run {
+                                Ok(run) => self.append(
+                                    subscription,
+                                    run,
+                                    run_bytes as usize,
+                                    high_watermark,
+                                ),
+                                Err(why) => self.reject(subscription.partition(), &why),
+                            });
                         }
-                        self.with(ticket, |it| {
-                            if size_bytes > 0 && it.received.offset > high_watermark {
+                        self.with(ticket, |subscription| {
+                            if size_bytes > 0 && subscription.has_uncommitted(high_watermark) {
                                 self.context.disk().on_served();
                             }
-                            it.partition
-                                .replica
-                                .borrow_mut()
-                                .hear_leader(high_watermark);
-                            it.partition.changes.notify();
+                            subscription.hear_leader(high_watermark, &self.parts.replies);
                         });
                     }
                 }
             }
             if wants_receipt(&delivery) {
-                self.owed_receipt_count.update(|it| it.saturating_add(1));
+                self.reports.borrow_mut().owe_receipt();
                 self.due.wake();
                 // Yield so that live batches are written first. The next backlog part has probably arrived already.
                 executor::yield_now().await;
@@ -342,46 +334,59 @@ impl ReplicaFetcher {
     }
 
     fn take_cut(&self, ticket: Ticket, cut: Cut) {
-        if let Some(partition) = self.with(ticket, |it| it.partition.clone()) {
-            self.members.borrow_mut().insert(ticket.partition, None);
-            self.truncations.obey(&partition, cut);
+        if let Some(partition) = self.with(ticket, |subscription| subscription.partition().clone())
+        {
+            let ended = self.members.borrow_mut().insert(ticket.partition, None);
+            ended
+                .flatten()
+                .expect("the subscription was just found")
+                .end(&self.parts.replies);
+            self.parts.truncations.obey(&partition, cut);
         }
     }
 
-    async fn take_run(&self, ticket: Ticket, inbox: &mut Inbox) -> Result<(), StreamEnd> {
-        let expected = self.with(ticket, |it| {
-            let check = RunCheck::new(it.received.offset, it.received.epoch..=ticket.leader_epoch);
-            (check, it.partition.replica.borrow().log().end().position)
-        });
+    /// Receives the bytes of the next item. Returns `None` while the run is incomplete.
+    async fn receive_run(
+        &self,
+        ticket: Ticket,
+        inbox: &mut Inbox,
+    ) -> Result<Option<Result<CopiedRun, BadRun>>, StreamEnd> {
+        let expected = self.with(ticket, |subscription| subscription.next_run());
         // If the subscription has ended, use a check that rejects every batch, so that the batches are discarded.
         let no_epoch = LeaderEpoch::UNKNOWN..=LeaderEpoch::UNKNOWN;
         let (check, end) =
             expected.unwrap_or_else(|| (RunCheck::new(Offset::ZERO, no_epoch), FilePosition::ZERO));
-        if let Some(run) = inbox.batches(check, end).await? {
-            // The follower role may have ended while the bytes were arriving.
-            self.with(ticket, |it| self.append(it, run));
-        }
-        Ok(())
+        inbox.batches(check, end).await
     }
 
-    fn append(&self, to: &mut Subscription, run: Result<CopiedRun, BadRun>) {
-        match run {
-            Ok(run) => {
-                let last = run.headers.last().expect("a run has a batch");
-                to.received = LogEnd {
-                    epoch: last.leader_epoch,
-                    offset: last.next_offset(),
-                };
-                self.intake.append_copied(&to.partition, run);
-            }
-            Err(why) => {
-                let (topic, id) = (&to.partition.topic, to.ticket.partition);
-                tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "rejected batches from the leader");
-                let now = self.context.clock().monotonic();
-                to.partition.health.on_setback(false, now);
-                self.due.call(id);
-            }
+    fn append(
+        &self,
+        subscription: &mut Subscription,
+        run: CopiedRun,
+        size_bytes: usize,
+        high_watermark: Offset,
+    ) {
+        let last = run.headers.last().expect("a run has a batch");
+        let end = LogEnd {
+            epoch: last.leader_epoch,
+            offset: last.next_offset(),
+        };
+        if subscription.on_run(end, high_watermark, &self.context) {
+            let (disk, ticket) = (self.context.disk(), subscription.ticket());
+            self.held_acks.hold(disk, ticket, end.offset, size_bytes);
         }
+        self.parts
+            .intake
+            .append_copied(subscription.partition(), run);
+    }
+
+    /// The setback ends the subscription. The partition subscribes again after a back-off.
+    fn reject(&self, partition: &HostedPartition, why: &BadRun) {
+        let (topic, id) = (&partition.topic, partition.partition);
+        tracing::error!(%topic, partition = %id.partition, leader = %self.leader.node, %why, "rejected batches from the leader");
+        let now = self.context.clock().monotonic();
+        partition.health.on_setback(false, now);
+        self.due.call(id);
     }
 
     /// Calls `work` on the ticket's subscription. Does nothing if that subscription has ended.
@@ -390,20 +395,8 @@ impl ReplicaFetcher {
             .borrow_mut()
             .get_mut(&ticket.partition)?
             .as_mut()
-            .filter(|it| it.ticket == ticket && it.stands())
+            .filter(|subscription| subscription.ticket() == ticket && subscription.is_current())
             .map(work)
-    }
-}
-
-impl Subscription {
-    fn stands(&self) -> bool {
-        let health = &self.partition.health;
-        self.partition
-            .follower()
-            .is_some_and(|it| it.epoch() == self.ticket.leader_epoch)
-            && health.setback_count() == self.setback_count
-            && health.damage().map(|it| it.from) == self.damaged_at
-            && self.partition.check_usable().is_ok()
     }
 }
 
@@ -415,7 +408,7 @@ mod tests {
     use crate::shard::test_shard::TestShard;
 
     #[test]
-    fn a_copy_asks_anew_when_it_finds_earlier_damage_while_it_waits_for_a_refill() {
+    fn a_replica_that_finds_earlier_damage_repeats_its_repair_request() {
         TestShard::run(async |shard| {
             let (parts, leader) = (&shard.parts, Registration::example(NodeId(2), None));
             let partition = shard.create("t", &[]).await;
@@ -437,17 +430,19 @@ mod tests {
             let leader = LeaderShard::of(&partition, &parts.context).unwrap();
             let fetcher = ReplicaFetcher::new(
                 &parts.context,
-                &parts.table,
-                &parts.intake,
-                &parts.truncations,
-                &Rc::default(),
+                &FetcherParts::new(
+                    &parts.table,
+                    &parts.replies,
+                    &parts.intake,
+                    &parts.truncations,
+                ),
                 leader,
             );
             fetcher.add(&partition);
             let asked_from = || {
-                fetcher.pulse();
+                fetcher.on_heartbeat();
                 std::iter::from_fn(|| fetcher.due.take()).find_map(|id| {
-                    match fetcher.news_of(id)? {
+                    match fetcher.next_item(id)? {
                         (_, FromFollower::AskRefill(span)) => Some(span.from),
                         _ => None,
                     }
@@ -478,10 +473,12 @@ mod tests {
             let leader = LeaderShard::of(&partition, &parts.context).unwrap();
             let fetcher = ReplicaFetcher::new(
                 &parts.context,
-                &parts.table,
-                &parts.intake,
-                &parts.truncations,
-                &Rc::default(),
+                &FetcherParts::new(
+                    &parts.table,
+                    &parts.replies,
+                    &parts.intake,
+                    &parts.truncations,
+                ),
                 leader,
             );
             let subscribes = || fetcher.subscribe(partition.clone()).is_some();

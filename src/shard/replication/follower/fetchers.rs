@@ -1,14 +1,15 @@
 //! Keeps one connection to each leader shard, for as long as this shard follows at least one of its partitions.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::io::executor;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::follower::fetcher::{LeaderShard, ReplicaFetcher};
+use crate::shard::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
 use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::write::intake::Intake;
@@ -16,10 +17,8 @@ use crate::shard::write::intake::Intake;
 pub struct ReplicaFetchers {
     context: Rc<ShardContext>,
     table: Rc<PartitionTable>,
-    intake: Rc<Intake>,
-    truncations: Rc<Truncations>,
+    parts: Rc<FetcherParts>,
     follower_connections: Rc<FollowerConnections>,
-    ticket_count: Rc<Cell<u64>>,
     all: RefCell<BTreeMap<LeaderShard, Rc<ReplicaFetcher>>>,
 }
 
@@ -27,6 +26,7 @@ impl ReplicaFetchers {
     pub fn new(
         context: &Rc<ShardContext>,
         table: &Rc<PartitionTable>,
+        replies: &Rc<Replies>,
         intake: &Rc<Intake>,
         truncations: &Rc<Truncations>,
         follower_connections: &Rc<FollowerConnections>,
@@ -34,10 +34,8 @@ impl ReplicaFetchers {
         Rc::new(Self {
             context: context.clone(),
             table: table.clone(),
-            intake: intake.clone(),
-            truncations: truncations.clone(),
+            parts: FetcherParts::new(table, replies, intake, truncations),
             follower_connections: follower_connections.clone(),
-            ticket_count: Rc::default(),
             all: RefCell::default(),
         })
     }
@@ -50,6 +48,8 @@ impl ReplicaFetchers {
             if let Some(partition) = self.table.get(id)
                 && let Some(leader) = LeaderShard::of(&partition, &self.context)
             {
+                // The replica may have left the ISR, and then its idle consumers must return to the leader.
+                partition.report_to_sessions();
                 self.add(&partition, leader);
             }
             executor::yield_if_needed().await;
@@ -60,14 +60,7 @@ impl ReplicaFetchers {
         if let Some(fetcher) = self.all.borrow().get(&leader) {
             return fetcher.add(partition);
         }
-        let fetcher = ReplicaFetcher::new(
-            &self.context,
-            &self.table,
-            &self.intake,
-            &self.truncations,
-            &self.ticket_count,
-            leader,
-        );
+        let fetcher = ReplicaFetcher::new(&self.context, &self.parts, leader);
         fetcher.add(partition);
         self.all.borrow_mut().insert(leader, fetcher.clone());
         self.share_memory();

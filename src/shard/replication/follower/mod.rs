@@ -3,6 +3,8 @@
 //! ```text
 //! fetchers       one fetcher for each leader shard that this shard follows
 //!   fetcher        one connection: subscribes, appends received batches, acknowledges durable batches
+//!     subscription   one partition: when it may subscribe, and what it acknowledges
+//!     held_acks      acknowledgements that wait for the follower's throttle
 //!     inbox          reads batches from the socket
 //!       partial_run    receives a large run of batches in place, part by part
 //! truncations    truncates logs as their leaders instruct
@@ -15,6 +17,8 @@
 
 mod fetcher;
 pub mod fetchers;
+mod held_acks;
 mod inbox;
 mod partial_run;
+mod subscription;
 pub mod truncations;

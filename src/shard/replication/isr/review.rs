@@ -78,7 +78,7 @@ impl IsrReview {
             self.transfers.balance();
             self.leaderless.forget_filled(&self.context.newest_image());
             let mut replicated = self.table.all();
-            replicated.retain(|it| it.is_replicated.get());
+            replicated.retain(|it| it.replication.is_replicated());
 
             for id in replicated
                 .iter()
@@ -195,7 +195,7 @@ impl IsrReview {
             .is_none()
             .then(|| partition.replica.borrow().log().start());
         let start = own_start
-            .max(Some(partition.wanted_start.get()))
+            .max(Some(partition.replication.wanted_start()))
             .filter(|it| *it > state.log_start);
         self.transfers
             .wish(partition, state)

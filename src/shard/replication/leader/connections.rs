@@ -61,7 +61,10 @@ impl FollowerConnections {
 
     /// Rechecks pending subscriptions for the partition. A subscription may arrive before the metadata image that it refers to.
     pub fn on_new_role(&self, id: TopicPartition) {
-        self.open.borrow().iter().for_each(|it| it.judge(id));
+        self.open
+            .borrow()
+            .iter()
+            .for_each(|connection| connection.on_new_role(id));
     }
 
     /// The disk guard level that the broker last reported. `None` while the broker has no connection to this shard.

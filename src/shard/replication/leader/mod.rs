@@ -1,9 +1,13 @@
 //! The leader's side of replication.
 //!
 //! ```text
-//! connections    all connections that follower shards have opened to this shard
-//!   connection     one connection: sends the chunks that are being written, and counts acknowledgements
-//!     outbox         queues data for the socket, live batches first
+//! connections        all connections that follower shards have opened to this shard
+//!   connection         one connection: receives reports and sends messages
+//!     catch_up           background tasks that send older batches, under a throttle if one applies
+//!     subscriptions      accepts subscriptions, or tells the follower to truncate
+//!       subscription       one partition: sends the chunks that are being written, and counts acknowledgements
+//!       sender             chooses the next message, within the follower's window
+//!         outbox             queues data for the socket, live batches first
 //! ```
 //!
 //! Owns: the subscriptions of followers, and the batches that wait for their sockets.
@@ -11,6 +15,10 @@
 //! Runs on: the shard that leads the partitions.
 //! After a crash: no state survives, and followers subscribe again.
 
+mod catch_up;
 mod connection;
 pub mod connections;
 mod outbox;
+mod sender;
+mod subscription;
+mod subscriptions;

@@ -64,7 +64,7 @@ impl Outbox {
     pub fn has_room(&self, lane: Lane) -> bool {
         let queue = match lane {
             Lane::Live => &self.live,
-            Lane::Backlog => &self.backlog,
+            Lane::Backlog | Lane::Throttled => &self.backlog,
         };
         queue.unsent_bytes < MESSAGE_BYTES && queue.items.len() < ITEMS_PER_MESSAGE_MAX / 2
     }
@@ -89,7 +89,7 @@ impl Outbox {
         };
         match lane {
             Lane::Live => self.push_live(ticket, item),
-            Lane::Backlog => self.backlog.push(ticket, item),
+            Lane::Backlog | Lane::Throttled => self.backlog.push(ticket, item),
         }
     }
 

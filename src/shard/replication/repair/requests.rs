@@ -10,7 +10,7 @@ use crate::model::{Offset, TopicPartition};
 use crate::peer::replication_message::{Cut, Span, Ticket};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::replication::backlog;
+use crate::shard::replication::backlog::{self, Unreadable};
 
 #[derive(Default)]
 pub struct RepairRequests {
@@ -53,25 +53,25 @@ impl RepairRequests {
         self.asked.borrow().contains_key(&id)
     }
 
-    /// Verifies the next block of the requested range. Returns `None` if the caller has to retry later.
+    /// Verifies the next block of the requested range.
     pub async fn check(
         &self,
         context: &ShardContext,
         partition: &HostedPartition,
-    ) -> Option<Checked> {
+    ) -> Result<Checked, Unreadable> {
         let id = partition.partition;
         let Asked {
             ticket,
             span,
             sound_to,
-        } = *self.asked.borrow().get(&id)?;
+        } = *self.asked.borrow().get(&id).ok_or(Unreadable::Retry)?;
         if partition.leader_epoch() != Ok(ticket.leader_epoch) {
-            return None;
+            return Err(Unreadable::Retry);
         }
         let from = sound_to.max(backlog::first_offset(partition));
         if from >= span.end.min(partition.replica.borrow().log().end().offset) {
             self.cancel(id);
-            return Some(Checked::Wholly(ticket, Cut::Refill(span.from)));
+            return Ok(Checked::Wholly(ticket, Cut::Refill(span.from)));
         }
         // The logs may have diverged, so a batch of the follower may start in the middle of a batch of the leader.
         let from = if from == span.from {
@@ -83,8 +83,9 @@ impl RepairRequests {
         self.asked
             .borrow_mut()
             .get_mut(&id)
-            .filter(|it| it.ticket == ticket)?
+            .filter(|asked| asked.ticket == ticket)
+            .ok_or(Unreadable::Retry)?
             .sound_to = read.next;
-        Some(Checked::InPart)
+        Ok(Checked::InPart)
     }
 }

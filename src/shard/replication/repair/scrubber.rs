@@ -1,6 +1,6 @@
 //! Scans the replicated logs found at startup for damage, once and at a limited rate. This includes logs that are not open yet.
 //!
-//! Recovery trusts the data below the recovery point, and clients never read a follower's log. Without this scan, damage in a follower's
+//! Recovery trusts the data below the recovery point, and clients may never read a follower's log. Without this scan, damage in a follower's
 //! log would be found only when the replica is needed.
 
 use std::collections::VecDeque;
@@ -36,7 +36,10 @@ struct Unread {
 
 impl Scrubber {
     pub fn new(context: &Rc<ShardContext>, table: &Rc<PartitionTable>) -> Self {
-        let replicated = table.all().into_iter().filter(|it| it.is_replicated.get());
+        let replicated = table
+            .all()
+            .into_iter()
+            .filter(|it| it.replication.is_replicated());
         let open = replicated.map(|it| Unread {
             id: it.partition,
             log: Some(it.log_id()),
@@ -103,10 +106,14 @@ impl Scrubber {
             return None;
         }
         if *log != Some(partition.log_id()) {
-            rest.start = backlog::batch_of(&self.context, &partition, rest.start).await?;
+            rest.start = backlog::batch_of(&self.context, &partition, rest.start)
+                .await
+                .ok()?;
             *log = Some(partition.log_id());
         }
-        let read = backlog::read(&self.context, &partition, rest.start, READ_BLOCK_BYTES).await?;
+        let read = backlog::read(&self.context, &partition, rest.start, READ_BLOCK_BYTES)
+            .await
+            .ok()?;
         rest.start = read.next;
         Some(read.run.len())
     }

@@ -161,7 +161,7 @@ fn write_caching_does_not_apply_to_paced_catch_up() {
         shard.pass(1).await;
         let caching = Caching::new(&shard.parts.context, &WriteQueue::new());
         assert!(caching.applies_to(&partition));
-        partition.makes_way.set(true);
+        partition.appends.set_paced(true);
         assert!(!caching.applies_to(&partition));
     });
 }

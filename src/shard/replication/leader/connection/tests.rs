@@ -1,9 +1,13 @@
 use super::*;
 use crate::metadata::{LogEnd, NodeRecord, Registration};
-use crate::model::{BrokerEpoch, LeaderEpoch};
+use crate::model::{BrokerEpoch, LeaderEpoch, Offset};
+use crate::partition::followers::SubscriptionId;
 use crate::partition::leader::Acks;
+use crate::peer::replication_message::{FollowerStatus, FromLeader, Position};
+use crate::replication::liveness::SILENT_HEARTBEAT_COUNT;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{AppendItem, AppendRequest, PartitionError, ReadItem, WatchItem};
+use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::session_watch::SessionChanges;
 use crate::shard::test_shard::{TestShard, batch};
 use std::sync::Arc;
@@ -70,13 +74,13 @@ fn subscribe(
     let connection =
         FollowerConnection::new(&parts.context, &parts.table, &parts.replies, follower);
     connection
-        .take(ticket, FromFollower::Subscribe(position))
+        .take_item(ticket, FromFollower::Subscribe(position))
         .unwrap();
     connection
 }
 
 #[test]
-fn a_process_that_has_registered_twice_subscribes_in_its_second_life() {
+fn a_process_that_has_registered_twice_subscribes_with_its_second_broker_epoch() {
     TestShard::run(async |shard| {
         let partition = replicated(&shard).await;
         let id = SubscriptionId {
@@ -84,18 +88,15 @@ fn a_process_that_has_registered_twice_subscribes_in_its_second_life() {
             number: 0,
         };
         let connection = subscribe(&shard, &partition, id, Offset::ZERO);
-        assert!(connection.subscriptions.borrow().is_empty());
+        assert!(!connection.subscriptions.has_active());
         register(&shard, id.life).await;
-        connection.pulse();
-        assert_eq!(
-            connection.subscriptions.borrow()[&partition.partition].id,
-            id
-        );
+        connection.on_heartbeat();
+        assert!(connection.subscriptions.has_active());
     });
 }
 
 #[test]
-fn a_log_that_the_follower_has_cut_since_does_not_pass_for_what_its_leader_has_lost() {
+fn a_late_subscription_from_before_a_truncation_does_not_mark_the_leader_as_damaged() {
     TestShard::run(async |shard| {
         let partition = replicated(&shard).await;
         let id = |number| SubscriptionId {
@@ -122,14 +123,16 @@ async fn followed(shard: &TestShard) -> (Rc<HostedPartition>, Rc<FollowerConnect
 }
 
 /// Delivers a report from the follower for its only subscription.
-fn report(connection: &FollowerConnection, receipt_count: u32, item: Option<FromFollower>) {
-    let ticket = connection
-        .subscriptions
-        .borrow()
-        .values()
-        .next()
-        .unwrap()
-        .ticket;
+fn report(
+    connection: &FollowerConnection,
+    partition: &HostedPartition,
+    receipt_count: u32,
+    item: Option<FromFollower>,
+) {
+    let subscriptions = &connection.subscriptions;
+    let ticket = subscriptions
+        .with(partition.partition, |subscription, _| subscription.ticket())
+        .unwrap();
     let report = Report {
         window_bytes: 1 << 20,
         has_clients: false,
@@ -158,7 +161,12 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
         shard.pass(1).await;
         assert!(!replies.is_ready());
         connection.send_live(partition.partition);
-        report(&connection, 0, Some(FromFollower::Acknowledge(Offset(1))));
+        report(
+            &connection,
+            &partition,
+            0,
+            Some(FromFollower::Acknowledge(Offset(1))),
+        );
         assert!(replies.await.unwrap()[0].is_ok());
     });
 }
@@ -170,8 +178,8 @@ fn a_leader_check_passes_with_a_receipt_unless_the_follower_has_left_the_epoch()
         for item in [None, Some(FromFollower::Cancel)] {
             let check = partition.begin_leader_check().unwrap();
             connection.send_live(partition.partition);
-            connection.probes.borrow_mut().take_message().unwrap();
-            report(&connection, 1, item);
+            connection.next_message().unwrap();
+            report(&connection, &partition, 1, item);
             assert_eq!(check.outcome().await.is_ok(), item.is_none());
         }
     });
@@ -183,8 +191,8 @@ fn a_report_without_a_receipt_passes_no_leader_check() {
         let (partition, connection) = followed(&shard).await;
         let check = partition.begin_leader_check().unwrap();
         connection.send_live(partition.partition);
-        connection.probes.borrow_mut().take_message().unwrap();
-        report(&connection, 0, None);
+        connection.next_message().unwrap();
+        report(&connection, &partition, 0, None);
         assert!(check.outcome().await.is_err());
     });
 }
@@ -193,11 +201,11 @@ fn a_report_without_a_receipt_passes_no_leader_check() {
 fn without_a_lease_a_silent_follower_sends_clients_away_until_it_reports_again() {
     TestShard::run(async |shard| {
         let (partition, connection) = followed(&shard).await;
-        (0..SILENT_PULSE_COUNT).for_each(|_| connection.pulse());
+        (0..SILENT_HEARTBEAT_COUNT).for_each(|_| connection.on_heartbeat());
         let refused = shard.produce(&partition, 10).await;
         assert!(matches!(refused, Err(PartitionError::NotLeader)));
         assert!(shard.offsets(&partition, 0).await.is_err());
-        report(&connection, 0, None);
+        report(&connection, &partition, 0, None);
         assert!(shard.offsets(&partition, 0).await.is_ok());
     });
 }
@@ -215,6 +223,7 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
                 max_bytes: 1,
                 current_epoch: LeaderEpoch::UNKNOWN,
                 last_fetched_epoch: LeaderEpoch::UNKNOWN,
+                client: Default::default(),
             },
             log_start: Offset(0),
             watch: Arc::downgrade(&watch),
@@ -222,7 +231,7 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
         assert!(polls.watch(watched()));
         polls.report_lost_contact();
         assert!(changes.take(Default::default()).is_empty());
-        (0..SILENT_PULSE_COUNT).for_each(|_| connection.pulse());
+        (0..SILENT_HEARTBEAT_COUNT).for_each(|_| connection.on_heartbeat());
         polls.report_lost_contact();
         assert_eq!(changes.take(Default::default()), [7]);
         assert!(!polls.watch(watched()));
@@ -246,7 +255,52 @@ fn without_a_lease_a_leadership_transfer_holds_no_batches() {
         let produced = shard.produce(&partition, 10);
         shard.pass(1).await;
         connection.send_live(partition.partition);
-        report(&connection, 0, Some(FromFollower::Acknowledge(Offset(1))));
+        report(
+            &connection,
+            &partition,
+            0,
+            Some(FromFollower::Acknowledge(Offset(1))),
+        );
         assert_eq!(produced.await.unwrap(), Offset::ZERO);
+    });
+}
+
+#[test]
+fn the_high_watermark_waits_for_a_heartbeat_unless_the_follower_has_consumers() {
+    TestShard::run(async |shard| {
+        let (partition, connection) = followed(&shard).await;
+        let sent_high_watermark = || match connection.next_message()?.delivery.last()? {
+            (_, FromLeader::Batches { high_watermark, .. }) => Some(high_watermark.0),
+            (_, FromLeader::Cut(_)) => None,
+        };
+        for (end, has_consumers) in [(1, false), (2, true)] {
+            report(&connection, &partition, 0, None);
+            let produced = shard.produce(&partition, 10);
+            shard.pass(1).await;
+            assert_eq!(sent_high_watermark(), Some(end - 1));
+            report(
+                &connection,
+                &partition,
+                0,
+                Some(FromFollower::Acknowledge(Offset(end))),
+            );
+            produced.await.unwrap();
+            let mut status_only = Report {
+                window_bytes: 1 << 20,
+                has_clients: false,
+                receipt_count: 0,
+                items: Vec::new(),
+            };
+            status_only.push_status(FollowerStatus {
+                has_consumers,
+                guard_level: 0,
+            });
+            connection.take_report(status_only).unwrap();
+            if !has_consumers {
+                assert_eq!(sent_high_watermark(), None);
+                connection.on_heartbeat();
+            }
+            assert_eq!(sent_high_watermark(), Some(end));
+        }
     });
 }

@@ -1,0 +1,52 @@
+//! Decides from a request which replicas may answer it (KIP-392).
+
+use kafka_protocol::messages::fetch_request::FetchRequest;
+
+use crate::api::context::ApiContext;
+use crate::model::NodeId;
+use crate::shard::command::ReadClient;
+
+/// The replica id with which tools such as `kafka-replica-verification` read from any replica.
+const DEBUGGING_REPLICA_ID: i32 = -2;
+
+/// From this version on, a consumer may fetch from a follower and sends its rack.
+const FOLLOWER_FETCH_FROM: i16 = 11;
+
+pub fn of_fetch(context: &ApiContext, version: i16, request: &FetchRequest) -> ReadClient {
+    if [request.replica_id.0, request.replica_state.replica_id.0].contains(&DEBUGGING_REPLICA_ID) {
+        ReadClient::Debugging
+    } else if version < FOLLOWER_FETCH_FROM {
+        ReadClient::LeaderOnly
+    } else {
+        broker_in_other_rack(context, &request.rack_id)
+            .map_or(ReadClient::AnyReplica, ReadClient::InRackOf)
+    }
+}
+
+pub fn of_list_offsets(replica_id: i32) -> ReadClient {
+    if replica_id == DEBUGGING_REPLICA_ID {
+        ReadClient::Debugging
+    } else {
+        ReadClient::LeaderOnly
+    }
+}
+
+/// A broker in `rack`, if the rack-aware selector is configured and this broker is in another rack. Every broker of that rack must have the
+/// client's listener. Otherwise the client could be redirected to a broker that it cannot find, and would never get records.
+fn broker_in_other_rack(context: &ApiContext, rack: &str) -> Option<NodeId> {
+    if rack.is_empty() {
+        return None;
+    }
+    let config = context.shard.config();
+    if !config.replication.selects_replicas_by_rack || config.rack.as_deref() == Some(rack) {
+        return None;
+    }
+    let image = context.shard.newest_image();
+    let brokers = image.nodes().brokers();
+    let mut found = None;
+    for broker in brokers.filter(|broker| broker.rack.as_deref() == Some(rack)) {
+        broker.listener(&context.listener)?;
+        found = Some(broker.node);
+    }
+    found
+}

@@ -1,0 +1,90 @@
+//! What a leader knows about the follower at the other end of a connection, from the follower's reports and from their absence.
+
+use crate::io::clock::Monotonic;
+
+/// A follower reports at every heartbeat of the connection. After this many heartbeats without a report, it counts as unreachable.
+pub const SILENT_HEARTBEAT_COUNT: u32 = 5;
+
+#[derive(Debug)]
+pub struct Liveness {
+    /// The number of heartbeats since the follower's last report.
+    missed_count: u32,
+    heard_at: Option<Monotonic>,
+    /// The number of client requests that the leader's shard had served at the last heartbeat.
+    served_count: u64,
+    follower_had_clients: bool,
+}
+
+/// The findings of one heartbeat.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Heartbeat {
+    /// True at exactly one heartbeat of each silence.
+    pub fell_silent: bool,
+    /// Either shard has served clients since the previous heartbeat.
+    pub had_clients: bool,
+}
+
+impl Liveness {
+    pub fn new(served_count: u64) -> Self {
+        Self {
+            missed_count: 0,
+            heard_at: None,
+            served_count,
+            follower_had_clients: false,
+        }
+    }
+
+    /// When the follower last reported while it had a subscription.
+    pub fn heard_at(&self) -> Option<Monotonic> {
+        self.heard_at
+    }
+
+    /// Returns whether this report ends a silence. A peer without subscriptions has not shown that it is a registered broker, so its
+    /// reports do not change `heard_at`.
+    pub fn on_report(&mut self, has_clients: bool, is_subscribed: bool, now: Monotonic) -> bool {
+        self.follower_had_clients |= has_clients;
+        if is_subscribed {
+            self.heard_at = Some(now);
+        }
+        std::mem::take(&mut self.missed_count) >= SILENT_HEARTBEAT_COUNT
+    }
+
+    pub fn on_heartbeat(&mut self, served_count: u64) -> Heartbeat {
+        self.missed_count += 1;
+        let leader_had_clients =
+            std::mem::replace(&mut self.served_count, served_count) != served_count;
+        Heartbeat {
+            fell_silent: self.missed_count == SILENT_HEARTBEAT_COUNT,
+            had_clients: std::mem::take(&mut self.follower_had_clients) || leader_had_clients,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silence_begins_once_and_ends_with_the_next_report() {
+        let mut liveness = Liveness::new(0);
+        let silent_at: Vec<_> = (1..20)
+            .filter(|_| liveness.on_heartbeat(0).fell_silent)
+            .collect();
+        assert_eq!(silent_at, [SILENT_HEARTBEAT_COUNT]);
+        assert!(liveness.on_report(false, false, Monotonic::ZERO));
+        assert_eq!(liveness.heard_at(), None);
+        assert!(!liveness.on_report(false, true, Monotonic::ZERO));
+        assert_eq!(liveness.heard_at(), Some(Monotonic::ZERO));
+    }
+
+    #[test]
+    fn clients_of_either_shard_count_for_one_heartbeat() {
+        let mut liveness = Liveness::new(3);
+        assert!(!liveness.on_heartbeat(3).had_clients);
+        assert!(liveness.on_heartbeat(4).had_clients);
+        liveness.on_report(true, true, Monotonic::ZERO);
+        liveness.on_report(false, true, Monotonic::ZERO);
+        assert!(liveness.on_heartbeat(4).had_clients);
+        assert!(!liveness.on_heartbeat(4).had_clients);
+    }
+}

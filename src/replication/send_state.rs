@@ -1,0 +1,183 @@
+//! The leader's state of one subscription: what it has sent, and which task sends the next batches.
+//!
+//! ```text
+//!            the follower lags, or its next batches have left memory
+//!    Live  ---------------------------------------------------------->  Backlog or Throttled
+//!          <----------------------------------------------------------
+//!            one run has been sent, or the throttle no longer applies
+//! ```
+//!
+//! Invariants:
+//! - Runs are sent in offset order and without gaps, and each has at least one offset.
+//! - Nothing beyond the log end is sent.
+//! - The follower acknowledges only what it had when it subscribed, or what was sent since.
+//! - The high watermark that is sent never decreases.
+
+use std::rc::Rc;
+
+use crate::model::Offset;
+use crate::partition::followers::ProbeRound;
+use crate::replication::window::{InFlight, Lane, Window};
+
+#[derive(Debug)]
+pub struct SendState {
+    next: Offset,
+    /// The log end offset at the time of the subscription or of the last run.
+    log_end: Offset,
+    in_flight: InFlight,
+    sent_high_watermark: Offset,
+    probed_round: ProbeRound,
+    lane: Lane,
+}
+
+/// The follower has acknowledged an offset that it cannot have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct NeverSent;
+
+impl SendState {
+    /// Starts a subscription of a follower whose log is a prefix of the leader's log and ends at `from`.
+    pub fn new(from: Offset, log_end: Offset, window: &Rc<Window>) -> Self {
+        assert!(from <= log_end, "a follower with a longer log truncates");
+        Self {
+            next: from,
+            log_end,
+            in_flight: InFlight::new(window),
+            sent_high_watermark: Offset::UNKNOWN,
+            probed_round: ProbeRound::default(),
+            lane: Lane::Live,
+        }
+    }
+
+    /// The next offset to send.
+    pub fn next(&self) -> Offset {
+        self.next
+    }
+
+    pub fn lane(&self) -> Lane {
+        self.lane
+    }
+
+    /// Whether the next batches may go out as live batches, given that the log is written up to `written`. A lagging follower gets that
+    /// priority only if the high watermark waits for it.
+    pub fn may_send_live(&self, written: Offset, is_awaited: bool) -> bool {
+        self.lane == Lane::Live && (is_awaited || self.next >= written)
+    }
+
+    /// Passes the subscription to the catch-up task of `lane`.
+    pub fn begin_catch_up(&mut self, lane: Lane) {
+        assert!(
+            self.lane == Lane::Live && lane != Lane::Live,
+            "one task at a time sends for a subscription"
+        );
+        self.lane = lane;
+    }
+
+    pub fn end_catch_up(&mut self) {
+        self.lane = Lane::Live;
+    }
+
+    /// Records that a run of `size_bytes` was sent in the current lane, and that the run ends at `end`.
+    pub fn on_run_sent(&mut self, end: Offset, size_bytes: usize, log_end: Offset) {
+        assert!(
+            self.next < end && end <= log_end,
+            "a run continues the previous run and lies in the log"
+        );
+        self.in_flight.on_sent(end, self.lane, size_bytes);
+        if self.lane != Lane::Live {
+            self.in_flight
+                .window()
+                .on_backlog_sent(end.since(self.next), log_end.since(self.log_end));
+        }
+        (self.next, self.log_end) = (end, log_end);
+    }
+
+    pub fn on_high_watermark_sent(&mut self, high_watermark: Offset) {
+        assert!(
+            high_watermark >= self.sent_high_watermark,
+            "a leader's high watermark never decreases"
+        );
+        self.sent_high_watermark = high_watermark;
+    }
+
+    pub fn has_sent_high_watermark(&self, high_watermark: Offset) -> bool {
+        self.sent_high_watermark >= high_watermark
+    }
+
+    /// Releases the window credit of the runs that end at or below `durable`.
+    pub fn on_acknowledged(&mut self, durable: Offset) -> Result<(), NeverSent> {
+        if !(Offset::ZERO..=self.next).contains(&durable) {
+            return Err(NeverSent);
+        }
+        self.in_flight.on_acknowledged(durable);
+        Ok(())
+    }
+
+    /// Returns whether `round` still needs a probe. Each round needs one.
+    pub fn take_probe(&mut self, round: ProbeRound) -> bool {
+        let is_new = self.probed_round < round;
+        self.probed_round = self.probed_round.max(round);
+        is_new
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::partition::followers::Followers;
+    use crate::replication::window::WINDOW_BYTES_MAX;
+
+    fn subscribed_at(from: i64) -> (SendState, Rc<Window>) {
+        let window = Rc::new(Window::default());
+        window.grant(WINDOW_BYTES_MAX);
+        (SendState::new(Offset(from), Offset(20), &window), window)
+    }
+
+    #[test]
+    fn a_follower_acknowledges_only_what_was_sent() {
+        let (mut state, _) = subscribed_at(5);
+        assert_eq!(state.on_acknowledged(Offset(5)), Ok(()));
+        assert_eq!(state.on_acknowledged(Offset(6)), Err(NeverSent));
+        assert_eq!(state.on_acknowledged(Offset(-1)), Err(NeverSent));
+        state.on_run_sent(Offset(9), 100, Offset(20));
+        assert_eq!(state.on_acknowledged(Offset(9)), Ok(()));
+    }
+
+    #[test]
+    fn a_lagging_follower_is_live_only_if_the_high_watermark_waits_for_it() {
+        let (mut state, _) = subscribed_at(5);
+        assert!(state.may_send_live(Offset(5), false));
+        assert!(!state.may_send_live(Offset(6), false));
+        assert!(state.may_send_live(Offset(6), true));
+        state.begin_catch_up(Lane::Backlog);
+        assert!(!state.may_send_live(Offset(5), true));
+    }
+
+    #[test]
+    fn a_run_is_charged_to_the_lane_in_which_it_was_sent() {
+        let (mut state, window) = subscribed_at(5);
+        state.begin_catch_up(Lane::Throttled);
+        state.on_run_sent(Offset(9), WINDOW_BYTES_MAX, Offset(20));
+        state.end_catch_up();
+        let open = || [Lane::Live, Lane::Backlog, Lane::Throttled].map(|lane| window.is_open(lane));
+        assert_eq!(open(), [true, true, false]);
+        state.on_acknowledged(Offset(9)).unwrap();
+        assert_eq!(open(), [true; 3]);
+    }
+
+    #[test]
+    fn each_round_is_probed_once() {
+        let (mut state, _) = subscribed_at(5);
+        assert!(!state.take_probe(ProbeRound::default()));
+        let round = Followers::default().begin_probe_round();
+        assert_eq!(
+            [state.take_probe(round), state.take_probe(round)],
+            [true, false]
+        );
+    }
+
+    #[test]
+    #[should_panic(expected = "a run continues the previous run")]
+    fn a_run_is_never_sent_twice() {
+        subscribed_at(5).0.on_run_sent(Offset(5), 100, Offset(20));
+    }
+}

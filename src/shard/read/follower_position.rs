@@ -1,0 +1,64 @@
+//! Validates a consumer's fetch position on a follower (KIP-392).
+//!
+//! | Fetch offset | Result |
+//! |---|---|
+//! | Below the log start offset | Out of range |
+//! | Below the high watermark | Records |
+//! | At the high watermark | The fetch waits |
+//! | Above the high watermark | The fetch waits, and then the offset is reported as not available |
+//!
+//! Only the leader knows where the log ends, so a follower never rejects an offset as too high. A follower that is out of sync or has no
+//! subscription sends the consumer to the leader in the last two cases, because the leader may have later records.
+
+use crate::io::planted::Planted;
+use crate::metadata::LogEnd;
+use crate::shard::command::{PartitionError, ReadClient, ReadItem};
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::check_epoch;
+
+/// Returns the end of the last common epoch if the consumer's records diverge from the log.
+pub fn check(
+    partition: &HostedPartition,
+    item: &ReadItem,
+    context: &ShardContext,
+) -> Result<Option<LogEnd>, PartitionError> {
+    let (replica, image) = (partition.replica.borrow(), context.newest_image());
+    let role = replica.follower().filter(|_| partition.serves(item.client));
+    let (Some(role), Some(state)) = (role, image.partition(item.partition)) else {
+        return Err(PartitionError::NotLeader);
+    };
+    check_epoch(role.epoch(), item.current_epoch)?;
+    context
+        .follower_reads()
+        .on_read(context.clock().monotonic());
+    let (offset, high_watermark) = (item.offset, replica.high_watermark());
+    // The log start offset in the metadata holds for all replicas. The local one may be ahead of it or behind it.
+    let (start, end) = (state.log_start, replica.log().end().offset);
+    if offset.0 < start.0.max(0)
+        || offset > high_watermark && Planted::FollowerRejectsLaterOffset.is_here()
+    {
+        return Err(PartitionError::OffsetOutOfRange { offset, start, end });
+    }
+    let may_wait = item.client == ReadClient::Debugging
+        || role.is_subscribed() && state.isr.contains(&context.me());
+    if offset < replica.log().start() || offset >= high_watermark && !may_wait {
+        return Err(PartitionError::NotLeader);
+    }
+    if offset > high_watermark {
+        return Err(PartitionError::OffsetNotAvailable);
+    }
+    let last_epoch = item.last_fetched_epoch;
+    if !last_epoch.is_known() {
+        return Ok(None);
+    }
+    match replica.end_of_epoch(last_epoch, role.epoch()) {
+        Some(common) if common.epoch == last_epoch && common.offset >= offset => Ok(None),
+        Some(common) if common.offset < end => Ok(Some(common)),
+        // The consumer's epoch may start beyond the end of this log.
+        _ => Err(PartitionError::NotLeader),
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,154 @@
+//! A follower's subscription to one partition. It connects the rules of [`ReceiveState`] to the partition's log and health.
+
+use std::rc::Rc;
+
+use crate::io::planted::Planted;
+use crate::metadata::LogEnd;
+use crate::model::{FilePosition, Offset};
+use crate::peer::replication_message::{FromFollower, Position, Ticket};
+use crate::replication::receive_state::ReceiveState;
+use crate::replication::run_check::RunCheck;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::replication::follower::truncations::Truncations;
+use crate::shard::replication::throttle::Throttles;
+
+pub struct Subscription {
+    partition: Rc<HostedPartition>,
+    state: ReceiveState,
+    /// The partition's health at the time of the subscription. A change ends the subscription.
+    setback_count: u64,
+    damaged_at: Option<Offset>,
+    throttles: Throttles,
+}
+
+/// Whether a follower may subscribe now. All batches received so far must be durable. Otherwise a follower with a stalled disk would be sent
+/// a new window of batches with each subscription.
+pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
+    let (replica, health) = (partition.replica.borrow(), &partition.health);
+    let (end, image) = (replica.log().end().offset, context.newest_image());
+    let Some(state) = image.partition(partition.partition) else {
+        return false;
+    };
+    // Retention stops at the follower's high watermark, which moves only with a subscription.
+    let could_free_space =
+        replica.high_watermark() < state.log_start && replica.log().start() < end;
+    replica.follower().is_some()
+        && health.is_ready(context.clock().monotonic())
+        && (could_free_space || !partition.awaits_room())
+        && !health
+            .damage()
+            .is_some_and(|damage| damage.is_counted_on(state, context.me()))
+        && partition.check_usable().is_ok()
+        && replica.durable_end() >= end
+        && partition.parked.first_extent().is_none()
+}
+
+impl Subscription {
+    /// Panics unless the replica is a follower.
+    pub fn new(context: &ShardContext, partition: Rc<HostedPartition>, number: u64) -> Self {
+        let role = partition.follower().expect("only a follower subscribes");
+        let ticket = Ticket {
+            partition: partition.partition,
+            leader_epoch: role.epoch(),
+            number,
+        };
+        let end = partition.replica.borrow().log_end();
+        Self {
+            state: ReceiveState::new(ticket, end),
+            setback_count: partition.health.setback_count(),
+            damaged_at: partition.health.damage().map(|damage| damage.from),
+            throttles: Throttles::new(ticket.partition, role.leader(), context.me()),
+            partition,
+        }
+    }
+
+    pub fn ticket(&self) -> Ticket {
+        self.state.ticket()
+    }
+
+    pub fn partition(&self) -> &Rc<HostedPartition> {
+        &self.partition
+    }
+
+    /// Whether the replica still has the role and the health with which it subscribed.
+    pub fn is_current(&self) -> bool {
+        let health = &self.partition.health;
+        self.partition
+            .follower()
+            .is_some_and(|role| role.epoch() == self.ticket().leader_epoch)
+            && health.setback_count() == self.setback_count
+            && health.damage().map(|damage| damage.from) == self.damaged_at
+            && self.partition.check_usable().is_ok()
+    }
+
+    /// The item that opens the subscription at the leader. A damaged replica asks for a repair instead of batches.
+    pub fn request(&self) -> FromFollower {
+        match self.damaged_at {
+            None => FromFollower::Subscribe(Position {
+                end: self.state.received(),
+                high_watermark: self.partition.replica.borrow().high_watermark(),
+            }),
+            Some(offset) => {
+                FromFollower::AskRefill(Truncations::span_of_damage(&self.partition, offset))
+            }
+        }
+    }
+
+    /// The check for the next run, and the position in the active segment at which that run will start.
+    pub fn next_run(&self) -> (RunCheck, FilePosition) {
+        let position = self.partition.replica.borrow().log().end().position;
+        (self.state.next_run_check(), position)
+    }
+
+    /// Records a checked run that ends at `end`, and that came with the leader's `high_watermark`. Returns whether the follower's throttle
+    /// must pay for the run before the run is acknowledged.
+    pub fn on_run(&mut self, end: LogEnd, high_watermark: Offset, context: &ShardContext) -> bool {
+        let is_throttled =
+            end.offset <= high_watermark && self.throttles.current(context).on_follower;
+        self.state.on_run(end, is_throttled);
+        is_throttled
+    }
+
+    pub fn on_throttle_paid(&mut self, end: Offset) {
+        self.state.release_up_to(end);
+    }
+
+    /// Whether producers may be waiting for the received batches.
+    pub fn has_uncommitted(&self, high_watermark: Offset) -> bool {
+        self.state.received().offset > high_watermark
+    }
+
+    /// Takes the leader's high watermark, and wakes the consumers that waited for it.
+    pub fn hear_leader(&self, high_watermark: Offset, replies: &Replies) {
+        let mut replica = self.partition.replica.borrow_mut();
+        let waiters = replica.hear_leader(self.ticket().number, high_watermark);
+        drop(replica);
+        waiters.iter().for_each(|waiter| replies.wake(waiter));
+        self.partition.changes.notify();
+    }
+
+    /// The offset to acknowledge now, if there is a new one.
+    pub fn take_acknowledgement(&mut self, context: &ShardContext) -> Option<Offset> {
+        if self.state.is_held() && !self.throttles.current(context).on_follower {
+            self.state.release_all();
+        }
+        let durable = if Planted::AckBeforeFollowerWrite.is_here() {
+            self.state.received().offset
+        } else {
+            self.partition.replica.borrow().durable_end()
+        };
+        let acknowledged = self.state.take_acknowledgement(durable)?;
+        self.partition.health.on_progress();
+        Some(acknowledged)
+    }
+
+    /// Ends the subscription. Waiting consumers are woken, because no more records will arrive for them.
+    pub fn end(self, replies: &Replies) -> Ticket {
+        let mut replica = self.partition.replica.borrow_mut();
+        let waiters = replica.on_unsubscribed(self.ticket().number);
+        waiters.iter().for_each(|waiter| replies.wake(waiter));
+        self.ticket()
+    }
+}

@@ -1,0 +1,228 @@
+//! The background work of one connection: it sends older batches to lagging subscriptions, and checks repair requests.
+//!
+//! Throttled subscriptions have their own task, so that their waits do not delay the other subscriptions.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use futures_lite::future;
+use rustc_hash::FxHashSet;
+
+use crate::config::ThrottleSide;
+use crate::io::event::Signal;
+use crate::io::executor;
+use crate::model::TopicPartition;
+use crate::peer::replication_message::{Cut, Span, Ticket};
+use crate::replication::window::Lane;
+use crate::shard::attention::Attention;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::backlog::{self, Unreadable};
+use crate::shard::replication::leader::subscription::{Run, Subscription};
+use crate::shard::replication::leader::subscriptions::Subscriptions;
+use crate::shard::replication::repair::requests::{Checked, RepairRequests};
+use crate::shard::replication::throttle::Throttled;
+
+pub struct CatchUp {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    subscriptions: Rc<Subscriptions>,
+    repairs: RepairRequests,
+    backlog: Attention,
+    throttled: Attention,
+    /// Partitions that could not be read. They are queued again at the next heartbeat.
+    retries: RefCell<FxHashSet<TopicPartition>>,
+    is_stopped: Cell<bool>,
+    /// Ends a wait for the throttle when the connection closes.
+    stopped: Signal,
+}
+
+impl CatchUp {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        subscriptions: &Rc<Subscriptions>,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            subscriptions: subscriptions.clone(),
+            repairs: RepairRequests::default(),
+            backlog: Attention::default(),
+            throttled: Attention::default(),
+            retries: RefCell::default(),
+            is_stopped: Cell::new(false),
+            stopped: Signal::new(),
+        })
+    }
+
+    /// The tasks are never cancelled, because other tasks may be waiting for a file that they are opening. They exit after `stop`.
+    pub fn start(self: &Rc<Self>) {
+        for lane in [Lane::Backlog, Lane::Throttled] {
+            executor::spawn_background(self.clone().run(lane)).detach();
+        }
+    }
+
+    pub fn stop(&self) {
+        self.is_stopped.set(true);
+        self.stopped.raise();
+        self.backlog.wake();
+        self.throttled.wake();
+    }
+
+    /// Queues a partition whose subscription has moved to `lane`.
+    pub fn add(&self, id: TopicPartition, lane: Lane) {
+        self.queue(lane).call(id);
+    }
+
+    /// Call this when the window or the outbox may have room again.
+    pub fn on_room(&self) {
+        self.backlog.wake_if_called();
+        self.throttled.wake_if_called();
+    }
+
+    pub fn on_heartbeat(&self) {
+        for id in self.retries.take() {
+            let lane = self
+                .subscriptions
+                .with(id, |subscription, _| subscription.lane());
+            match lane {
+                Some(Lane::Live) => {}
+                Some(lane) => self.add(id, lane),
+                None if self.repairs.has(id) => self.backlog.call(id),
+                None => {}
+            }
+        }
+    }
+
+    pub fn request_repair(&self, ticket: Ticket, span: Span) {
+        self.repairs.ask(ticket, span);
+        // Requests for unknown partitions wait for a heartbeat. Otherwise they would pile up in the queue while catch-up is stalled.
+        match self.table.get(ticket.partition) {
+            Some(_) => self.backlog.call(ticket.partition),
+            None => self.retry_later(ticket.partition),
+        }
+    }
+
+    pub fn cancel_repair(&self, id: TopicPartition) {
+        self.repairs.cancel(id);
+    }
+
+    pub fn repair_count(&self) -> usize {
+        self.repairs.count()
+    }
+
+    fn queue(&self, lane: Lane) -> &Attention {
+        match lane {
+            Lane::Backlog => &self.backlog,
+            Lane::Throttled => &self.throttled,
+            Lane::Live => unreachable!("the send task serves live subscriptions"),
+        }
+    }
+
+    fn retry_later(&self, id: TopicPartition) {
+        self.retries.borrow_mut().insert(id);
+    }
+
+    async fn run(self: Rc<Self>, lane: Lane) {
+        while !self.is_stopped.get() {
+            let has_room = self.subscriptions.sender().has_room(lane);
+            let Some(id) = has_room.then(|| self.queue(lane).take()).flatten() else {
+                self.queue(lane).wait().await;
+                continue;
+            };
+            let step = if lane == Lane::Backlog && self.repairs.has(id) {
+                self.check_repair(id).await
+            } else {
+                self.send_run(id, lane).await
+            };
+            // A later attempt finds the new start of the log, or a subscription that has ended because the leader is damaged.
+            if let Err(Unreadable::Retry | Unreadable::Gone | Unreadable::Damaged) = step {
+                self.retry_later(id);
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+
+    async fn check_repair(&self, id: TopicPartition) -> Result<(), Unreadable> {
+        let partition = self.table.get(id).ok_or(Unreadable::Retry)?;
+        match self.repairs.check(&self.context, &partition).await? {
+            Checked::InPart => self.backlog.call(id),
+            Checked::Wholly(ticket, cut) => self.subscriptions.send_cut(ticket, cut),
+        }
+        Ok(())
+    }
+
+    /// Sends one run, and returns the subscription to the send task. Does nothing if the subscription has ended or has left `lane`.
+    async fn send_run(&self, id: TopicPartition, lane: Lane) -> Result<(), Unreadable> {
+        let begun = self.subscriptions.with(id, |subscription, sender| {
+            if subscription.lane() != lane {
+                return None;
+            }
+            let mut throttled = Throttled::default();
+            if lane == Lane::Throttled {
+                throttled = subscription.throttled(&self.context);
+                sender.window().set_throttle(self.rate_of(throttled));
+            }
+            let max_bytes = sender.run_bytes(lane);
+            let in_memory = subscription.read_from_memory(max_bytes);
+            let source = (subscription.partition().clone(), subscription.next());
+            Some((
+                subscription.ticket(),
+                source,
+                throttled,
+                max_bytes,
+                in_memory,
+            ))
+        });
+        let Some((ticket, (partition, from), throttled, max_bytes, in_memory)) = begun.flatten()
+        else {
+            return Ok(());
+        };
+        let base = backlog::first_offset(&partition);
+        let run = match in_memory {
+            Some(run) => run,
+            None if from < base => {
+                self.subscriptions.send_cut(ticket, Cut::StartOver(base));
+                return Ok(());
+            }
+            None => {
+                let read =
+                    backlog::read_or_give_up(&self.context, &partition, from, max_bytes).await?;
+                Run {
+                    bytes: read.run,
+                    end: read.next,
+                }
+            }
+        };
+        if throttled.on_leader {
+            let disk = self.context.disk();
+            let debt = disk.charge_throttle(ThrottleSide::Leader, run.bytes.len());
+            future::or(disk.until_paid(debt), self.stopped.wait()).await;
+        }
+        let is_unchanged = |subscription: &Subscription| {
+            (
+                subscription.ticket(),
+                subscription.next(),
+                subscription.lane(),
+            ) == (ticket, from, lane)
+        };
+        self.subscriptions.with(id, |subscription, sender| {
+            if is_unchanged(subscription) {
+                subscription.send_run(run, sender);
+                self.subscriptions.due().call(id);
+            }
+        });
+        Ok(())
+    }
+
+    /// The lowest rate that is known to apply, in bytes per second.
+    fn rate_of(&self, throttled: Throttled) -> f64 {
+        let follower = throttled.follower_bytes_per_second.unwrap_or(f64::MAX);
+        if throttled.on_leader {
+            follower.min(self.context.disk().throttle_rate(ThrottleSide::Leader))
+        } else {
+            follower
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! Decides what a leader sends next on one connection: a probe, live batches, catch-up data or a heartbeat. It does no I/O.
+
+use std::rc::Rc;
+
+use crate::io::clock::Monotonic;
+use crate::model::Offset;
+use crate::partition::followers::ProbeRound;
+use crate::peer::replication_message::{Cut, Report, Ticket, wants_receipt};
+use crate::replication::probes::{Probed, Probes};
+use crate::replication::receipts::Receipts;
+use crate::replication::window::{Lane, Window};
+use crate::shard::replication::leader::outbox::{Message, Outbox, Pace};
+use crate::storage::reading::byte_run::ByteRun;
+
+/// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
+const RUN_BYTES_MAX: usize = 1024 * 1024;
+
+#[derive(Default)]
+pub struct Sender {
+    window: Rc<Window>,
+    receipts: Receipts,
+    probes: Probes,
+    outbox: Outbox,
+    owes_heartbeat: bool,
+}
+
+impl Sender {
+    pub fn window(&self) -> &Rc<Window> {
+        &self.window
+    }
+
+    /// Whether another run may be queued in `lane`.
+    pub fn has_room(&self, lane: Lane) -> bool {
+        self.window.is_open(lane) && self.outbox.has_room(lane)
+    }
+
+    /// The size of the next run. Two catch-up runs fit into their share of the window, so that sending and writing overlap.
+    pub fn run_bytes(&self, lane: Lane) -> usize {
+        match lane {
+            Lane::Live => RUN_BYTES_MAX,
+            Lane::Backlog | Lane::Throttled => RUN_BYTES_MAX.min(self.window.share_bytes(lane) / 2),
+        }
+    }
+
+    pub fn overflows(&self) -> bool {
+        self.outbox.overflows()
+    }
+
+    pub fn push_batches(
+        &mut self,
+        ticket: Ticket,
+        lane: Lane,
+        run: Option<ByteRun>,
+        high_watermark: Offset,
+    ) {
+        self.outbox.push_batches(ticket, lane, run, high_watermark);
+    }
+
+    pub fn push_cut(&mut self, ticket: Ticket, cut: Cut) {
+        self.outbox.push_cut(ticket, cut);
+    }
+
+    pub fn request_probe(&mut self, ticket: Ticket, round: ProbeRound) {
+        self.probes.request(ticket, round);
+    }
+
+    /// Takes the window and the receipts of a report.
+    pub fn on_report(&mut self, report: &Report, now: Monotonic) {
+        self.window.grant(report.window_bytes as usize);
+        let catch_up_count = self.probes.on_receipts(report.receipt_count as usize);
+        self.receipts.on_received(catch_up_count, now);
+    }
+
+    /// Call this after all `item_count` items of a report have been applied.
+    pub fn take_answered_probes(&mut self, item_count: usize) -> Probed {
+        self.probes.take_answered(item_count)
+    }
+
+    pub fn on_heartbeat(&mut self, had_clients: bool) {
+        self.window.end_period(had_clients);
+        self.owes_heartbeat = true;
+    }
+
+    /// The message to send now, if any. `now` is called only for a message that asks for a receipt.
+    pub fn take_message(&mut self, now: impl FnOnce() -> Monotonic) -> Option<Message> {
+        if let Some(delivery) = self.probes.take_message() {
+            let batches = Vec::new();
+            return Some(Message { delivery, batches });
+        }
+        let message = self.outbox.take(self.pace());
+        if wants_receipt(&message.delivery) {
+            self.probes.on_backlog_sent();
+            self.receipts.on_sent(now());
+        }
+        let is_due = std::mem::take(&mut self.owes_heartbeat) || !message.delivery.is_empty();
+        is_due.then_some(message)
+    }
+
+    fn pace(&self) -> Pace {
+        if !self.window.backlog_makes_way() {
+            Pace::Full
+        } else if self.receipts.allow_more() {
+            Pace::Part
+        } else {
+            Pace::Wait
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+
+    const TICKET: Ticket = Ticket {
+        partition: TopicPartition {
+            topic: TopicId::ZERO,
+            partition: PartitionIndex(0),
+        },
+        leader_epoch: LeaderEpoch::FIRST,
+        number: 0,
+    };
+
+    fn take_tickets(sender: &mut Sender) -> Option<Vec<Ticket>> {
+        let message = sender.take_message(|| Monotonic::ZERO)?;
+        Some(message.delivery.iter().map(|(ticket, _)| *ticket).collect())
+    }
+
+    #[test]
+    fn an_idle_connection_sends_one_empty_message_per_heartbeat() {
+        let mut sender = Sender::default();
+        assert_eq!(take_tickets(&mut sender), None);
+        sender.on_heartbeat(false);
+        assert_eq!(take_tickets(&mut sender), Some(Vec::new()));
+        assert_eq!(take_tickets(&mut sender), None);
+    }
+
+    #[test]
+    fn a_probe_goes_before_queued_items() {
+        let mut sender = Sender::default();
+        sender.push_batches(TICKET, Lane::Live, None, Offset::ZERO);
+        sender.request_probe(TICKET, ProbeRound::default());
+        assert_ne!(take_tickets(&mut sender).unwrap(), [TICKET]);
+        assert_eq!(take_tickets(&mut sender).unwrap(), [TICKET]);
+    }
+}

@@ -1,0 +1,206 @@
+//! One follower's subscription to one partition. It connects the rules of [`SendState`] to the partition's log and to the leader's record
+//! of its followers.
+
+use std::rc::Rc;
+
+use crate::model::{NodeId, Offset};
+use crate::partition::followers::{Followers, ProbeRound, SubscriptionId};
+use crate::peer::replication_message::Ticket;
+use crate::replication::send_state::{NeverSent, SendState};
+use crate::replication::window::Lane;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::replication::leader::sender::Sender;
+use crate::shard::replication::throttle::{Throttled, Throttles};
+use crate::storage::log::ReadPlace;
+use crate::storage::reading::byte_run::ByteRun;
+
+pub struct Subscription {
+    ticket: Ticket,
+    follower: NodeId,
+    id: SubscriptionId,
+    partition: Rc<HostedPartition>,
+    state: SendState,
+    /// Where the last run from memory ended. It saves the search for the next batch.
+    place: Option<ReadPlace>,
+    throttles: Throttles,
+}
+
+/// Batches that continue a subscription, and the offset after them.
+pub struct Run {
+    pub bytes: ByteRun,
+    pub end: Offset,
+}
+
+/// The result of [`Subscription::send_live`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LiveStep {
+    /// A run was queued, and more batches may follow it.
+    Sent,
+    /// The catch-up task of this lane must send the next batches.
+    CatchUp(Lane),
+    /// The follower has been sent every batch, but not the latest high watermark.
+    HighWatermarkDue,
+    Idle,
+}
+
+impl Subscription {
+    pub fn new(
+        context: &ShardContext,
+        ticket: Ticket,
+        follower: NodeId,
+        id: SubscriptionId,
+        partition: Rc<HostedPartition>,
+        state: SendState,
+    ) -> Self {
+        Self {
+            ticket,
+            follower,
+            id,
+            partition,
+            state,
+            place: None,
+            throttles: Throttles::new(ticket.partition, context.me(), follower),
+        }
+    }
+
+    pub fn ticket(&self) -> Ticket {
+        self.ticket
+    }
+
+    pub fn partition(&self) -> &Rc<HostedPartition> {
+        &self.partition
+    }
+
+    pub fn next(&self) -> Offset {
+        self.state.next()
+    }
+
+    pub fn lane(&self) -> Lane {
+        self.state.lane()
+    }
+
+    /// Whether this broker still leads the partition in the subscription's epoch. The methods below require that.
+    pub fn is_current(&self) -> bool {
+        self.partition.leader_epoch() == Ok(self.ticket.leader_epoch)
+    }
+
+    pub fn throttled(&mut self, context: &ShardContext) -> Throttled {
+        self.throttles.current(context)
+    }
+
+    /// Sends batches directly from the chunks that are being written. A lagging follower goes to a catch-up task if the high watermark does
+    /// not wait for it, or if its next batches are no longer in memory.
+    pub fn send_live(&mut self, context: &ShardContext, sender: &mut Sender) -> LiveStep {
+        let replica = self.partition.replica.borrow();
+        let (written, high_watermark) = (replica.log().durable().offset, replica.high_watermark());
+        let leader = replica.leader().expect("the subscription is current");
+        let round = leader.followers().probe_round();
+        let is_awaited = leader.followers().is_awaited(self.follower);
+        drop(replica);
+        if self.state.take_probe(round) {
+            sender.request_probe(self.ticket, round);
+        }
+        let is_throttled =
+            !is_awaited && self.next() < high_watermark && self.throttled(context).on_either_side();
+        match self.lane() {
+            Lane::Live => {}
+            Lane::Throttled if !is_throttled => self.state.end_catch_up(),
+            Lane::Backlog | Lane::Throttled => return LiveStep::Idle,
+        }
+        if self.state.may_send_live(written, is_awaited)
+            && let Some(run) = self.read_from_memory(sender.run_bytes(Lane::Live))
+        {
+            self.send_run(run, sender);
+            LiveStep::Sent
+        } else if self.next() < written {
+            let lane = if is_throttled {
+                Lane::Throttled
+            } else {
+                Lane::Backlog
+            };
+            self.state.begin_catch_up(lane);
+            LiveStep::CatchUp(lane)
+        } else if self.state.has_sent_high_watermark(high_watermark) {
+            LiveStep::Idle
+        } else {
+            LiveStep::HighWatermarkDue
+        }
+    }
+
+    /// Returns the next batches if they are among the recent writes.
+    pub fn read_from_memory(&mut self, max_bytes: usize) -> Option<Run> {
+        let replica = self.partition.replica.borrow();
+        let (bytes, place) = replica
+            .log()
+            .read_tail(self.state.next(), max_bytes, self.place)?;
+        self.place = Some(place);
+        let end = place.offset;
+        Some(Run { bytes, end })
+    }
+
+    /// Queues `run` in the current lane. Afterwards `send_live` chooses the lane again.
+    pub fn send_run(&mut self, run: Run, sender: &mut Sender) {
+        let log_end = self.partition.replica.borrow().log().end().offset;
+        self.state.on_run_sent(run.end, run.bytes.len(), log_end);
+        self.send(Some(run.bytes), sender);
+        self.state.end_catch_up();
+    }
+
+    pub fn send_high_watermark(&mut self, sender: &mut Sender) {
+        self.send(None, sender);
+    }
+
+    fn send(&mut self, bytes: Option<ByteRun>, sender: &mut Sender) {
+        let high_watermark = self.partition.replica.borrow().high_watermark();
+        self.state.on_high_watermark_sent(high_watermark);
+        sender.push_batches(self.ticket, self.lane(), bytes, high_watermark);
+    }
+
+    /// Records that the follower's log is durable up to `durable`, and advances the high watermark.
+    pub fn acknowledge(
+        &mut self,
+        durable: Offset,
+        context: &ShardContext,
+        replies: &Replies,
+    ) -> Result<(), NeverSent> {
+        self.state.on_acknowledged(durable)?;
+        let now = context.clock().monotonic();
+        let own = self.partition.replica.borrow().durable_end();
+        self.change_followers(|followers| {
+            followers.on_report(self.follower, self.id, durable, own, now);
+            if !followers.is_in_sync(self.follower) {
+                context.reviews().call(self.ticket.partition);
+            }
+        });
+        replies.advance(&self.partition);
+        Ok(())
+    }
+
+    pub fn on_probe_answered(&self, round: ProbeRound) {
+        self.change_followers(|followers| {
+            followers.on_probe_answered(self.follower, self.id, round);
+        });
+        self.partition.changes.notify();
+    }
+
+    pub fn set_silent(&self, is_silent: bool) {
+        self.change_followers(|followers| followers.set_silent(self.follower, self.id, is_silent));
+        self.partition.changes.notify();
+    }
+
+    /// Ends the subscription, whether or not it is current.
+    pub fn end(self, replies: &Replies) {
+        if self.is_current() {
+            self.change_followers(|followers| followers.on_unsubscribed(self.follower, self.id));
+            replies.advance(&self.partition);
+        }
+    }
+
+    fn change_followers(&self, change: impl FnOnce(&mut Followers)) {
+        let mut replica = self.partition.replica.borrow_mut();
+        let leader = replica.leader_mut().expect("the subscription is current");
+        change(leader.followers_mut());
+    }
+}

@@ -1,0 +1,248 @@
+//! The subscriptions of one follower shard, and the queue of what they have sent.
+//!
+//! ```text
+//!  Subscribe               the metadata matches, and the logs agree
+//! -----------> pending ------------------------------------------------> active ---> ended by Cancel, a new epoch or a closed connection
+//!                 '---- the logs diverge ---> the follower is told to truncate, and subscribes again
+//! ```
+//!
+//! A partition is never both pending and active.
+
+use std::cell::{RefCell, RefMut};
+use std::rc::Rc;
+
+use rustc_hash::FxHashMap;
+
+use crate::model::{NodeId, Offset, TopicPartition};
+use crate::partition::followers::SubscriptionId;
+use crate::peer::Identity;
+use crate::peer::replication_message::{Cut, Position, Ticket};
+use crate::replication::divergence::{self, Verdict};
+use crate::replication::send_state::{NeverSent, SendState};
+use crate::replication::window::Lane;
+use crate::shard::attention::Attention;
+use crate::shard::context::ShardContext;
+use crate::shard::hosted::replies::Replies;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::replication::backlog;
+use crate::shard::replication::leader::sender::Sender;
+use crate::shard::replication::leader::subscription::{LiveStep, Subscription};
+
+pub struct Subscriptions {
+    context: Rc<ShardContext>,
+    table: Rc<PartitionTable>,
+    replies: Rc<Replies>,
+    follower: Identity,
+    /// Subscriptions whose leader epoch or broker epoch is newer than this shard's metadata.
+    pending: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
+    active: RefCell<FxHashMap<TopicPartition, Subscription>>,
+    sender: RefCell<Sender>,
+    due: Rc<Attention>,
+}
+
+impl Subscriptions {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        replies: &Rc<Replies>,
+        follower: Identity,
+    ) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            table: table.clone(),
+            replies: replies.clone(),
+            follower,
+            pending: RefCell::default(),
+            active: RefCell::default(),
+            sender: RefCell::default(),
+            due: Rc::default(),
+        })
+    }
+
+    pub fn follower(&self) -> NodeId {
+        self.follower.node
+    }
+
+    pub fn sender(&self) -> RefMut<'_, Sender> {
+        self.sender.borrow_mut()
+    }
+
+    /// The work queue of the send task: partitions that may have something to send.
+    pub fn due(&self) -> &Attention {
+        &self.due
+    }
+
+    pub fn pending_count(&self) -> usize {
+        self.pending.borrow().len()
+    }
+
+    pub fn has_active(&self) -> bool {
+        !self.active.borrow().is_empty()
+    }
+
+    /// Calls `work` on the partition's subscription, if it has one that is current.
+    pub fn with<T>(
+        &self,
+        id: TopicPartition,
+        work: impl FnOnce(&mut Subscription, &mut Sender) -> T,
+    ) -> Option<T> {
+        let mut active = self.active.borrow_mut();
+        let subscription = active.get_mut(&id).filter(|found| found.is_current())?;
+        Some(work(subscription, &mut self.sender()))
+    }
+
+    /// Replaces any earlier subscription to the ticket's partition.
+    pub fn subscribe(&self, ticket: Ticket, position: Position) {
+        let id = ticket.partition;
+        self.cancel(id);
+        self.pending.borrow_mut().insert(id, (ticket, position));
+        self.answer_pending(id);
+    }
+
+    pub fn answer_all_pending(&self) {
+        let pending: Vec<_> = self.pending.borrow().keys().copied().collect();
+        pending.into_iter().for_each(|id| self.answer_pending(id));
+    }
+
+    /// Answers the pending subscription to this partition, if this shard leads the partition in the requested leader epoch.
+    pub fn answer_pending(&self, id: TopicPartition) {
+        let Some((ticket, position)) = self.pending.borrow().get(&id).copied() else {
+            return;
+        };
+        let (Some(subscription_id), Some(partition)) = (self.id_of(ticket), self.table.get(id))
+        else {
+            return;
+        };
+        let (node, replica) = (self.follower.node, partition.replica.borrow());
+        let leader = replica.leader().ok();
+        let Some(leader) = leader.filter(|leader| leader.epoch() == ticket.leader_epoch) else {
+            return;
+        };
+        if leader.followers().has_heard_of_later(node, subscription_id) {
+            self.pending.borrow_mut().remove(&id);
+            return;
+        }
+        let (start, end) = (replica.log().start(), replica.log().end().offset);
+        let verdict = divergence::judge(
+            replica.log().epochs(),
+            backlog::first_offset(&partition)..end,
+            position,
+            leader.followers().may_be_elected(node),
+        );
+        drop(replica);
+        match verdict {
+            Verdict::LeaderLacks(from) => {
+                partition.report_damage(from.max(start), &self.context);
+            }
+            Verdict::Cut(cut) => self.send_cut(ticket, cut),
+            Verdict::Prefix => {
+                partition.streams.add(&self.due);
+                let state = SendState::new(position.end.offset, end, self.sender().window());
+                let context = &self.context;
+                self.activate(Subscription::new(
+                    context,
+                    ticket,
+                    node,
+                    subscription_id,
+                    partition,
+                    state,
+                ));
+            }
+        }
+    }
+
+    /// `None` unless the metadata shows the follower as a replica of the partition, in the broker epoch of this connection.
+    fn id_of(&self, ticket: Ticket) -> Option<SubscriptionId> {
+        let (image, node) = (self.context.newest_image(), self.follower.node);
+        let is_replica = node != self.context.me()
+            && image.partition(ticket.partition)?.replicas.contains(&node);
+        // Match the broker epoch, not the incarnation: a process registers again if its first registration got no response.
+        let life = image.nodes().broker(node)?.epoch;
+        (is_replica && Some(life) == self.follower.epoch).then_some(SubscriptionId {
+            life,
+            number: ticket.number,
+        })
+    }
+
+    fn activate(&self, mut subscription: Subscription) {
+        let id = subscription.ticket().partition;
+        subscription
+            .acknowledge(subscription.next(), &self.context, &self.replies)
+            .expect("a follower has the log up to the position of its subscription");
+        subscription.send_high_watermark(&mut self.sender());
+        self.pending.borrow_mut().remove(&id);
+        let replaced = self.active.borrow_mut().insert(id, subscription);
+        assert!(replaced.is_none(), "a pending partition is not active");
+        self.due.wake();
+    }
+
+    /// Ends the subscription, and tells the follower to truncate its log.
+    pub fn send_cut(&self, ticket: Ticket, cut: Cut) {
+        self.cancel(ticket.partition);
+        self.sender().push_cut(ticket, cut);
+        self.due.wake();
+    }
+
+    pub fn send_live(&self, id: TopicPartition) -> LiveStep {
+        let step = self.with(id, |subscription, sender| {
+            subscription.send_live(&self.context, sender)
+        });
+        step.unwrap_or_else(|| {
+            self.active.borrow_mut().remove(&id);
+            LiveStep::Idle
+        })
+    }
+
+    /// Does nothing while a catch-up task has the subscription, because the next run carries the high watermark.
+    pub fn send_high_watermark(&self, id: TopicPartition) {
+        self.with(id, |subscription, sender| {
+            if subscription.lane() == Lane::Live {
+                subscription.send_high_watermark(sender);
+            }
+        });
+    }
+
+    /// Ignores an acknowledgement whose subscription has ended.
+    pub fn acknowledge(&self, ticket: Ticket, durable: Offset) -> Result<(), NeverSent> {
+        let result = self.with(ticket.partition, |subscription, _| {
+            if subscription.ticket() != ticket {
+                return Ok(());
+            }
+            subscription.acknowledge(durable, &self.context, &self.replies)
+        });
+        result.unwrap_or(Ok(()))
+    }
+
+    /// Call this after all `item_count` items of a report have been applied.
+    pub fn count_probe_answers(&self, item_count: usize) {
+        let answered = self.sender().take_answered_probes(item_count);
+        for (id, (ticket, round)) in answered {
+            self.with(id, |subscription, _| {
+                if subscription.ticket() == ticket {
+                    subscription.on_probe_answered(round);
+                }
+            });
+        }
+    }
+
+    pub fn set_silent(&self, is_silent: bool) {
+        for subscription in self.active.borrow().values() {
+            if subscription.is_current() {
+                subscription.set_silent(is_silent);
+            }
+        }
+    }
+
+    pub fn cancel(&self, id: TopicPartition) {
+        self.pending.borrow_mut().remove(&id);
+        if let Some(subscription) = self.active.borrow_mut().remove(&id) {
+            subscription.end(&self.replies);
+        }
+    }
+
+    pub fn end_all(&self) {
+        for subscription in self.active.take().into_values() {
+            subscription.end(&self.replies);
+        }
+    }
+}

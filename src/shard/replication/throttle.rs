@@ -1,0 +1,83 @@
+//! Decides which replication throttles apply to the stream from a leader to a follower (KIP-73). The disk scheduler has their budgets.
+//!
+//! | Side | Applies if the topic lists | Enforced by |
+//! |---|---|---|
+//! | Leader | the leader's replica | the leader, which pays for each run before it sends the run |
+//! | Follower | the follower's replica | the follower, which pays for each run before it acknowledges the run |
+//!
+//! No throttle applies to a follower that the high watermark may wait for, or to records above the high watermark. So a throttle never
+//! delays a producer.
+
+use crate::config::ThrottleSide;
+use crate::metadata::{ImageVersion, MetadataImage};
+use crate::model::{NodeId, TopicPartition};
+use crate::shard::context::ShardContext;
+
+/// The throttles of one subscription. They are looked up again when the metadata image has changed.
+pub struct Throttles {
+    partition: TopicPartition,
+    leader: NodeId,
+    follower: NodeId,
+    known: Option<(ImageVersion, Throttled)>,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Throttled {
+    pub on_leader: bool,
+    pub on_follower: bool,
+    /// The follower's rate, if it applies and is a dynamic config. The leader sizes its runs by it.
+    pub follower_bytes_per_second: Option<f64>,
+}
+
+impl Throttled {
+    pub fn on_either_side(self) -> bool {
+        self.on_leader || self.on_follower
+    }
+}
+
+impl Throttles {
+    pub fn new(partition: TopicPartition, leader: NodeId, follower: NodeId) -> Self {
+        Self {
+            partition,
+            leader,
+            follower,
+            known: None,
+        }
+    }
+
+    pub fn current(&mut self, context: &ShardContext) -> Throttled {
+        let image = context.newest_image();
+        if let Some((version, throttled)) = self.known
+            && version == image.version()
+        {
+            return throttled;
+        }
+        let throttled = self.look_up(&image).unwrap_or_default();
+        self.known = Some((image.version(), throttled));
+        throttled
+    }
+
+    fn look_up(&self, image: &MetadataImage) -> Option<Throttled> {
+        let (topic, index) = (
+            image.topic_by_id(self.partition.topic)?,
+            self.partition.partition,
+        );
+        let state = topic.partition(index)?;
+        if state.is_electable(self.follower) || state.last_known.contains(&self.follower) {
+            return None;
+        }
+        let on_follower = ThrottleSide::Follower.lists(&topic.overrides, index, self.follower);
+        let rate_of = |broker| {
+            let settings = image.broker_settings(broker);
+            let rate = settings.get(ThrottleSide::Follower.rate_config())?;
+            rate.trim().parse().ok()
+        };
+        Some(Throttled {
+            on_leader: ThrottleSide::Leader.lists(&topic.overrides, index, self.leader),
+            on_follower,
+            follower_bytes_per_second: on_follower
+                .then(|| rate_of(Some(self.follower)).or_else(|| rate_of(None)))
+                .flatten(),
+        })
+    }
+}

@@ -1,0 +1,139 @@
+//! Decides which replicas to move. The command line and the controller's self-healing both use this planner.
+//!
+//! A plan has up to five steps. A later step never makes the result of an earlier step worse.
+//!
+//! | Step | Goal |
+//! |---|---|
+//! | `repair` | No replica is on a leaving broker, and each partition has its replication factor. |
+//! | `racks` | The replicas of each partition are in as many racks as possible. |
+//! | `counts` | Brokers have the same number of replicas, as far as the racks allow. |
+//! | `bytes` | Brokers hold about the same number of bytes. |
+//! | `leaders` | Brokers are the preferred leader of the same number of partitions. This step copies no data. |
+//!
+//! The same input gives the same plan. The plan for the result of a plan is empty, unless the first plan ran out of disk space.
+//!
+//! Owns: the rules for choosing replicas and their target brokers.
+//! Must never know: where its input comes from, or how moves are carried out.
+//! Runs on: the calling thread. The module is plain data and pure functions.
+//! After a crash: nothing here survives.
+
+mod bytes;
+mod counts;
+mod layout;
+mod leaders;
+mod racks;
+mod repair;
+#[cfg(test)]
+mod tests;
+
+use crate::model::NodeId;
+use layout::Layout;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Broker {
+    pub node: NodeId,
+    /// Brokers without a rack count as one rack.
+    pub rack: Option<String>,
+    pub state: BrokerState,
+    /// How many bytes the plan may copy to this broker. Replicas that leave add no room, because they are deleted last.
+    pub room_bytes: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerState {
+    /// The broker may gain and lose replicas.
+    Open,
+    /// The broker gains no replicas, and loses one only if a replication factor is lowered.
+    Closed,
+    /// The broker must lose all its replicas.
+    Leaving,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Partition {
+    /// Identifies the topic. Topics are numbered from 0.
+    pub topic: usize,
+    /// The preferred leader comes first. A broker that is not in the list of brokers counts as closed.
+    pub replicas: Vec<NodeId>,
+    /// The number of replicas that the partition should have. At least 1.
+    pub replication_factor: usize,
+    pub size_bytes: u64,
+    /// The partition counts towards the load of its brokers, but the plan does not change it.
+    pub is_pinned: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Goal<'a> {
+    /// Changes only partitions that have a replica on a leaving broker or the wrong number of replicas.
+    Repair,
+    /// Repairs, and then moves replicas to these brokers until they have their share.
+    Fill(&'a [NodeId]),
+    /// Runs all steps.
+    Rebalance,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Plan {
+    /// In the order of the partitions.
+    pub moves: Vec<Move>,
+    /// The partitions that need a repair and cannot get it, by their position in the input. The plan does not change them.
+    pub unrepaired: Vec<(usize, Obstacle)>,
+    /// A move that would have improved the balance was left out for lack of disk space.
+    pub lacks_room: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Move {
+    /// The partition's position in the input.
+    pub partition: usize,
+    pub target: Vec<NodeId>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Obstacle {
+    /// Every open broker already has a replica of the partition.
+    TooFewBrokers,
+    /// No open broker that could take the replica has room for it.
+    NoRoom,
+}
+
+/// Plans all moves that `goal` needs.
+pub fn plan(brokers: &[Broker], partitions: &[Partition], goal: Goal<'_>) -> Plan {
+    plan_at_most(usize::MAX, brokers, partitions, goal)
+}
+
+/// Plans the first `moves_max` moves. Partitions that keep the fewest replicas come first. `Goal::Rebalance` takes no limit.
+pub fn plan_at_most(
+    moves_max: usize,
+    brokers: &[Broker],
+    partitions: &[Partition],
+    goal: Goal<'_>,
+) -> Plan {
+    assert!(goal != Goal::Rebalance || moves_max == usize::MAX);
+    let mut layout = Layout::new(brokers, partitions);
+    let unrepaired = repair::run(&mut layout, moves_max);
+    match goal {
+        Goal::Repair => {}
+        Goal::Fill(nodes) => {
+            counts::run(&mut layout, |node| nodes.contains(&node), moves_max);
+        }
+        // One step can open a move for another. The loop ends because each change lowers the first of these sums of squares that it
+        // alters: replicas of a partition per rack, replicas per broker, bytes per broker.
+        Goal::Rebalance => {
+            while racks::run(&mut layout)
+                || counts::run(&mut layout, |_| true, moves_max)
+                || bytes::run(&mut layout)
+            {}
+        }
+    }
+    // Reordering a partition that moves anyway adds no move to the plan.
+    leaders::run(&mut layout, Layout::is_moved);
+    if goal == Goal::Rebalance {
+        leaders::run(&mut layout, |_, _| true);
+    }
+    Plan {
+        moves: layout.moves(),
+        unrepaired,
+        lacks_room: layout.lacks_room(),
+    }
+}

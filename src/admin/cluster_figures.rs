@@ -8,7 +8,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use crate::controller::{ClusterView, ClusterWatch};
+use crate::controller::{ClusterView, ClusterWatch, HealingState};
 use crate::metadata::{Member, Seat};
 
 /// A name, its help, and how it is read.
@@ -107,6 +107,18 @@ impl Collector for ClusterFigures {
                 None,
                 MetricType::Gauge,
             )?)?;
+        }
+        let help = "1 for the current state of self-healing, which is off on all nodes but the active controller";
+        let mut family = encoder.encode_descriptor(
+            "corelog_self_healing_state",
+            help,
+            None,
+            MetricType::Gauge,
+        )?;
+        let current = self.0.healing().state().name();
+        for state in HealingState::NAMES {
+            ConstGauge::new(u64::from(state == current))
+                .encode(family.encode_family(&[("state", state)])?)?;
         }
         for (name, help, read) in OF_NODES {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;

@@ -89,12 +89,14 @@ fn of_layout(error: &LayoutError) -> ResponseError {
         }
         LayoutError::ReplicationFactor
         | LayoutError::AllFenced
+        | LayoutError::TooManyDraining { .. }
         | LayoutError::TooFewBrokers { .. } => ResponseError::InvalidReplicationFactor,
         LayoutError::AssignmentGap(_)
         | LayoutError::AssignmentIndex(_)
         | LayoutError::UnknownBroker(_)
         | LayoutError::BrokerTwice(_)
         | LayoutError::NoBroker
+        | LayoutError::Draining(_)
         | LayoutError::AssignedFenced
         | LayoutError::UnequalReplicas
         | LayoutError::AssignmentCount { .. } => ResponseError::InvalidReplicaAssignment,

@@ -1,6 +1,7 @@
 //! `BrokerConfig`: the parsed and validated broker configs.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use super::alter::check_broker_value;
 use super::broker_settings::broker_setting;
@@ -10,6 +11,7 @@ use super::connection_limits::parse_overrides;
 use super::cores::Cores;
 use super::disk_rates::DiskRates;
 use super::error::ConfigError;
+use super::healing::{HealingConfig, check_not_cordoned};
 use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs};
 use super::overrides::Overrides;
@@ -61,6 +63,7 @@ pub struct BrokerConfig {
     pub fetch_max_bytes: usize,
     pub fetch_sessions_max: usize,
     pub groups: GroupConfig,
+    pub healing: HealingConfig,
     /// For clients: at least one on a broker, none on a node that is only a controller.
     pub listeners: Vec<Listener>,
     pub log_dir: PathBuf,
@@ -103,6 +106,7 @@ impl BrokerConfig {
         for (name, value) in file.iter() {
             check_broker_value(name, value)?;
         }
+        check_not_cordoned(&file)?;
         Self::from_layers(Layers {
             file,
             host_name,
@@ -228,6 +232,14 @@ impl BrokerConfig {
                     .number("offsets.retention.check.interval.ms")?,
                 offsets_retention_ms: values.number::<u64>("offsets.retention.minutes")? * 60_000,
                 offsets_segment_bytes: values.number("offsets.topic.segment.bytes")?,
+            },
+            healing: HealingConfig {
+                is_enabled: values.parsed("self.healing.enable", parse_boolean)?,
+                delay: Duration::from_millis(values.number("self.healing.delay.ms")?),
+                down_brokers_max: values.number("self.healing.down.brokers.max")?,
+                moves_max: values.number("self.healing.moves.max")?,
+                disk_usage_max: disk_high_watermark
+                    .min(values.parsed("self.healing.disk.usage.max", parse_double)?),
             },
             listeners,
             log_dir: values.text("log.dirs").unwrap_or_default().into(),

@@ -90,6 +90,8 @@ pub const BROKER_SETTINGS: &[Setting] = &[
          controller.quorum.bootstrap.servers is used. If both are empty, this node is the only \
          voter.",
     ),
+    Setting::list("cordoned.log.dirs", "").online()
+        .doc("With * or its log directory, the broker is draining and gets no new replicas. Unlike in Kafka, it must be a dynamic config."),
     Setting::string("corelog.record.validation", "full")
         .check(Check::OneOf(&["full", "header"]))
         .online()
@@ -504,6 +506,16 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         "With org.apache.kafka.common.replica.RackAwareReplicaSelector, a leader points each consumer to an in-sync replica whose \
          broker.rack is the consumer's client.rack. If unset, consumers read from the leader.",
     ),
+    Setting::long("self.healing.delay.ms", "900000").at_least(1000).ms().online()
+        .doc("How long a broker must be down before self-healing replaces its replicas, or up before it gets its share. Kafka has no such config."),
+    Setting::double("self.healing.disk.usage.max", "0.85").check(Check::RatioUpTo1).online()
+        .doc("Self-healing fills no disk beyond this usage, from 0 to 1, nor beyond log.dirs.high.watermark. Kafka has no such config."),
+    Setting::int("self.healing.down.brokers.max", "1").at_least(1).online()
+        .doc("Self-healing stops while more brokers than this are down and have replicas. Kafka has no such config."),
+    Setting::boolean("self.healing.enable", "false").online()
+        .doc("Whether the active controller replaces the replicas of lost brokers and moves replicas to new brokers. Kafka has no such config."),
+    Setting::int("self.healing.moves.max", "10").at_least(1).online()
+        .doc("Maximum number of partitions that self-healing moves at a time. Kafka has no such config."),
     Setting::int("socket.request.max.bytes", "104857600")
         .high()
         .at_least(1)

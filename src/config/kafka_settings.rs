@@ -49,7 +49,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "kafka.csv.metrics.reporter.enabled",
     ),
     (Only(&[], "config providers are not supported; values are used literally"), "config.providers"),
-    (Only(&[], "a log directory cannot be cordoned"), "cordoned.log.dirs"),
     (
         Only(&[], "ZooKeeper is not supported: remove this config, and set controller.quorum.voters for \
              a cluster of several nodes"),

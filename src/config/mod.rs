@@ -17,6 +17,7 @@ mod describe;
 mod disk_rates;
 mod environment;
 mod error;
+mod healing;
 mod kafka_settings;
 mod layers;
 mod listener;
@@ -40,6 +41,9 @@ pub use describe::DescribedSetting;
 pub use disk_rates::DiskRates;
 pub use environment::{ConfigVariable, config_variables};
 pub use error::ConfigError;
+pub use healing::{
+    CORDONED_LOG_DIRS, HealingConfig, check_cordoned_dirs, check_not_cordoned, is_cordoned,
+};
 pub use layers::{Candidate, Source};
 pub use listener::{HostName, HostPort, Listener};
 pub use load::{LoadError, Loaded, Sources};

@@ -125,6 +125,13 @@ pub enum LayoutError {
         counted(brokers, "broker")
     )]
     TooFewBrokers { wanted: i16, brokers: usize },
+    #[error(
+        "the replication factor is {wanted}, but the cluster has {} apart from draining ones",
+        counted(brokers, "broker")
+    )]
+    TooManyDraining { wanted: i16, brokers: usize },
+    #[error("broker {0} is draining (cordoned.log.dirs) and gets no new replicas")]
+    Draining(NodeId),
     #[error("all brokers are fenced")]
     AllFenced,
     #[error("all brokers in an assignment are fenced")]

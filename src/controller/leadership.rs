@@ -1,13 +1,14 @@
-//! Decides what the Raft leader appends during its term. The leader's own records (broker sessions, membership) come first. The proposals
+//! Decides what the Raft leader appends during its term. The leader's own records (broker sessions, membership, self-healing) come first. The proposals
 //! of the nodes follow in FIFO order.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::contacts::{Contact, Contacts, PRESENCE};
+use super::healing::Healer;
 use super::levels::{Announcements, refusal_of};
 use super::log::{BadChange, Change};
-use super::plan::{Basis, add_offsets_copies};
+use super::plan::{Basis, add_offsets_copies, plan_reassignments};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
 use super::witnesses::Witnesses;
@@ -35,6 +36,7 @@ pub(super) struct Leadership {
     /// For each lagging broker: the index of its last stored entry, and since when that index has not changed.
     behind: BTreeMap<NodeId, (u64, Monotonic)>,
     proposals: Proposals,
+    healer: Healer,
     /// `None` after a pause of this process, because all voters may have been paused too.
     witnesses: Option<Witnesses>,
     /// The last logged reason why the cluster level does not rise.
@@ -50,6 +52,7 @@ impl Leadership {
             listening_since: now,
             behind: BTreeMap::new(),
             proposals: Proposals::default(),
+            healer: Healer::default(),
             witnesses: Some(Witnesses::default()),
             level_held_by: String::new(),
         }
@@ -57,6 +60,10 @@ impl Leadership {
 
     pub fn term(&self) -> u64 {
         self.term
+    }
+
+    pub fn healer(&mut self) -> &mut Healer {
+        &mut self.healer
     }
 
     /// Records that this process was paused until `now`.
@@ -97,6 +104,12 @@ impl Leadership {
         let mut records: Vec<_> = duties.into_iter().map(Into::into).collect();
         if records.is_empty() && basis.image.version() == quorum.image().version() {
             records = add_offsets_copies(basis);
+            if records.is_empty() {
+                let moves = self
+                    .healer
+                    .advance(&basis.image, &basis.config.healing, now);
+                records = plan_reassignments(basis, &moves).records;
+            }
         }
         if !records.is_empty() {
             self.proposals.restart_turn();

@@ -9,6 +9,7 @@ use super::admission::ANSWER_TIME;
 use super::command::ControllerCommand;
 use super::contacts::Contacts;
 use super::error::{ControllerError, NotStored};
+use super::healing::Healer;
 use super::leader_news::LeaderNews;
 use super::leadership::Leadership;
 use super::lease::Lease;
@@ -111,6 +112,11 @@ impl Membership {
                 .count()
                 >= self.nodes().voters().count(),
         }
+    }
+
+    /// `None` unless this node is the active controller.
+    pub fn healer(&mut self) -> Option<(&mut Healer, &Nodes)> {
+        Some((self.leadership.as_mut()?.healer(), self.basis.image.nodes()))
     }
 
     pub fn set_life(&mut self, life: Life, epoch: BrokerEpoch) {

@@ -1,6 +1,7 @@
 //! The controller replicates the cluster metadata between nodes. Every node runs one, even a non-voter. `state` connects the parts.
 //!
-//! Owns: the metadata log (`log`), Raft (`quorum`), the rules for metadata changes (`plan`), cluster membership and broker sessions.
+//! Owns: the metadata log (`log`), Raft (`quorum`), the rules for metadata changes (`plan`), cluster membership, broker sessions and
+//! self-healing (`healing`).
 //! Must never know: what shards do, sockets, or the Kafka wire protocol. Only `client` waits, and only `log` accesses files. The rest
 //! returns each side effect as an `Action` for the caller to perform.
 //! Runs on: its own executor, which gets a dedicated core if there are four or more cores.
@@ -16,6 +17,7 @@ mod disconnects;
 mod error;
 mod feed;
 mod followed;
+mod healing;
 mod leader_news;
 mod leadership;
 mod lease;
@@ -44,6 +46,7 @@ pub use error::{
 };
 pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};
+pub use healing::{HealingState, HealingWatch};
 pub use lease::Grant;
 pub use log::{
     DataDirectoryError, Life, METADATA_DIRECTORY, MetadataLog, MetadataLogError, Save, SaveFailure,

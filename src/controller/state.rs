@@ -265,7 +265,9 @@ impl Controller {
             }
             Stage::Entering(..) => {}
             Stage::Member(membership) => {
-                membership.advance(&self.me, &self.contacts, now, &mut self.actions)?
+                membership.advance(&self.me, &self.contacts, now, &mut self.actions)?;
+                let healing = self.watch.healing();
+                healing.exchange(membership.healer(), &self.me, now, &mut self.actions);
             }
         }
         if now >= self.heartbeat_at {
@@ -345,6 +347,12 @@ impl Controller {
             (PeerMessage::Raft(message), Stage::Member(it)) => it.on_raft(from, message, now)?,
             (PeerMessage::Propose(proposal), Stage::Member(it)) => {
                 it.on_proposal(from, proposal)?
+            }
+            (PeerMessage::DiskQuestion, _) => self.watch.healing().on_question(&from.address),
+            (PeerMessage::DiskReport(report), Stage::Member(membership)) => {
+                if let Some((healer, _)) = membership.healer() {
+                    healer.on_report(from.node, report, now);
+                }
             }
             (PeerMessage::Welcome(snapshot), _) => self.enter(snapshot)?,
             _ => {}

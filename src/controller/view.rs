@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::disconnects::Disconnects;
+use super::healing::HealingWatch;
 use super::lease::Grant;
 use crate::metadata::{DirectoryId, MetadataImage};
 use crate::model::NodeId;
@@ -41,6 +42,7 @@ pub struct ClusterWatch {
     view: Arc<Mutex<Option<Arc<ClusterView>>>>,
     refusals: RefusalCounts,
     disconnects: Disconnects,
+    healing: HealingWatch,
 }
 
 impl ClusterWatch {
@@ -58,6 +60,10 @@ impl ClusterWatch {
 
     pub fn disconnects(&self) -> &Disconnects {
         &self.disconnects
+    }
+
+    pub fn healing(&self) -> &HealingWatch {
+        &self.healing
     }
 
     pub fn refusals(&self) -> &RefusalCounts {

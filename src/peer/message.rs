@@ -1,6 +1,7 @@
 //! Defines the messages between the controllers of two nodes. The rkyv layout of these types is the wire format, so existing types
 //! never change. A new message is a last variant that does not enlarge `PeerMessage`, and names its cluster level in `PeerMessage::level`.
 
+use super::disk_report::DiskReport;
 use super::refusal::Refusal;
 use crate::config::HostPort;
 use crate::metadata::{ClusterLevel, ImageVersion};
@@ -16,6 +17,9 @@ pub enum PeerMessage {
     Refused(u128, Refusal),
     Raft(RaftMessage),
     Propose(Proposal),
+    /// From the active controller to a broker, while self-healing has work to do.
+    DiskQuestion,
+    DiskReport(DiskReport),
 }
 
 impl PeerMessage {
@@ -28,6 +32,7 @@ impl PeerMessage {
             | Self::Refused(..)
             | Self::Raft(_)
             | Self::Propose(_) => ClusterLevel::Replication,
+            Self::DiskQuestion | Self::DiskReport(_) => ClusterLevel::Reassignment,
         }
     }
 }

@@ -7,6 +7,7 @@
 //! After a crash: no state here survives.
 
 mod acceptor;
+mod disk_report;
 mod flow;
 pub mod frame;
 mod hello;
@@ -19,6 +20,7 @@ pub mod replication_message;
 mod shard_stream;
 mod stream;
 
+pub use disk_report::DiskReport;
 pub use flow::{Flow, Inflow, Outflow, UntilEnd};
 pub use hello::{Hello, Identity, Target, Verdict};
 pub use local::{PeerEvent, Sender};

@@ -76,8 +76,14 @@ impl Shard {
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
         executor::spawn_local(parts.preallocation.clone().run()).detach();
         executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();
+        let shard = Rc::new(Self {
+            parts: parts.clone(),
+            is_ended: Cell::new(false),
+        });
         if parts.context.is_first() {
-            executor::spawn_local(DiskWatch::new(&parts.context).run()).detach();
+            let shard = shard.clone();
+            let replica_sizes = async move || shard.replica_sizes().await;
+            executor::spawn_local(DiskWatch::new(&parts.context).run(replica_sizes)).detach();
         }
         if let Some(interval) = exercise::truncation_interval() {
             let role = TestRole::new(
@@ -89,10 +95,18 @@ impl Shard {
             );
             executor::spawn_local(role.run(interval)).detach();
         }
-        Rc::new(Self {
-            parts,
-            is_ended: Cell::new(false),
-        })
+        shard
+    }
+
+    /// The size of each replica of this broker, from all shards.
+    async fn replica_sizes(&self) -> Vec<(TopicPartition, u64)> {
+        let mut sizes = Vec::new();
+        for owner in self.router().shards() {
+            self.router().ready().await;
+            let logs = self.call(owner, Command::LogSizes).await;
+            sizes.extend(logs.iter().map(|log| (log.partition, log.size_bytes)));
+        }
+        sizes
     }
 
     /// Asks the core that owns the partition; at once if it is this one.

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::upgrade_gate;
-use crate::config::{AlterOperation, AlterScope, Alteration, BrokerConfig, Overrides, alter};
+use crate::config::{
+    AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, Overrides, alter,
+    check_cordoned_dirs, check_not_cordoned,
+};
 use crate::controller::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::controller::error::AlterConfigError;
 use crate::metadata::{MetadataImage, MetadataRecord};
@@ -54,13 +57,13 @@ fn plan_change(
             Err(AlterConfigError::UnknownBroker(*node))
         }
         ConfigResource::Broker(node) => {
-            let changed = changed(
-                image,
-                AlterScope::Broker,
-                config,
-                &image.broker_settings(Some(*node)),
-                &change.settings,
-            )?;
+            let before = image.broker_settings(Some(*node));
+            let changed = changed(image, AlterScope::Broker, config, &before, &change.settings)?;
+            let after: Overrides = changed.iter().flatten().cloned().collect();
+            if after.get(CORDONED_LOG_DIRS) != before.get(CORDONED_LOG_DIRS) {
+                let log_dir = (*node == config.node_id).then_some(config.log_dir.as_path());
+                check_cordoned_dirs(&after, log_dir)?;
+            }
             Ok(
                 changed.map(|settings| MetadataRecord::BrokerSettingsReplaced {
                     node_id: Some(node.0),
@@ -76,6 +79,7 @@ fn plan_change(
                 &image.broker_settings(None),
                 &change.settings,
             )?;
+            check_not_cordoned(&changed.iter().flatten().cloned().collect())?;
             Ok(
                 changed.map(|settings| MetadataRecord::BrokerSettingsReplaced {
                     node_id: None,

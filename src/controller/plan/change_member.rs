@@ -1,28 +1,29 @@
 //! Plans changes to the cluster's membership.
 
 use super::planner::Basis;
+use crate::config::{CORDONED_LOG_DIRS, is_cordoned};
 use crate::controller::command::MemberChange;
 use crate::controller::error::MemberError;
 use crate::metadata::{Member, MetadataRecord, NodeRecord, Seat};
 use crate::model::NodeId;
 
-/// Returns the record for a membership change. Rejects a change that would leave the running voters without a majority, because that change
+/// Returns the records for a membership change. Rejects a change that would leave the running voters without a majority, because that change
 /// could never be undone.
 pub(super) fn plan(
     basis: &Basis,
     node: NodeId,
     change: MemberChange,
-) -> Result<MetadataRecord, MemberError> {
+) -> Result<Vec<MetadataRecord>, MemberError> {
     let nodes = basis.image.nodes();
     let member = nodes.member(node).ok_or(MemberError::Unknown(node))?;
     let follows = |member: &Member| basis.following.contains(&member.node);
     let others = || nodes.voters().filter(|it| it.node != node);
     let seated = |seat| {
-        Ok(NodeRecord::MemberSet(Member {
+        let member = Member {
             seat,
             ..member.clone()
-        })
-        .into())
+        };
+        Ok(vec![NodeRecord::MemberSet(member).into()])
     };
     match change {
         MemberChange::AddVoter(_) | MemberChange::Unregister if member.seat == Seat::Voter => {
@@ -49,7 +50,25 @@ pub(super) fn plan(
             if follows(member) || nodes.serves(node) {
                 return Err(MemberError::InUse(node));
             }
-            Ok(NodeRecord::NodeRemoved(node).into())
+            let removed = NodeRecord::NodeRemoved(node).into();
+            Ok(uncordoned(basis, node)
+                .into_iter()
+                .chain([removed])
+                .collect())
         }
     }
+}
+
+/// Ends the draining of `node`, so that a new broker with the same id gets replicas.
+fn uncordoned(basis: &Basis, node: NodeId) -> Option<MetadataRecord> {
+    let overrides = basis.image.broker_settings(Some(node));
+    let others = overrides
+        .iter()
+        .filter(|(name, _)| *name != CORDONED_LOG_DIRS);
+    is_cordoned(&overrides).then(|| MetadataRecord::BrokerSettingsReplaced {
+        node_id: Some(node.0),
+        settings: others
+            .map(|(name, value)| (name.into(), value.into()))
+            .collect(),
+    })
 }

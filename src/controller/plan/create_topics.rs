@@ -44,7 +44,7 @@ pub(super) fn plan(
                 other: other.into(),
             });
         }
-        let broker_count = image.nodes().brokers().count();
+        let broker_count = placement.broker_count();
         let default_factor = match name.as_str() {
             OFFSETS_TOPIC => config.replication.offsets_factor(broker_count),
             _ => config.replication.default_factor(broker_count),

@@ -23,4 +23,6 @@ mod upgrade_gate;
 #[cfg(test)]
 pub(crate) use lone_planner::LonePlanner;
 pub use offsets_copies::add_offsets_copies;
+pub(super) use placement::is_draining;
 pub(super) use planner::{Basis, Planner};
+pub(super) use reassign::plan_reassignments;

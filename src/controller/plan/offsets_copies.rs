@@ -1,6 +1,6 @@
 //! Raises the replication factor of `__consumer_offsets` as brokers join the cluster.
 
-use super::placement::Placement;
+use super::placement::{Placement, is_draining};
 use super::planner::Basis;
 use crate::metadata::MetadataRecord;
 use crate::model::internal_topic::OFFSETS_TOPIC;
@@ -9,7 +9,11 @@ use crate::model::internal_topic::OFFSETS_TOPIC;
 /// `min.insync.replicas`, offset commits are rejected until that replica has caught up. A partition whose replication factor an
 /// operator has lowered is left alone.
 pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
-    let serving_count = image.nodes().brokers().filter(|it| !it.is_fenced).count();
+    let serving_count = image
+        .nodes()
+        .brokers()
+        .filter(|broker| !broker.is_fenced && !is_draining(image, broker.node))
+        .count();
     let wanted_count = serving_count.min(config.replication.offsets_factor(serving_count) as usize);
     let partitions = image
         .topic(OFFSETS_TOPIC)

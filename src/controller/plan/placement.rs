@@ -3,18 +3,26 @@
 //! The leader is the broker that leads the fewest partitions of the topic. Ties go to the broker whose rack leads the fewest partitions of
 //! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
 //! replica takes over when the leader fails, so the second replicas of one leader's partitions are spread over the other brokers.
+//! A draining broker gets no new replicas.
 
 use std::collections::BTreeMap;
 
+use crate::config::is_cordoned;
 use crate::controller::error::LayoutError;
 use crate::metadata::{MetadataImage, Partition, PartitionRecord};
 use crate::model::NodeId;
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 
+/// Whether `node` must get no new replicas.
+pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
+    is_cordoned(&image.broker_settings(Some(node)))
+}
+
 #[derive(Clone)]
 pub(super) struct Placement {
-    /// Sorted by node id.
+    /// The brokers that are not draining, sorted by node id.
     brokers: Vec<Load>,
+    draining: Vec<NodeId>,
     partition_count: usize,
     /// The number of partitions for each pair of first and second replica.
     successions: BTreeMap<(NodeId, NodeId), usize>,
@@ -33,12 +41,14 @@ struct Load {
 impl Placement {
     pub fn of(image: &MetadataImage) -> Self {
         let counts = image.replica_counts();
-        let nodes = image.nodes();
-        let brokers = nodes.brokers().map(|broker| Load {
+        let registered = image.nodes().brokers();
+        let (draining, open): (Vec<_>, Vec<_>) =
+            registered.partition(|broker| is_draining(image, broker.node));
+        let brokers = open.iter().map(|broker| Load {
             node: broker.node,
-            rack: nodes
-                .brokers()
-                .take_while(|it| it.rack != broker.rack)
+            rack: open
+                .iter()
+                .take_while(|other| other.rack != broker.rack)
                 .count(),
             is_fenced: broker.is_fenced,
             leader_count: counts.preferred_count(broker.node),
@@ -46,9 +56,15 @@ impl Placement {
         });
         Self {
             brokers: brokers.collect(),
+            draining: draining.iter().map(|broker| broker.node).collect(),
             partition_count: counts.partition_count(),
             successions: counts.successions().clone(),
         }
+    }
+
+    /// The number of registered brokers that are not draining.
+    pub fn broker_count(&self) -> usize {
+        self.brokers.len()
     }
 
     /// Adds planned partitions to the load counts.
@@ -77,6 +93,12 @@ impl Placement {
         let brokers = self.brokers.len();
         if replication_factor < 1 {
             return Err(LayoutError::ReplicationFactor);
+        }
+        if replication_factor as usize > brokers && !self.draining.is_empty() {
+            return Err(LayoutError::TooManyDraining {
+                wanted: replication_factor,
+                brokers,
+            });
         }
         if replication_factor as usize > brokers {
             return Err(LayoutError::TooFewBrokers {
@@ -120,6 +142,9 @@ impl Placement {
     ) -> Result<PartitionRecord, LayoutError> {
         let mut serving = Vec::new();
         for (index, &replica) in replicas.iter().enumerate() {
+            if self.draining.contains(&replica) {
+                return Err(LayoutError::Draining(replica));
+            }
             let at = self
                 .position(replica)
                 .ok_or(LayoutError::UnknownBroker(replica))?;
@@ -206,19 +231,22 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::metadata::{ClusterId, NodeRecord, Registration};
+    use crate::config::CORDONED_LOG_DIRS;
+    use crate::metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
 
     /// Brokers 0 to 5 in three racks: 0 and 1 share a rack, and so on.
     fn six_brokers() -> Placement {
+        Placement::of(&image_of_six())
+    }
+
+    fn image_of_six() -> MetadataImage {
         let broker = |id| Registration::example(NodeId(id), Some(format!("rack-{}", id / 2)));
         let records: Vec<_> = (0..6)
             .map(|id| NodeRecord::BrokerRegistered(broker(id)).into())
             .collect();
-        Placement::of(
-            &MetadataImage::new(ClusterId::from_bits(1))
-                .apply(&records)
-                .unwrap(),
-        )
+        MetadataImage::new(ClusterId::from_bits(1))
+            .apply(&records)
+            .unwrap()
     }
 
     fn racks(brokers: impl Iterator<Item = i32>) -> usize {
@@ -242,6 +270,30 @@ mod tests {
                 .iter()
                 .all(|it| (it.leader_count, it.replica_count) == (10, 30))
         );
+    }
+
+    #[test]
+    fn a_draining_broker_gets_no_replicas() {
+        let cordon = MetadataRecord::BrokerSettingsReplaced {
+            node_id: Some(2),
+            settings: vec![(CORDONED_LOG_DIRS.into(), "*".into())],
+        };
+        let mut placement = Placement::of(&image_of_six().apply(&[cordon]).unwrap());
+        let partitions = placement.spread(&[], 30, 3).unwrap();
+        assert!(
+            partitions
+                .iter()
+                .all(|partition| !partition.replicas.contains(&2))
+        );
+        assert_eq!(placement.add_follower(&[0, 1, 3, 4, 5].map(NodeId)), None);
+        assert_eq!(
+            placement.assigned(&[NodeId(2)], 1),
+            Err(LayoutError::Draining(NodeId(2)))
+        );
+        assert!(matches!(
+            placement.spread(&[], 1, 6),
+            Err(LayoutError::TooManyDraining { brokers: 5, .. })
+        ));
     }
 
     #[test]

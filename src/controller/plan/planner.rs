@@ -110,7 +110,7 @@ impl Planner {
                     .collect()
             }
             ControllerCommand::ChangeMember { node, change, .. } => {
-                feasible([change_member::plan(basis, *node, *change)]).collect()
+                change_member::plan(basis, *node, *change).unwrap_or_default()
             }
         }
     }

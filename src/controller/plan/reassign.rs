@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::placement::is_draining;
 use super::planner::Basis;
 use crate::controller::command::Reassignment;
 use crate::controller::error::{LayoutError, ReassignmentError};
@@ -59,7 +60,7 @@ fn plan_one(
             return Err(ReassignmentError::LevelTooLow(image.level()));
         }
         Some(target) => {
-            check_target(image, target)?;
+            check_target(image, before, target)?;
             let (from, to) = (before.target_replicas().len(), target.len());
             if from != to && !reassignment.may_change_replication_factor {
                 return Err(ReassignmentError::ReplicationFactorChanged { from, to });
@@ -71,14 +72,21 @@ fn plan_one(
     Ok(before.reassigned(target, min_in_sync_count, image.nodes()))
 }
 
-/// As in Kafka, a target may name fenced brokers. The reassignment then waits for them.
-fn check_target(image: &MetadataImage, target: &[NodeId]) -> Result<(), LayoutError> {
+/// As in Kafka, a target may name fenced brokers. The reassignment then waits for them. A draining broker may only keep its replica.
+fn check_target(
+    image: &MetadataImage,
+    before: &Partition,
+    target: &[NodeId],
+) -> Result<(), LayoutError> {
     if target.is_empty() {
         return Err(LayoutError::NoBroker);
     }
     for (index, &node) in target.iter().enumerate() {
         if image.nodes().broker(node).is_none() {
             return Err(LayoutError::UnknownBroker(node));
+        }
+        if !before.replicas.contains(&node) && is_draining(image, node) {
+            return Err(LayoutError::Draining(node));
         }
         if target[..index].contains(&node) {
             return Err(LayoutError::BrokerTwice(node));
@@ -125,6 +133,23 @@ mod tests {
             target: target.map(|ids| ids.iter().copied().map(NodeId).collect()),
             may_change_replication_factor: false,
         }
+    }
+
+    #[test]
+    fn a_draining_broker_may_keep_a_replica_but_not_gain_one() {
+        let cordon = |id| MetadataRecord::BrokerSettingsReplaced {
+            node_id: Some(id),
+            settings: vec![(crate::config::CORDONED_LOG_DIRS.into(), "*".into())],
+        };
+        let mut basis = basis(ClusterLevel::NEWEST);
+        basis.image = Arc::new(basis.image.apply(&[cordon(1), cordon(2)]).unwrap());
+        let results = plan_reassignments(&basis, &[to(Some(&[2])), to(Some(&[1]))]).results;
+        assert!(
+            results[0]
+                .as_ref()
+                .is_err_and(|error| error.to_string().contains("draining"))
+        );
+        assert!(results[1].is_ok());
     }
 
     #[test]

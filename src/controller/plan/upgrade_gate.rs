@@ -12,12 +12,14 @@ const GATED: &[(&str, &str)] = &[
     ("compression.lz4.level", "9"),
     ("compression.type", "producer"),
     ("compression.zstd.level", "3"),
+    ("cordoned.log.dirs", ""),
     ("follower.replication.throttled.rate", "9223372036854775807"),
     ("follower.replication.throttled.replicas", ""),
     ("leader.replication.throttled.rate", "9223372036854775807"),
     ("leader.replication.throttled.replicas", ""),
     ("log.roll.jitter.ms", "0"),
     ("segment.jitter.ms", "0"),
+    ("self.healing.enable", "false"),
     ("write.caching", "false"),
 ];
 

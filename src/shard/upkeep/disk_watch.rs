@@ -1,15 +1,20 @@
 //! Measures the log directory's file system periodically, to notice deletions and the writes of other programs. One shard does this for the
-//! whole broker.
+//! whole broker, and also makes the disk report when the controller asks for one.
 
 use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
+use crate::model::TopicPartition;
+use crate::peer::DiskReport;
 use crate::shard::context::ShardContext;
 use crate::shard::write::space_check::check_space;
 
 /// How often the log directory's file system is looked at.
 const DISK_GUARD_MS: u64 = 500;
+
+/// How long a report waits for the other shards. The disk guard is not refreshed meanwhile.
+const SIZES_WAIT_MAX: Duration = Duration::from_millis(500);
 
 pub struct DiskWatch {
     context: Rc<ShardContext>,
@@ -22,10 +27,20 @@ impl DiskWatch {
         }
     }
 
-    /// Runs as long as the shard does.
-    pub async fn run(self) {
+    /// Runs as long as the shard does. `replica_sizes` collects the sizes of the replicas of all shards.
+    pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
+        let healing = self.context.cluster().healing();
         loop {
-            check_space(&self.context).await;
+            if let Some(space) = check_space(&self.context).await
+                && healing.wants_report()
+                && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
+            {
+                healing.set_report(DiskReport::new(
+                    space.total_bytes(),
+                    space.used_bytes,
+                    sizes,
+                ));
+            }
             executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;
         }
     }
@@ -42,7 +57,9 @@ mod tests {
     fn produce_is_refused_while_the_disk_is_full_and_taken_again_after() {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
-            let _watch = executor::spawn_local(DiskWatch::new(&shard.parts.context).run());
+            let _watch = executor::spawn_local(
+                DiskWatch::new(&shard.parts.context).run(async || Vec::new()),
+            );
             shard.disk.set_full(true);
             shard.pass(1).await;
             assert!(matches!(

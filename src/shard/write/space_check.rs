@@ -6,13 +6,18 @@ use crate::metrics::DirectorySpace;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::{DiskMarks, Room};
 
-pub async fn check_space(context: &ShardContext) {
+/// Returns `None` if the measurement failed.
+pub async fn check_space(context: &ShardContext) -> Option<FileSystemSpace> {
     let directory = context.log_dir().path().to_owned();
     match blocking::run(move || FileSystemSpace::of(&directory)).await {
-        Ok(space) => on_measured(context, space),
+        Ok(space) => {
+            on_measured(context, space);
+            Some(space)
+        }
         Err(error) => {
             let directory = context.log_dir().path().display();
             tracing::warn!(%directory, %error, "cannot read the file system's usage");
+            None
         }
     }
 }

@@ -1,0 +1,349 @@
+//! The rules of self-healing, as a state machine without I/O.
+//!
+//! - A broker is *lost* when it has replicas and has been down for the delay. Its replicas are replaced, the least redundant first.
+//! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share once per start.
+//! - Nothing starts while more brokers with replicas are down than the config allows, because the cause is then more likely the network.
+//! - New brokers wait while any broker with replicas is down, and while an operator moves replicas. Repairs do not wait for operators.
+//! - A move starts only if every running broker has just reported its disk, and the target has room for all replicas on their way to it.
+//! - A move in progress is left alone, unless its target includes a lost broker.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use super::presence::{Presence, Status};
+use super::state::{HealingState, Stop};
+use crate::balance::{self, BrokerState, Goal, Obstacle, Plan};
+use crate::config::HealingConfig;
+use crate::controller::command::Reassignment;
+use crate::io::clock::Monotonic;
+use crate::metadata::{ClusterLevel, MetadataImage, Partition};
+use crate::model::{NodeId, TopicPartition};
+use crate::peer::DiskReport;
+
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long to wait after a plan without moves. Planning takes time in proportion to the cluster's partitions, and blocks Raft.
+const REPLAN_INTERVAL: Duration = Duration::from_secs(5);
+
+const REPORT_AGE_MAX: Duration = Duration::from_secs(3);
+
+/// After waiting this long for a disk report, the healer says that it has stopped.
+const REPORT_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// A broker is new if it has less than this share of the mean number of replicas.
+const NEW_BELOW_PERCENT: usize = 80;
+
+#[derive(Default)]
+pub struct Healer {
+    state: HealingState,
+    presence: Presence,
+    checks_at: Option<Monotonic>,
+    plans_at: Option<Monotonic>,
+    /// The new brokers that do not have their share yet.
+    filling: BTreeSet<NodeId>,
+    /// The moves in progress that this healer has started.
+    started: BTreeSet<TopicPartition>,
+    reports: BTreeMap<NodeId, (DiskReport, Monotonic)>,
+    awaits_reports_since: Option<Monotonic>,
+    questions: Vec<NodeId>,
+}
+
+/// The inputs of one check.
+#[derive(Clone, Copy)]
+struct Check<'a> {
+    image: &'a MetadataImage,
+    config: &'a HealingConfig,
+    now: Monotonic,
+}
+
+/// What there is to do. Exactly one of the lists is empty.
+struct Work {
+    lost: Vec<NodeId>,
+    new: Vec<NodeId>,
+}
+
+impl Healer {
+    pub fn state(&self) -> HealingState {
+        self.state
+    }
+
+    /// The brokers to ask for a disk report.
+    pub fn take_questions(&mut self) -> Vec<NodeId> {
+        std::mem::take(&mut self.questions)
+    }
+
+    pub fn on_report(&mut self, node: NodeId, report: DiskReport, now: Monotonic) {
+        // Reports of other nodes are never read, and would never be removed.
+        if self.presence.nodes().any(|known| known == node) {
+            self.reports.insert(node, (report, now));
+        }
+    }
+
+    /// Returns the moves to start. `image` must include all moves that earlier calls returned, as far as they were valid.
+    pub fn advance(
+        &mut self,
+        image: &MetadataImage,
+        config: &HealingConfig,
+        now: Monotonic,
+    ) -> Vec<Reassignment> {
+        if self.checks_at.is_some_and(|at| now < at) {
+            return Vec::new();
+        }
+        self.checks_at = Some(now + CHECK_INTERVAL);
+        let check = Check { image, config, now };
+        let (state, moves) = match self.find_work(check) {
+            Ok(work) => self.do_work(check, &work),
+            Err(state) => {
+                (self.awaits_reports_since, self.plans_at) = (None, None);
+                self.reports.clear();
+                (state, Vec::new())
+            }
+        };
+        if state != self.state {
+            state.log();
+            self.state = state;
+        }
+        moves
+    }
+
+    /// Returns the state to be in if there is no work that may start.
+    fn find_work(&mut self, Check { image, config, now }: Check<'_>) -> Result<Work, HealingState> {
+        if !config.is_enabled {
+            self.presence.observe(image, std::iter::empty(), now);
+            return Err(HealingState::Off);
+        }
+        self.started
+            .retain(|id| image.partition(*id).is_some_and(Partition::is_reassigning));
+        let mut replica_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
+        let mut is_operator_moving = false;
+        for (id, partition) in partitions(image) {
+            is_operator_moving |= partition.is_reassigning() && !self.started.contains(&id);
+            for node in &partition.replicas {
+                *replica_counts.entry(*node).or_default() += 1;
+            }
+        }
+        let holders = || replica_counts.keys().copied();
+        self.presence.observe(image, holders(), now);
+        if image.level() < ClusterLevel::Reassignment {
+            return Err(HealingState::Stopped(Stop::LevelTooLow));
+        }
+        let down: Vec<_> = holders()
+            .filter(|node| self.presence.is(*node, Status::Down))
+            .collect();
+        if down.len() > config.down_brokers_max {
+            return Err(HealingState::Stopped(Stop::TooManyBrokersDown(down.len())));
+        }
+        let mut lost = down.clone();
+        lost.retain(|node| {
+            self.presence
+                .has_been(*node, Status::Down, config.delay, now)
+        });
+        if !lost.is_empty() {
+            return Ok(Work {
+                lost,
+                new: Vec::new(),
+            });
+        }
+        if let Some(node) = down.first() {
+            return Err(HealingState::Waiting(*node));
+        }
+        if !is_operator_moving {
+            self.find_new_brokers(&replica_counts, config.delay, now);
+        }
+        if is_operator_moving || self.filling.is_empty() {
+            return Err(HealingState::Idle);
+        }
+        let new = self.filling.iter().copied().collect();
+        Ok(Work { lost, new })
+    }
+
+    fn find_new_brokers(
+        &mut self,
+        replica_counts: &BTreeMap<NodeId, usize>,
+        delay: Duration,
+        now: Monotonic,
+    ) {
+        let presence = &mut self.presence;
+        self.filling
+            .retain(|node| presence.has_been(*node, Status::Open, delay, now));
+        let count = |node: &NodeId| replica_counts.get(node).copied().unwrap_or(0);
+        let open: Vec<_> = presence
+            .nodes()
+            .filter(|node| presence.is(*node, Status::Open))
+            .collect();
+        let total_count: usize = open.iter().map(count).sum();
+        for node in &open {
+            if presence.has_been(*node, Status::Open, delay, now) && !presence.is_settled(*node) {
+                presence.settle(*node);
+                if 100 * count(node) * open.len() < NEW_BELOW_PERCENT * total_count {
+                    self.filling.insert(*node);
+                }
+            }
+        }
+    }
+
+    fn do_work(&mut self, check: Check<'_>, work: &Work) -> (HealingState, Vec<Reassignment>) {
+        let working = match work.lost.first() {
+            Some(node) => HealingState::Repairing(*node),
+            None => HealingState::Spreading(work.new[0]),
+        };
+        // A stop lasts until a plan succeeds.
+        let unplanned = match self.state {
+            HealingState::Stopped(
+                stop @ (Stop::TooFewBrokers | Stop::DiskFull | Stop::NoLeader),
+            ) => HealingState::Stopped(stop),
+            _ => working,
+        };
+        if let Some(silent) = self.ask_for_reports(check) {
+            let since = *self.awaits_reports_since.get_or_insert(check.now);
+            if check.now.since(since) >= REPORT_WAIT_MAX {
+                return (
+                    HealingState::Stopped(Stop::NoDiskReport(silent)),
+                    Vec::new(),
+                );
+            }
+            return (unplanned, Vec::new());
+        }
+        self.awaits_reports_since = None;
+        let running_count = self.running_count(check.image, &work.lost);
+        let moves_max = check.config.moves_max.saturating_sub(running_count);
+        if moves_max == 0 || self.plans_at.is_some_and(|at| check.now < at) {
+            return (unplanned, Vec::new());
+        }
+        let (ids, plan) = self.plan(check, work, moves_max);
+        if plan.moves.is_empty() && running_count == 0 {
+            self.plans_at = Some(check.now + REPLAN_INTERVAL);
+            return (self.after_empty_plan(work, &plan), Vec::new());
+        }
+        let start = |planned: balance::Move| {
+            let id = ids[planned.partition];
+            self.started.insert(id);
+            let topic = check
+                .image
+                .topic_by_id(id.topic)
+                .expect("the id is from this image");
+            Reassignment {
+                topic: topic.name.as_str().into(),
+                partition: id.partition,
+                target: Some(planned.target),
+                may_change_replication_factor: false,
+            }
+        };
+        (working, plan.moves.into_iter().map(start).collect())
+    }
+
+    /// Asks every running broker. Returns a broker without a recent report, if there is one.
+    fn ask_for_reports(&mut self, Check { image, now, .. }: Check<'_>) -> Option<NodeId> {
+        self.reports
+            .retain(|_, (_, at)| now.since(*at) <= REPORT_AGE_MAX);
+        let running = image.nodes().brokers().filter(|broker| !broker.is_fenced);
+        self.questions = running.map(|broker| broker.node).collect();
+        let mut asked = self.questions.iter().copied();
+        asked.find(|node| !self.reports.contains_key(node))
+    }
+
+    /// Counts the moves that use up `self.healing.moves.max`, including the repairs that an earlier controller started. A move that
+    /// cannot proceed does not count.
+    fn running_count(&self, image: &MetadataImage, lost: &[NodeId]) -> usize {
+        let running = partitions(image).filter(|(id, partition)| {
+            (self.started.contains(id) || includes_any(&partition.removing, lost))
+                && !includes_any(partition.target_replicas(), lost)
+                && partition.leader.is_some()
+        });
+        running.count()
+    }
+
+    fn after_empty_plan(&mut self, work: &Work, plan: &Plan) -> HealingState {
+        let has = |wanted| {
+            plan.unrepaired
+                .iter()
+                .any(|(_, obstacle)| *obstacle == wanted)
+        };
+        if plan.lacks_room {
+            HealingState::Stopped(Stop::DiskFull)
+        } else if has(Obstacle::TooFewBrokers) {
+            HealingState::Stopped(Stop::TooFewBrokers)
+        } else if work.lost.is_empty() {
+            self.filling.clear();
+            HealingState::Idle
+        } else {
+            HealingState::Stopped(Stop::NoLeader)
+        }
+    }
+
+    /// Returns the partitions in the order in which the plan refers to them, and the plan.
+    fn plan(&self, check: Check<'_>, work: &Work, moves_max: usize) -> (Vec<TopicPartition>, Plan) {
+        let nodes = check.image.nodes();
+        let (mut ids, mut inputs) = (Vec::new(), Vec::new());
+        let mut incoming_bytes: BTreeMap<NodeId, u64> = BTreeMap::new();
+        for (topic, all) in check.image.topics().enumerate() {
+            for (id, partition) in all.partitions_from(0) {
+                let report = partition
+                    .leader
+                    .and_then(|leader| self.reports.get(&leader));
+                let size_bytes = report.map_or(0, |(report, _)| report.size_bytes_max(id));
+                for node in &partition.adding {
+                    *incoming_bytes.entry(*node).or_default() += size_bytes;
+                }
+                let replicas = partition.target_replicas();
+                let is_steady =
+                    !partition.is_reassigning() && partition.isr.len() == replicas.len();
+                // A target that keeps an unregistered broker would be rejected.
+                let is_valid =
+                    |node: &NodeId| nodes.broker(*node).is_some() || work.lost.contains(node);
+                let may_move = report.is_some()
+                    && replicas.iter().all(is_valid)
+                    && (is_steady || includes_any(replicas, &work.lost));
+                ids.push(id);
+                inputs.push(balance::Partition {
+                    topic,
+                    replicas: replicas.to_vec(),
+                    replication_factor: replicas.len(),
+                    size_bytes,
+                    is_pinned: !may_move,
+                });
+            }
+        }
+        let broker = |node: NodeId| {
+            let state = if work.lost.contains(&node) {
+                BrokerState::Leaving
+            } else if self.presence.is(node, Status::Open) {
+                BrokerState::Open
+            } else {
+                BrokerState::Closed
+            };
+            let room_bytes = self.reports.get(&node).map_or(0, |(report, _)| {
+                let limit_bytes = (report.total_bytes as f64 * check.config.disk_usage_max) as u64;
+                limit_bytes.saturating_sub(report.used_bytes)
+            });
+            balance::Broker {
+                node,
+                rack: nodes.broker(node).and_then(|broker| broker.rack.clone()),
+                state,
+                room_bytes: room_bytes
+                    .saturating_sub(incoming_bytes.get(&node).copied().unwrap_or(0)),
+            }
+        };
+        let brokers: Vec<_> = self.presence.nodes().map(broker).collect();
+        let goal = if work.new.is_empty() {
+            Goal::Repair
+        } else {
+            Goal::Fill(&work.new)
+        };
+        (
+            ids,
+            balance::plan_at_most(moves_max, &brokers, &inputs, goal),
+        )
+    }
+}
+
+fn partitions(image: &MetadataImage) -> impl Iterator<Item = (TopicPartition, &Partition)> {
+    image.topics().flat_map(|topic| topic.partitions_from(0))
+}
+
+fn includes_any(replicas: &[NodeId], nodes: &[NodeId]) -> bool {
+    replicas.iter().any(|replica| nodes.contains(replica))
+}
+
+#[cfg(test)]
+mod tests;

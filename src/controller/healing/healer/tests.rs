@@ -1,0 +1,303 @@
+use super::*;
+use crate::config::CORDONED_LOG_DIRS;
+use crate::metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
+use crate::model::BrokerEpoch;
+
+const DELAY_S: u64 = 60;
+const PARTITION_BYTES: u64 = 10;
+
+/// A healer, and a cluster that answers its questions and starts its moves.
+struct World {
+    healer: Healer,
+    image: MetadataImage,
+    config: HealingConfig,
+    now: Monotonic,
+    /// The bytes in use on each disk of 1,000 bytes. `None`: the brokers do not report.
+    used_bytes: Option<u64>,
+}
+
+impl World {
+    /// Brokers 1 to `broker_count`, and 12 partitions that go round the first `used_count` of them.
+    fn new(broker_count: i32, used_count: i32, replication_factor: i32) -> Self {
+        let partition = |index: i32| {
+            let replicas =
+                (0..replication_factor).map(|step| NodeId((index + step) % used_count + 1));
+            (&Partition::new(replicas.collect())).into()
+        };
+        let mut world = Self {
+            healer: Healer::default(),
+            image: MetadataImage::new(ClusterId::from_bits(1)),
+            config: HealingConfig {
+                is_enabled: true,
+                delay: Duration::from_secs(DELAY_S),
+                down_brokers_max: 1,
+                moves_max: 4,
+                disk_usage_max: 0.8,
+            },
+            now: Monotonic::ZERO,
+            used_bytes: Some(0),
+        };
+        for id in 1..=broker_count {
+            world.apply(NodeRecord::BrokerRegistered(Registration::example(
+                NodeId(id),
+                None,
+            )));
+        }
+        world.apply(MetadataRecord::TopicCreated {
+            name: "t".into(),
+            topic_id: 1,
+            partitions: (0..12).map(partition).collect(),
+            settings: Vec::new(),
+        });
+        world
+    }
+
+    fn apply(&mut self, record: impl Into<MetadataRecord>) {
+        self.image = self.image.apply(&[record.into()]).unwrap();
+    }
+
+    fn set_fenced(&mut self, id: i32, is_fenced: bool) {
+        let (node, epoch) = (NodeId(id), BrokerEpoch(1));
+        self.apply(NodeRecord::FencingChanged {
+            node,
+            epoch,
+            is_fenced,
+        });
+    }
+
+    fn set(&mut self, id: TopicPartition, partition: &Partition) {
+        for record in MetadataRecord::setting(id, partition) {
+            self.apply(record);
+        }
+    }
+
+    fn reassign(&mut self, index: usize, target: &[NodeId]) {
+        let (id, before) = partitions(&self.image).nth(index).unwrap();
+        let after = before.reassigned(target, 1, self.image.nodes()).unwrap();
+        self.set(id, &after);
+    }
+
+    /// Returns the number of moves that the healer has started in this time. No move completes.
+    fn pass(&mut self, seconds: u64) -> usize {
+        let mut started_count = 0;
+        for _ in 0..seconds {
+            for planned in self.healer.advance(&self.image, &self.config, self.now) {
+                self.reassign(planned.partition.0 as usize, &planned.target.unwrap());
+                started_count += 1;
+            }
+            for node in self.healer.take_questions() {
+                let sizes = partitions(&self.image).map(|(id, _)| (id, PARTITION_BYTES));
+                if let Some(used_bytes) = self.used_bytes {
+                    let report = DiskReport::new(1000, used_bytes, sizes.collect());
+                    self.healer.on_report(node, report, self.now);
+                }
+            }
+            self.now = self.now + Duration::from_secs(1);
+        }
+        started_count
+    }
+
+    /// Completes the moves whose targets are all running.
+    fn complete_moves(&mut self) {
+        let image = self.image.clone();
+        for (id, partition) in
+            partitions(&image).filter(|(_, partition)| partition.is_reassigning())
+        {
+            let target = partition.target_replicas();
+            if target.iter().all(|node| image.nodes().serves(*node)) {
+                self.set(id, &Partition::new(target.to_vec()));
+            }
+        }
+    }
+
+    /// Lets moves start and complete for a while. Returns their number.
+    fn heal(&mut self) -> usize {
+        let round = |_| {
+            self.complete_moves();
+            self.pass(1)
+        };
+        (0..20).map(round).sum()
+    }
+
+    fn replica_count(&self, id: i32) -> usize {
+        let held = partitions(&self.image)
+            .filter(|(_, partition)| partition.replicas.contains(&NodeId(id)));
+        held.count()
+    }
+
+    fn state(&self) -> HealingState {
+        self.healer.state()
+    }
+}
+
+#[test]
+fn the_replicas_of_a_lost_broker_are_replaced_after_the_delay_a_few_at_a_time() {
+    let mut world = World::new(4, 4, 3);
+    world.set_fenced(1, true);
+    assert_eq!(
+        (world.pass(DELAY_S), world.state()),
+        (0, HealingState::Waiting(NodeId(1)))
+    );
+    assert_eq!(
+        (world.pass(30), world.state()),
+        (4, HealingState::Repairing(NodeId(1)))
+    );
+    assert_eq!((world.heal(), world.state()), (5, HealingState::Idle));
+    assert_eq!(
+        [1, 2, 3, 4].map(|id| world.replica_count(id)),
+        [0, 12, 12, 12]
+    );
+}
+
+#[test]
+fn nothing_moves_while_self_healing_is_off_or_the_level_is_too_low() {
+    let mut world = World::new(4, 4, 3);
+    world.set_fenced(1, true);
+    world.config.is_enabled = false;
+    assert_eq!(
+        (world.pass(2 * DELAY_S), world.state()),
+        (0, HealingState::Off)
+    );
+    world.config.is_enabled = true;
+    world.apply(NodeRecord::FeatureLevelFinalized(1));
+    assert_eq!(
+        (world.pass(5), world.state()),
+        (0, HealingState::Stopped(Stop::LevelTooLow))
+    );
+    world.apply(NodeRecord::FeatureLevelFinalized(2));
+    assert_eq!(world.pass(5), 4, "the time while it was off counts");
+}
+
+#[test]
+fn a_broker_that_returns_or_registers_again_restarts_the_delay() {
+    let mut world = World::new(4, 4, 3);
+    for is_fenced in [true, false, true] {
+        world.set_fenced(1, is_fenced);
+        assert_eq!(world.pass(DELAY_S - 1), 0);
+    }
+    world.apply(NodeRecord::BrokerRegistered(Registration {
+        epoch: BrokerEpoch(2),
+        is_fenced: true,
+        ..Registration::example(NodeId(1), None)
+    }));
+    assert_eq!(world.pass(DELAY_S - 1), 0);
+}
+
+#[test]
+fn healing_stops_while_too_many_brokers_are_down() {
+    let mut world = World::new(5, 5, 3);
+    world.set_fenced(1, true);
+    world.set_fenced(2, true);
+    assert_eq!(world.pass(2 * DELAY_S), 0);
+    assert_eq!(
+        world.state(),
+        HealingState::Stopped(Stop::TooManyBrokersDown(2))
+    );
+    world.set_fenced(2, false);
+    assert_eq!(world.pass(5), 4);
+}
+
+#[test]
+fn healing_stops_before_a_disk_fills_and_counts_the_moves_in_progress() {
+    let mut world = World::new(4, 3, 3);
+    world.set_fenced(1, true);
+    world.used_bytes = Some(800 - 2 * PARTITION_BYTES);
+    assert_eq!(world.pass(2 * DELAY_S), 2);
+    world.used_bytes = Some(800);
+    world.pass(2);
+    assert_eq!(
+        (world.heal(), world.state()),
+        (0, HealingState::Stopped(Stop::DiskFull))
+    );
+    world.used_bytes = Some(0);
+    assert_eq!((world.heal(), world.replica_count(1)), (10, 0));
+}
+
+#[test]
+fn nothing_moves_without_disk_reports() {
+    let mut world = World::new(4, 4, 3);
+    world.set_fenced(1, true);
+    world.used_bytes = None;
+    assert_eq!(world.pass(2 * DELAY_S), 0);
+    assert_eq!(
+        world.state(),
+        HealingState::Stopped(Stop::NoDiskReport(NodeId(2)))
+    );
+}
+
+#[test]
+fn a_draining_broker_is_no_target() {
+    let mut world = World::new(4, 3, 3);
+    world.apply(MetadataRecord::BrokerSettingsReplaced {
+        node_id: Some(4),
+        settings: vec![(CORDONED_LOG_DIRS.into(), "*".into())],
+    });
+    assert_eq!(
+        (world.pass(2 * DELAY_S), world.state()),
+        (0, HealingState::Idle)
+    );
+    world.set_fenced(1, true);
+    assert_eq!(world.pass(2 * DELAY_S), 0);
+    assert_eq!(world.state(), HealingState::Stopped(Stop::TooFewBrokers));
+}
+
+#[test]
+fn a_partition_without_a_leader_cannot_be_healed() {
+    let mut world = World::new(3, 3, 1);
+    world.set_fenced(1, true);
+    assert_eq!(
+        (world.pass(2 * DELAY_S), world.state()),
+        (0, HealingState::Stopped(Stop::NoLeader))
+    );
+}
+
+#[test]
+fn the_replicas_of_an_unregistered_broker_are_replaced() {
+    let mut world = World::new(4, 4, 3);
+    world.apply(NodeRecord::NodeRemoved(NodeId(1)));
+    assert_eq!(
+        (world.pass(DELAY_S), world.heal(), world.replica_count(1)),
+        (0, 9, 0)
+    );
+}
+
+#[test]
+fn a_move_to_a_lost_broker_gets_another_target() {
+    let mut world = World::new(4, 3, 2);
+    world.reassign(0, &[NodeId(1), NodeId(4)]);
+    world.set_fenced(4, true);
+    world.pass(DELAY_S);
+    assert_eq!(
+        (world.heal(), world.replica_count(4), world.state()),
+        (1, 0, HealingState::Idle)
+    );
+}
+
+#[test]
+fn the_next_controller_counts_the_repairs_in_progress() {
+    let mut world = World::new(4, 4, 3);
+    world.set_fenced(1, true);
+    assert_eq!(world.pass(2 * DELAY_S), 4);
+    world.healer = Healer::default();
+    assert_eq!((world.pass(2 * DELAY_S), world.heal()), (0, 5));
+}
+
+#[test]
+fn a_new_broker_gets_its_share_once_and_after_the_operators_moves() {
+    let mut world = World::new(4, 3, 3);
+    assert_eq!(world.pass(DELAY_S), 0);
+    world.reassign(0, &[1, 2, 4].map(NodeId));
+    assert_eq!(world.pass(DELAY_S), 0);
+    world.complete_moves();
+    assert_eq!(
+        (world.pass(5), world.state()),
+        (4, HealingState::Spreading(NodeId(4)))
+    );
+    assert_eq!((world.heal(), world.state()), (4, HealingState::Idle));
+    assert_eq!([1, 2, 3, 4].map(|id| world.replica_count(id)), [9; 4]);
+    // An operator takes the replicas away again.
+    for (id, _) in partitions(&world.image.clone()) {
+        world.set(id, &Partition::new([1, 2, 3].map(NodeId).to_vec()));
+    }
+    assert_eq!(world.pass(2 * DELAY_S), 0);
+}

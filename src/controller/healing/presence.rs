@@ -1,0 +1,89 @@
+//! Tracks how long each broker has been up, draining or down, as this controller has seen it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::controller::plan::is_draining;
+use crate::io::clock::Monotonic;
+use crate::metadata::MetadataImage;
+use crate::model::{BrokerEpoch, NodeId};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Status {
+    Open,
+    Draining,
+    /// Fenced, or no longer registered.
+    Down,
+}
+
+#[derive(Default)]
+pub(super) struct Presence {
+    brokers: BTreeMap<NodeId, Period>,
+}
+
+/// The time in which a broker has kept its status and its broker epoch. A broker that restarts and recovers its logs is not lost.
+#[derive(Clone, Copy)]
+struct Period {
+    status: Status,
+    epoch: Option<BrokerEpoch>,
+    since: Monotonic,
+    /// The broker has received its share of replicas in this period, or did not need any.
+    is_settled: bool,
+}
+
+impl Presence {
+    /// Observes the registered brokers, and the brokers in `holders`.
+    pub fn observe(
+        &mut self,
+        image: &MetadataImage,
+        holders: impl Iterator<Item = NodeId>,
+        now: Monotonic,
+    ) {
+        let nodes = image.nodes();
+        let period_of = |node: NodeId| {
+            let status = if !nodes.serves(node) {
+                Status::Down
+            } else if is_draining(image, node) {
+                Status::Draining
+            } else {
+                Status::Open
+            };
+            let epoch = nodes.broker(node).map(|broker| broker.epoch);
+            let known = self.brokers.get(&node).copied();
+            let continued = known.filter(|period| (period.status, period.epoch) == (status, epoch));
+            let period = continued.unwrap_or(Period {
+                status,
+                epoch,
+                since: now,
+                is_settled: false,
+            });
+            (node, period)
+        };
+        let registered = nodes.brokers().map(|broker| broker.node);
+        self.brokers = registered.chain(holders).map(period_of).collect();
+    }
+
+    pub fn nodes(&self) -> impl Iterator<Item = NodeId> {
+        self.brokers.keys().copied()
+    }
+
+    pub fn is(&self, node: NodeId, status: Status) -> bool {
+        self.brokers
+            .get(&node)
+            .is_some_and(|period| period.status == status)
+    }
+
+    pub fn has_been(&self, node: NodeId, status: Status, time: Duration, now: Monotonic) -> bool {
+        self.is(node, status) && now.since(self.brokers[&node].since) >= time
+    }
+
+    pub fn is_settled(&self, node: NodeId) -> bool {
+        self.brokers[&node].is_settled
+    }
+
+    pub fn settle(&mut self, node: NodeId) {
+        self.brokers
+            .entry(node)
+            .and_modify(|period| period.is_settled = true);
+    }
+}

@@ -10,6 +10,7 @@ use super::config::ConfigArguments;
 use super::consume::ConsumeArguments;
 use super::group::GroupCommand;
 use super::produce::ProduceArguments;
+use super::reassign::partitions::PartitionCommand;
 use super::topic::TopicCommand;
 
 /// Where a broker keeps its data if nothing else is said (`log.dirs`).
@@ -51,7 +52,7 @@ pub(super) enum Command {
         #[command(subcommand)]
         command: LogCommand,
     },
-    /// Describe the cluster, elect partition leaders, and add or remove voters.
+    /// Describe and rebalance the cluster, drain and remove brokers, elect partition leaders, and change the voters.
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
@@ -60,6 +61,11 @@ pub(super) enum Command {
     Topic {
         #[command(subcommand)]
         command: TopicCommand,
+    },
+    /// Move partitions to other brokers, and list or cancel moves.
+    Partition {
+        #[command(subcommand)]
+        command: PartitionCommand,
     },
     /// List, describe and delete consumer groups, and reset or delete their offsets.
     Group {

@@ -1,9 +1,11 @@
-//! `corelog cluster`: describes the cluster, elects partition leaders, and adds or removes voters.
+//! `corelog cluster`: describes the cluster, elects partition leaders, and adds or removes voters. `reassign` has the other subcommands.
 
 use clap::{Args, Subcommand};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::reassign::brokers::{self, NodeArguments};
+use super::reassign::{MOVE_HELP, MoveOptions};
 use super::table::{Align, Table};
 use super::{print, to_json};
 use crate::client::elections::ElectionType;
@@ -33,6 +35,21 @@ pub(super) enum ClusterCommand {
         #[command(flatten)]
         cluster: ClusterArguments,
     },
+    /// Spread replicas over the racks, and even out the brokers' replicas, leaders and bytes.
+    #[command(after_help = MOVE_HELP)]
+    Rebalance(MoveOptions),
+    /// Move all replicas off a broker, and give it no new ones. The broker may be down.
+    #[command(after_help = MOVE_HELP)]
+    Drain {
+        /// The node.id of the broker.
+        id: i32,
+        #[command(flatten)]
+        options: MoveOptions,
+    },
+    /// Let a draining broker get replicas again, and cancel the moves away from it.
+    Undrain(NodeArguments),
+    /// Remove a stopped node that has no replicas from the cluster and from the voters.
+    Unregister(NodeArguments),
     /// Change the voters of the controller quorum, one node at a time.
     Voter {
         #[command(subcommand)]
@@ -58,6 +75,10 @@ pub(super) struct VoterArguments {
 
 pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
     print(&match command {
+        ClusterCommand::Rebalance(options) => return brokers::rebalance(&options),
+        ClusterCommand::Drain { id, options } => return brokers::drain(NodeId(id), &options),
+        ClusterCommand::Undrain(arguments) => return brokers::undrain(&arguments),
+        ClusterCommand::Unregister(arguments) => return brokers::unregister(&arguments),
         ClusterCommand::Describe { cluster, json } => {
             let described = cluster.connect()?.describe()?;
             if json {

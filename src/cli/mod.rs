@@ -23,6 +23,7 @@ mod log_verify;
 mod logging;
 pub mod preflight;
 mod produce;
+mod reassign;
 mod recovery_bar;
 mod run_broker;
 mod signals;
@@ -74,6 +75,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Log { command } => run_log(command),
         Command::Cluster { command } => cluster::run(command),
         Command::Topic { command } => topic::run(command),
+        Command::Partition { command } => reassign::partitions::run(command),
         Command::Group { command } => group::run(command),
         Command::Config(arguments) => config::run(arguments),
         Command::Produce(arguments) => produce::run(&arguments),

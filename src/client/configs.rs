@@ -1,5 +1,7 @@
 //! Describes and alters the configs of topics and brokers.
 
+use std::collections::BTreeMap;
+
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::describe_configs_response::DescribeConfigsResourceResult;
 use kafka_protocol::messages::incremental_alter_configs_request::{
@@ -10,7 +12,7 @@ use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest, IncrementalAlterC
 use crate::model::NodeId;
 
 use super::cluster::Cluster;
-use super::error::ClientError;
+use super::error::{ClientError, ErrorCode};
 use super::metadata::text;
 
 /// Whose settings they are.
@@ -122,6 +124,15 @@ impl ConfigChange {
     }
 }
 
+/// A resource and the changes to its configs.
+pub type ResourceChanges = (Resource, Vec<ConfigChange>);
+
+/// A resource and the configs that are set on it, by name.
+pub type OwnConfigs = (Resource, BTreeMap<String, String>);
+
+/// Longer lists of topics are sent in several requests.
+const TOPICS_PER_REQUEST_MAX: usize = 500;
+
 impl Cluster {
     /// All settings of a resource, by name.
     pub fn describe_configs(
@@ -173,6 +184,87 @@ impl Cluster {
         })
     }
 
+    /// Returns, for each resource, those of the configs `names` that are set on that resource itself. Leaves out deleted topics.
+    pub fn own_configs(
+        &mut self,
+        resources: &[Resource],
+        names: &[&str],
+    ) -> Result<Vec<OwnConfigs>, ClientError> {
+        let mut found = Vec::new();
+        for batch in batches(resources, |resource| resource) {
+            let wanted = batch.iter().map(|resource| {
+                DescribeConfigsResource::default()
+                    .with_resource_type(resource.type_id())
+                    .with_resource_name(text(&resource.name()))
+                    .with_configuration_keys(Some(names.iter().copied().map(text).collect()))
+            });
+            let request = DescribeConfigsRequest::default().with_resources(wanted.collect());
+            let by_name: BTreeMap<_, _> = batch
+                .iter()
+                .map(|resource| (resource.name(), resource))
+                .collect();
+            let address = self.broker_for(&batch[0])?;
+            self.ask(&address, |broker| {
+                for result in broker.call(&request)?.results {
+                    let resource = by_name.get(result.resource_name.as_str());
+                    let code = result.error_code;
+                    let Some(&resource) = resource.filter(|_| !is_deleted_topic(code)) else {
+                        continue;
+                    };
+                    let (about, message) = (
+                        format!("configs of {resource}"),
+                        result.error_message.as_deref(),
+                    );
+                    broker.refuse_error(ApiKey::DescribeConfigs, &about, code, message)?;
+                    let own = result
+                        .configs
+                        .iter()
+                        .map(ConfigEntry::read)
+                        .filter(|entry| {
+                            matches!(entry.source, ConfigSource::Topic | ConfigSource::Broker)
+                        });
+                    let values = own.filter_map(|entry| Some((entry.name, entry.value?)));
+                    found.push((resource.clone(), values.collect()));
+                }
+                Ok(())
+            })?;
+        }
+        Ok(found)
+    }
+
+    /// Changes the configs of several resources, and stops at the first error. Skips deleted topics. Unlike `alter_configs`, this also
+    /// accepts a broker that is down.
+    pub fn alter_many_configs(&mut self, changes: &[ResourceChanges]) -> Result<(), ClientError> {
+        for batch in batches(changes, |(resource, _)| resource) {
+            let wanted = batch.iter().map(|(resource, changes)| {
+                AlterConfigsResource::default()
+                    .with_resource_type(resource.type_id())
+                    .with_resource_name(text(&resource.name()))
+                    .with_configs(changes.iter().map(ConfigChange::to_wire).collect())
+            });
+            let request =
+                IncrementalAlterConfigsRequest::default().with_resources(wanted.collect());
+            self.until_ready(|cluster| {
+                let address = match cluster.broker_for(&batch[0].0) {
+                    Err(ClientError::UnknownNode { .. }) => cluster.contact(),
+                    found => found?,
+                };
+                cluster.ask(&address, |broker| {
+                    let responses = broker.call(&request)?.responses;
+                    let mut results = responses
+                        .iter()
+                        .filter(|result| !is_deleted_topic(result.error_code));
+                    results.try_for_each(|result| {
+                        let about = format!("configs of '{}'", result.resource_name);
+                        let (code, message) = (result.error_code, result.error_message.as_deref());
+                        broker.refuse_error(ApiKey::IncrementalAlterConfigs, &about, code, message)
+                    })
+                })
+            })?;
+        }
+        Ok(())
+    }
+
     /// A broker's own settings are known to itself alone.
     fn broker_for(&mut self, resource: &Resource) -> Result<String, ClientError> {
         match resource {
@@ -180,4 +272,15 @@ impl Cluster {
             Resource::Broker(node) => self.node(*node),
         }
     }
+}
+
+/// Splits `items` into requests. Consecutive topics share a request, and each broker has its own.
+fn batches<T>(items: &[T], resource: impl Fn(&T) -> &Resource) -> impl Iterator<Item = &[T]> {
+    let is_topic = move |item: &T| matches!(resource(item), Resource::Topic(_));
+    let runs = items.chunk_by(move |a, b| is_topic(a) && is_topic(b));
+    runs.flat_map(|run| run.chunks(TOPICS_PER_REQUEST_MAX))
+}
+
+fn is_deleted_topic(code: i16) -> bool {
+    ErrorCode(code) == ErrorCode::UNKNOWN_TOPIC_OR_PARTITION
 }

@@ -6,7 +6,7 @@ use kafka_protocol::messages::{ApiKey, ElectLeadersRequest};
 
 use super::cluster::Cluster;
 use super::error::ClientError;
-use super::metadata::topic_name;
+use super::metadata::{TopicPartition, by_topic, topic_name};
 
 /// With its number on the wire (KIP-460).
 #[derive(Clone, Copy, Debug)]
@@ -29,6 +29,31 @@ impl Cluster {
                     .with_partitions(vec![index]),
             ]
         });
+        self.elect(election, only)
+    }
+
+    /// Like `elect_leaders`, for the preferred leaders of the listed partitions.
+    pub fn elect_preferred_leaders(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Result<Vec<Result<String, ClientError>>, ClientError> {
+        if partitions.is_empty() {
+            return Ok(Vec::new());
+        }
+        let topics = by_topic(partitions.iter().map(|name| (name, ())));
+        let topics = topics.into_iter().map(|(topic, partitions)| {
+            TopicPartitions::default()
+                .with_topic(topic_name(topic))
+                .with_partitions(partitions.into_iter().map(|(index, ())| index).collect())
+        });
+        self.elect(ElectionType::Preferred, Some(topics.collect()))
+    }
+
+    fn elect(
+        &mut self,
+        election: ElectionType,
+        only: Option<Vec<TopicPartitions>>,
+    ) -> Result<Vec<Result<String, ClientError>>, ClientError> {
         let request = ElectLeadersRequest::default()
             .with_election_type(election as i8)
             .with_topic_partitions(only)

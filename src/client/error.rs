@@ -153,11 +153,13 @@ impl ErrorCode {
     pub const REBALANCE_IN_PROGRESS: Self = Self(27);
     pub const UNSUPPORTED_VERSION: Self = Self(35);
     pub const TOPIC_ALREADY_EXISTS: Self = Self(36);
+    pub const INVALID_REQUEST: Self = Self(42);
     pub const OUT_OF_ORDER_SEQUENCE_NUMBER: Self = Self(45);
     pub const DUPLICATE_SEQUENCE_NUMBER: Self = Self(46);
     pub const KAFKA_STORAGE_ERROR: Self = Self(56);
     pub const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub const MEMBER_ID_REQUIRED: Self = Self(79);
+    pub const NO_REASSIGNMENT_IN_PROGRESS: Self = Self(85);
 
     pub fn is_ok(self) -> bool {
         self == Self::NONE

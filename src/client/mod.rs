@@ -3,7 +3,7 @@
 //! It works with any broker that speaks the Kafka protocol, so it must not assume that the broker is Corelog.
 //!
 //! Owns: connections, API version negotiation, finding partition leaders, the controller and group coordinators, and typed requests for
-//! topics, configs, offsets, records and groups.
+//! topics, configs, reassignments, offsets, records and groups.
 //! Must never know: the server side of this process, command-line arguments, terminals or output tables.
 //! Runs on: the calling thread, which it blocks for no longer than its timeouts. It never runs on a shard's core.
 //! After a crash: nothing here survives.
@@ -17,6 +17,7 @@ pub mod elections;
 pub mod error;
 pub mod fetch;
 pub mod groups;
+pub mod log_dirs;
 pub mod membership;
 pub mod metadata;
 pub mod murmur2;
@@ -25,6 +26,7 @@ pub mod offsets;
 pub mod outage;
 pub mod produce;
 pub mod range_assignor;
+pub mod reassignments;
 pub mod response_shapes;
 pub mod topics;
 pub mod wait;

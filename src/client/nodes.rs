@@ -1,4 +1,4 @@
-//! Describes the brokers and voters of a cluster, and adds or removes voters.
+//! Describes the brokers and voters of a cluster, adds or removes voters, and unregisters nodes.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use kafka_protocol::messages::add_raft_voter_request::Listener;
 use kafka_protocol::messages::describe_quorum_request::{PartitionData, TopicData};
 use kafka_protocol::messages::{
     AddRaftVoterRequest, ApiKey, DescribeClusterRequest, DescribeQuorumRequest,
-    DescribeQuorumResponse, RemoveRaftVoterRequest,
+    DescribeQuorumResponse, RemoveRaftVoterRequest, UnregisterBrokerRequest,
 };
 use serde::Serialize;
 use uuid::Uuid;
@@ -136,6 +136,20 @@ impl Cluster {
             let response = broker.call(&request)?;
             broker.refuse_error(
                 ApiKey::RemoveRaftVoter,
+                &format!("node {node}"),
+                response.error_code,
+                response.error_message.as_deref(),
+            )
+        })
+    }
+
+    /// Removes a stopped node from the cluster. The cluster does not check whether the node still has replicas.
+    pub fn unregister_broker(&mut self, node: NodeId) -> Result<(), ClientError> {
+        let request = UnregisterBrokerRequest::default().with_broker_id(node.0.into());
+        self.ask(&self.contact(), |broker| {
+            let response = broker.call(&request)?;
+            broker.refuse_error(
+                ApiKey::UnregisterBroker,
                 &format!("node {node}"),
                 response.error_code,
                 response.error_message.as_deref(),

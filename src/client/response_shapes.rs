@@ -4,7 +4,9 @@
 //! the broker does with requests. Field names match Kafka's message schemas, and a test compares the two field by field. A version range
 //! ends before the request would need a different form, such as topic ids or batched groups.
 
+mod consumer_groups;
 mod nodes;
+mod replicas;
 
 use kafka_protocol::messages::ApiKey;
 
@@ -493,59 +495,6 @@ const OFFSET_DELETE: &[Field] = &[
     ),
 ];
 
-const CONSUMER_GROUP_DESCRIBE: &[Field] = &[
-    field("ThrottleTimeMs", INT32),
-    array(
-        "Groups",
-        &Kind::Struct(&[
-            field("ErrorCode", INT16),
-            field("ErrorMessage", Kind::String).nullable(),
-            field("GroupId", Kind::String),
-            field("GroupState", Kind::String),
-            field("GroupEpoch", INT32),
-            field("AssignmentEpoch", INT32),
-            field("AssignorName", Kind::String),
-            array(
-                "Members",
-                &Kind::Struct(&[
-                    field("MemberId", Kind::String),
-                    field("InstanceId", Kind::String).nullable(),
-                    field("RackId", Kind::String).nullable(),
-                    field("MemberEpoch", INT32),
-                    field("ClientId", Kind::String),
-                    field("ClientHost", Kind::String),
-                    array("SubscribedTopicNames", &Kind::String),
-                    field("SubscribedTopicRegex", Kind::String).nullable(),
-                    one(
-                        "Assignment",
-                        &[array(
-                            "TopicPartitions",
-                            &Kind::Struct(&[
-                                field("TopicId", UUID),
-                                field("TopicName", Kind::String),
-                                array("Partitions", &INT32),
-                            ]),
-                        )],
-                    ),
-                    one(
-                        "TargetAssignment",
-                        &[array(
-                            "TopicPartitions",
-                            &Kind::Struct(&[
-                                field("TopicId", UUID),
-                                field("TopicName", Kind::String),
-                                array("Partitions", &INT32),
-                            ]),
-                        )],
-                    ),
-                    field("MemberType", INT8).since(1),
-                ]),
-            ),
-            field("AuthorizedOperations", INT32),
-        ]),
-    ),
-];
-
 /// In the order of the keys.
 pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::Produce, (3, 12), 9, PRODUCE),
@@ -566,6 +515,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DeleteTopics, (1, 5), 4, DELETE_TOPICS),
     api(ApiKey::InitProducerId, (0, 5), 2, INIT_PRODUCER_ID),
     api(ApiKey::DescribeConfigs, (1, 4), 4, DESCRIBE_CONFIGS),
+    api(ApiKey::DescribeLogDirs, (1, 4), 2, replicas::LOG_DIRS),
     api(ApiKey::CreatePartitions, (0, 3), 2, CREATE_PARTITIONS),
     api(ApiKey::DeleteGroups, (0, 2), 2, DELETE_GROUPS),
     api(ApiKey::ElectLeaders, (2, 2), 2, nodes::ELECT_LEADERS),
@@ -575,14 +525,27 @@ pub const SPOKEN: &[SpokenApi] = &[
         1,
         INCREMENTAL_ALTER_CONFIGS,
     ),
+    api(
+        ApiKey::AlterPartitionReassignments,
+        (0, 0),
+        0,
+        replicas::ALTER,
+    ),
+    api(
+        ApiKey::ListPartitionReassignments,
+        (0, 0),
+        0,
+        replicas::LIST,
+    ),
     api(ApiKey::OffsetDelete, (0, 0), i16::MAX, OFFSET_DELETE),
     api(ApiKey::DescribeQuorum, (2, 2), 0, nodes::DESCRIBE_QUORUM),
     api(ApiKey::DescribeCluster, (2, 2), 0, nodes::DESCRIBE_CLUSTER),
+    api(ApiKey::UnregisterBroker, (0, 0), 0, nodes::VOTER_CHANGE),
     api(
         ApiKey::ConsumerGroupDescribe,
         (0, 1),
         0,
-        CONSUMER_GROUP_DESCRIBE,
+        consumer_groups::DESCRIBE,
     ),
     api(ApiKey::AddRaftVoter, (0, 0), 0, nodes::VOTER_CHANGE),
     api(ApiKey::RemoveRaftVoter, (0, 0), 0, nodes::VOTER_CHANGE),

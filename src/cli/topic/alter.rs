@@ -5,17 +5,27 @@ use crate::client::configs::Resource;
 use super::super::changes::Changes;
 use super::super::config::changes_of;
 use super::super::exit::{CliError, Outcome};
+use super::super::reassign::partitions::change_replication_factor;
 use super::AlterArguments;
 
 pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
+    let (topic, options) = (&arguments.topic, &arguments.options);
+    if let Some(factor) = arguments.replication_factor {
+        return change_replication_factor(topic, factor.into(), options);
+    }
+    if options.asks_for_moves() {
+        return Err(CliError::Usage(
+            "--yes and --throttle need --replication-factor".to_owned(),
+        ));
+    }
     let settings = changes_of(&arguments.set, &arguments.unset);
     if settings.is_empty() && arguments.partitions.is_none() {
         return Err(CliError::Usage(
-            "nothing to change: specify --partitions, --set or --unset".to_owned(),
+            "nothing to change: specify --partitions, --replication-factor, --set or --unset"
+                .to_owned(),
         ));
     }
-    let topic = &arguments.topic;
-    let mut cluster = arguments.cluster.connect()?;
+    let mut cluster = options.cluster.connect()?;
     let mut changes = Changes::default();
     // What can still be refused comes first: partitions cannot be taken away again.
     if !settings.is_empty() {
@@ -23,7 +33,7 @@ pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
             Ok(()) => changes.done(topic, "settings changed"),
             Err(error) => {
                 changes.refused(error);
-                return changes.finish(arguments.json);
+                return changes.finish(options.json);
             }
         }
     }
@@ -33,5 +43,5 @@ pub(super) fn run(arguments: &AlterArguments) -> Result<Outcome, CliError> {
             Err(error) => changes.refused(error),
         }
     }
-    changes.finish(arguments.json)
+    changes.finish(options.json)
 }

@@ -11,6 +11,7 @@ use clap::{Args, Subcommand};
 use super::assignment::parse_assignment;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::reassign::{MOVE_HELP, MoveOptions};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TopicCommand {
@@ -20,7 +21,8 @@ pub(super) enum TopicCommand {
     List(ListArguments),
     /// Show the configs, leaders, replicas and offsets of topics.
     Describe(DescribeArguments),
-    /// Add partitions to a topic, or change its configs.
+    /// Add partitions to a topic, or change its configs or its replication factor.
+    #[command(after_help = format!("--replication-factor moves replicas. {MOVE_HELP}"))]
     Alter(AlterArguments),
     /// Delete topics and all their records.
     Delete(DeleteArguments),
@@ -85,11 +87,11 @@ pub(super) struct AlterArguments {
     /// Reset a topic config to its default; may be repeated.
     #[arg(long, value_name = "NAME")]
     unset: Vec<String>,
-    /// Print JSON.
-    #[arg(long)]
-    json: bool,
+    /// New number of replicas of each partition.
+    #[arg(long, short, value_name = "N", conflicts_with_all = ["partitions", "set", "unset"], value_parser = clap::value_parser!(u16).range(1..))]
+    replication_factor: Option<u16>,
     #[command(flatten)]
-    cluster: ClusterArguments,
+    options: MoveOptions,
 }
 
 #[derive(Args, Debug)]

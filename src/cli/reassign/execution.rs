@@ -1,0 +1,345 @@
+//! Carries out a proposal: sets the throttle, starts the moves, follows them, and cleans up.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::progress::{Progress, ProgressBar};
+use super::proposal::{MoveState, Proposal, ProposedMove};
+use super::throttle::Throttle;
+use super::{MoveOptions, some_of};
+use crate::cli::cluster_arguments::ClusterArguments;
+use crate::cli::exit::{CliError, Outcome};
+use crate::cli::signals::on_first_signal;
+use crate::cli::{print, tell, to_json};
+use crate::client::cluster::{Cluster, Topics};
+use crate::client::error::{ClientError, ErrorCode};
+use crate::client::metadata::{ClusterMetadata, TopicPartition};
+use crate::client::outage::Outage;
+use crate::model::{NodeId, counted};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(400);
+
+/// Without `--timeout`, how long the cluster may be unavailable once the moves have started.
+const OUTAGE_MAX: Duration = Duration::from_secs(120);
+
+/// How long a move must look superseded before it counts as superseded. A broker's metadata may lag behind the controller's.
+const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
+
+/// Prints the plan. With `--yes`, runs `prepare` and then the moves.
+pub(super) fn carry_out(
+    cluster: &mut Cluster,
+    mut proposal: Proposal,
+    options: &MoveOptions,
+    prepare: impl FnOnce(&mut Cluster) -> Result<(), CliError>,
+) -> Result<Outcome, CliError> {
+    if !options.json {
+        print(&proposal.to_string())?;
+    }
+    let result = if options.yes {
+        prepare(cluster).and_then(|()| execute(cluster, &mut proposal, options))
+    } else {
+        Ok(())
+    };
+    let status = match &result {
+        Err(_) if proposal.count(MoveState::Cancelled) > 0 => "cancelled",
+        Err(_) => "failed",
+        Ok(()) if !options.yes => "planned",
+        Ok(()) if proposal.count(MoveState::InProgress) > 0 => "started",
+        Ok(()) => "completed",
+    };
+    let moves = counted(proposal.moves.len(), "move");
+    if options.json {
+        print(&to_json(&proposal.to_json(status)))?;
+    } else if result.is_ok() && !proposal.moves.is_empty() {
+        print(&match status {
+            "planned" => "nothing was changed: add --yes to carry out this plan".to_owned(),
+            "started" => format!("{moves} started: follow with `corelog partition moves --wait`"),
+            _ => format!("{moves} completed"),
+        })?;
+    }
+    result.map(|()| Outcome::Done)
+}
+
+fn execute(
+    cluster: &mut Cluster,
+    proposal: &mut Proposal,
+    options: &MoveOptions,
+) -> Result<(), CliError> {
+    if proposal.moves.is_empty() {
+        return Ok(());
+    }
+    let throttle = match options.throttle {
+        Some(rate) => Throttle::prepare(cluster, proposal, rate)?,
+        None => Throttle::default(),
+    };
+    let is_interrupted = Arc::new(AtomicBool::new(false));
+    let flag = is_interrupted.clone();
+    on_first_signal(move |_| flag.store(true, Ordering::Relaxed)).map_err(CliError::Signals)?;
+    let mut run = Run::new(cluster, &options.cluster, &mut proposal.moves);
+    let started = run.start(&throttle);
+    if started.is_ok() && !options.no_wait {
+        run.follow(&is_interrupted).map_err(left_running)?;
+    }
+    let was_interrupted = is_interrupted.load(Ordering::Relaxed);
+    if was_interrupted {
+        tell("cancelling the moves in progress; a second signal leaves them running");
+    }
+    if was_interrupted || started.is_err() {
+        let cancelled = run.cancel();
+        // Why the start failed matters more than why the cancellation then failed too.
+        if started.is_ok() {
+            cancelled.map_err(left_running)?;
+        }
+    }
+    if run.in_progress().next().is_none() {
+        let restored = run.retry(|cluster| cluster.alter_many_configs(&throttle.restore));
+        if let Err(error) = restored {
+            tell(&format!(
+                "cannot remove the throttle: {error}; `corelog partition moves --wait` removes it"
+            ));
+        }
+    }
+    started?;
+    run.elect_preferred_leaders();
+    run.verdict()
+}
+
+fn left_running(error: ClientError) -> CliError {
+    CliError::Input(format!(
+        "{error}\nthe moves continue: follow them with `corelog partition moves --wait`, or stop them with `corelog partition cancel`"
+    ))
+}
+
+/// Moves that a command has started or has found in progress.
+pub(super) struct Run<'a> {
+    cluster: &'a mut Cluster,
+    outage: Outage,
+    moves: &'a mut [ProposedMove],
+    /// The moves that look superseded, and since when.
+    suspects: BTreeMap<TopicPartition, Instant>,
+    rejections: Vec<ClientError>,
+}
+
+impl<'a> Run<'a> {
+    pub fn new(
+        cluster: &'a mut Cluster,
+        arguments: &ClusterArguments,
+        moves: &'a mut [ProposedMove],
+    ) -> Self {
+        let limit = arguments.timeout_or(OUTAGE_MAX);
+        cluster.wait().restart(limit, Duration::ZERO);
+        Self {
+            cluster,
+            outage: Outage::new(limit),
+            moves,
+            suspects: BTreeMap::new(),
+            rejections: Vec::new(),
+        }
+    }
+
+    fn start(&mut self, throttle: &Throttle) -> Result<(), CliError> {
+        self.retry(|cluster| cluster.alter_many_configs(&throttle.set))?;
+        let mut changes = Vec::new();
+        for proposed in self.moves.iter_mut() {
+            proposed.state = MoveState::InProgress;
+            changes.push((proposed.name.clone(), Some(proposed.target.clone())));
+        }
+        let rejected = self.retry(|cluster| cluster.alter_reassignments(&changes))?;
+        let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
+        for proposed in self.moves.iter_mut() {
+            if let Some(error) = rejected.remove(&proposed.name) {
+                proposed.state = MoveState::Rejected;
+                self.rejections.push(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns when no move is in progress, or when `is_interrupted` is set.
+    pub fn follow(&mut self, is_interrupted: &AtomicBool) -> Result<(), ClientError> {
+        let mut bar = ProgressBar::new();
+        while !is_interrupted.load(Ordering::Relaxed) {
+            let metadata = self.refresh()?;
+            if self.in_progress().next().is_none() {
+                break;
+            }
+            bar.update(&self.measure(&metadata));
+            thread::sleep(POLL_INTERVAL);
+        }
+        Ok(())
+    }
+
+    /// Cancels the moves that still have the target that this command gave them.
+    fn cancel(&mut self) -> Result<(), ClientError> {
+        let listed = self.retry(Cluster::list_reassignments)?;
+        let own = self.in_progress().filter(|proposed| {
+            let listed = listed.get(&proposed.name);
+            listed.is_some_and(|listed| listed.target == proposed.target)
+        });
+        let changes: Vec<_> = own.map(|proposed| (proposed.name.clone(), None)).collect();
+        let rejected = self.retry(|cluster| cluster.alter_reassignments(&changes))?;
+        let mut continuing = BTreeSet::new();
+        for (name, error) in rejected {
+            if error.code() != Some(ErrorCode::NO_REASSIGNMENT_IN_PROGRESS) {
+                continuing.insert(name);
+                self.rejections.push(error);
+            }
+        }
+        self.refresh()?;
+        for proposed in self.moves.iter_mut() {
+            if proposed.state == MoveState::InProgress && !continuing.contains(&proposed.name) {
+                proposed.state = MoveState::Cancelled;
+            }
+        }
+        Ok(())
+    }
+
+    /// A reassignment keeps the leader if it can, so a new preferred leader needs an election. Failure only delays the change of leader.
+    pub fn elect_preferred_leaders(&mut self) {
+        let completed = self
+            .moves
+            .iter()
+            .filter(|proposed| proposed.state == MoveState::Completed);
+        let names: Vec<_> = completed.map(|proposed| proposed.name.clone()).collect();
+        match self.retry(|cluster| cluster.elect_preferred_leaders(&names)) {
+            Ok(outcomes) if outcomes.iter().all(Result::is_ok) => {}
+            _ => tell(
+                "not every preferred leader could take over: run `corelog cluster elect` later",
+            ),
+        }
+    }
+
+    /// Fails unless every move has completed or is still in progress.
+    pub fn verdict(&self) -> Result<(), CliError> {
+        let with = |state| {
+            self.moves
+                .iter()
+                .filter(move |proposed| proposed.state == state)
+        };
+        let mut problems = Vec::new();
+        if let Some(error) = self.rejections.first() {
+            let requests = counted(self.rejections.len(), "change");
+            problems.push(format!("the cluster rejected {requests}, first: {error}"));
+        }
+        if with(MoveState::Superseded).next().is_some() {
+            let names = some_of(with(MoveState::Superseded).map(|proposed| &proposed.name));
+            problems.push(format!(
+                "another operation cancelled or replaced the move of {names}"
+            ));
+        }
+        let cancelled_count = with(MoveState::Cancelled).count();
+        if cancelled_count > 0 {
+            problems.push(format!("{} cancelled", counted(cancelled_count, "move")));
+        }
+        if problems.is_empty() {
+            return Ok(());
+        }
+        Err(CliError::Input(format!(
+            "{} of {} completed; {}",
+            with(MoveState::Completed).count(),
+            counted(self.moves.len(), "move"),
+            problems.join("; ")
+        )))
+    }
+
+    fn in_progress(&self) -> impl Iterator<Item = &ProposedMove> {
+        let moves = self.moves.iter();
+        moves.filter(|proposed| proposed.state == MoveState::InProgress)
+    }
+
+    /// Updates the state of each move.
+    fn refresh(&mut self) -> Result<ClusterMetadata, ClientError> {
+        let listed = self.retry(Cluster::list_reassignments)?;
+        let metadata = self.retry(|cluster| cluster.metadata(Topics::All))?;
+        for proposed in self.moves.iter_mut() {
+            if proposed.state != MoveState::InProgress {
+                continue;
+            }
+            let listed = listed.get(&proposed.name).map(|listed| &listed.target);
+            if listed == Some(&proposed.target) {
+                self.suspects.remove(&proposed.name);
+            } else if listed.is_none()
+                && replicas_of(&metadata, &proposed.name) == Some(&proposed.target)
+            {
+                proposed.state = MoveState::Completed;
+            } else {
+                let suspect = self.suspects.entry(proposed.name.clone());
+                if suspect.or_insert_with(Instant::now).elapsed() >= METADATA_LAG_MAX {
+                    proposed.state = MoveState::Superseded;
+                }
+            }
+        }
+        Ok(metadata)
+    }
+
+    /// Asks the target brokers how much they have copied.
+    fn measure(&mut self, metadata: &ClusterMetadata) -> Progress {
+        let mut targets: BTreeSet<_> = self.in_progress().flat_map(ProposedMove::adding).collect();
+        let mut sizes = BTreeMap::new();
+        for broker in metadata
+            .brokers
+            .iter()
+            .filter(|broker| targets.remove(&broker.node))
+        {
+            // A broker that does not answer is about to be fenced, and then shows as down.
+            if let Ok(dirs) = self.cluster.describe_log_dirs(broker) {
+                sizes.insert(broker.node, dirs.replica_sizes);
+            }
+        }
+        let mut progress = Progress {
+            move_count: self.moves.len(),
+            awaited: targets.into_iter().collect(),
+            ..Progress::default()
+        };
+        for proposed in self.moves.iter() {
+            progress.copy_bytes += proposed.copy_bytes();
+            if proposed.state == MoveState::InProgress {
+                let copied = proposed
+                    .adding()
+                    .filter_map(|node| sizes.get(&node)?.get(&proposed.name));
+                progress.copied_bytes += copied
+                    .map(|bytes| proposed.size_bytes.min(*bytes))
+                    .sum::<u64>();
+            } else {
+                progress.ended_count += 1;
+                progress.copied_bytes += proposed.copy_bytes();
+            }
+        }
+        progress
+    }
+
+    /// Repeats an idempotent request while the cluster is unavailable.
+    fn retry<T>(
+        &mut self,
+        mut request: impl FnMut(&mut Cluster) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        loop {
+            match request(self.cluster) {
+                Ok(answer) => {
+                    self.outage.end();
+                    return Ok(answer);
+                }
+                Err(error) => {
+                    let report = |error: &ClientError| tell(&format!("{error}; retrying"));
+                    self.outage.bear(self.cluster, error, report)?;
+                }
+            }
+        }
+    }
+}
+
+fn replicas_of<'a>(
+    metadata: &'a ClusterMetadata,
+    name: &TopicPartition,
+) -> Option<&'a Vec<NodeId>> {
+    let topics = &metadata.topics;
+    let topic = topics
+        .binary_search_by(|topic| topic.name.cmp(&name.topic))
+        .ok()?;
+    let partitions = &topics[topic].partitions;
+    let position = partitions.binary_search_by_key(&name.partition, |partition| partition.index);
+    Some(&partitions[position.ok()?].replicas)
+}

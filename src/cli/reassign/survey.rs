@@ -1,0 +1,226 @@
+//! The state of a cluster before a move: its brokers, partitions, sizes and reassignments in progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::some_of;
+use crate::balance::{self, BrokerState};
+use crate::cli::exit::CliError;
+use crate::client::cluster::{Cluster, Topics};
+use crate::client::configs::Resource;
+use crate::client::log_dirs::DiskSpace;
+use crate::client::metadata::TopicPartition;
+use crate::client::reassignments::Reassignment;
+use crate::config::CORDONED_LOG_DIRS;
+use crate::model::{NodeId, counted};
+
+#[derive(Debug, Default)]
+pub(super) struct Survey {
+    /// All registered brokers.
+    pub brokers: BTreeMap<NodeId, SurveyedBroker>,
+    /// Sorted by name.
+    pub partitions: Vec<SurveyedPartition>,
+    pub in_progress: BTreeMap<TopicPartition, Reassignment>,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct SurveyedBroker {
+    pub rack: Option<String>,
+    pub is_down: bool,
+    /// False for a broker that is down, because only a running broker describes its configs.
+    pub is_draining: bool,
+    pub room_bytes: u64,
+}
+
+#[derive(Debug)]
+pub(super) struct SurveyedPartition {
+    pub name: TopicPartition,
+    pub replicas: Vec<NodeId>,
+    pub leader: Option<NodeId>,
+    /// The size of the largest replica on a running broker.
+    pub size_bytes: u64,
+}
+
+impl Survey {
+    pub fn take(cluster: &mut Cluster, disk_percent_max: u8) -> Result<Self, CliError> {
+        let in_progress = cluster.list_reassignments()?;
+        let mut brokers = BTreeMap::new();
+        for node in cluster.describe()?.nodes {
+            let broker = SurveyedBroker {
+                rack: node.rack,
+                is_down: true,
+                ..SurveyedBroker::default()
+            };
+            brokers.extend(node.client.map(|_| (NodeId(node.id), broker)));
+        }
+        let metadata = cluster.metadata(Topics::All)?;
+        let mut sizes: BTreeMap<TopicPartition, u64> = BTreeMap::new();
+        for running in &metadata.brokers {
+            let dirs = cluster.describe_log_dirs(running)?;
+            let configs = cluster.describe_configs(&Resource::Broker(running.node))?;
+            let cordoned = configs.iter().find(|entry| entry.name == CORDONED_LOG_DIRS);
+            let cordoned = cordoned.and_then(|entry| entry.value.as_deref());
+            let broker = brokers.entry(running.node).or_default();
+            broker.is_down = false;
+            broker.is_draining = cordoned.is_some_and(|dirs| !dirs.trim().is_empty());
+            broker.room_bytes = dirs
+                .space
+                .map_or(u64::MAX, |space| room_bytes(space, disk_percent_max));
+            for (name, size_bytes) in dirs.replica_sizes {
+                let largest = sizes.entry(name).or_default();
+                *largest = size_bytes.max(*largest);
+            }
+        }
+        let mut partitions = Vec::new();
+        for topic in metadata.topics {
+            for partition in topic.partitions {
+                let name = TopicPartition::new(&topic.name, partition.index);
+                partitions.push(SurveyedPartition {
+                    size_bytes: sizes.get(&name).copied().unwrap_or(0),
+                    name,
+                    replicas: partition.replicas,
+                    leader: partition.leader,
+                });
+            }
+        }
+        Ok(Self {
+            brokers,
+            partitions,
+            in_progress,
+        })
+    }
+
+    pub fn position(&self, name: &TopicPartition) -> Option<usize> {
+        let found = self
+            .partitions
+            .binary_search_by(|partition| partition.name.cmp(name));
+        found.ok()
+    }
+
+    pub fn partitions_on(&self, node: NodeId) -> impl Iterator<Item = &SurveyedPartition> {
+        let partitions = self.partitions.iter();
+        partitions.filter(move |partition| partition.replicas.contains(&node))
+    }
+
+    /// The brokers that replica lists name, although they are not registered any more.
+    pub fn unregistered(&self) -> BTreeSet<NodeId> {
+        let named = self
+            .partitions
+            .iter()
+            .flat_map(|partition| &partition.replicas);
+        named
+            .filter(|node| !self.brokers.contains_key(node))
+            .copied()
+            .collect()
+    }
+
+    pub fn unknown_broker(&self, node: NodeId) -> String {
+        let known: Vec<_> = self.brokers.keys().map(NodeId::to_string).collect();
+        format!(
+            "the cluster has no broker {node}; it has {}",
+            known.join(", ")
+        )
+    }
+
+    /// Refuses if a reassignment is in progress for a partition that `conflicts` accepts.
+    pub fn check_no_conflict(
+        &self,
+        conflicts: impl Fn(&TopicPartition) -> bool,
+    ) -> Result<(), CliError> {
+        let moving: Vec<_> = self
+            .in_progress
+            .keys()
+            .filter(|name| conflicts(name))
+            .collect();
+        if moving.is_empty() {
+            return Ok(());
+        }
+        Err(CliError::Input(format!(
+            "another operation is moving {} ({}): wait with `corelog partition moves --wait`, or stop it with `corelog partition cancel`",
+            counted(moving.len(), "partition"),
+            some_of(moving)
+        )))
+    }
+
+    /// The planner's view of the brokers, in which those in `leaving` must lose their replicas.
+    pub fn planner_brokers(&self, leaving: &BTreeSet<NodeId>) -> Vec<balance::Broker> {
+        let nodes: BTreeSet<_> = self.brokers.keys().chain(leaving).collect();
+        let convert = |&node: &NodeId| {
+            let broker = self.brokers.get(&node);
+            let state = if leaving.contains(&node) {
+                BrokerState::Leaving
+            } else if broker.is_some_and(SurveyedBroker::is_open) {
+                BrokerState::Open
+            } else {
+                BrokerState::Closed
+            };
+            balance::Broker {
+                node,
+                rack: broker.and_then(|broker| broker.rack.clone()),
+                state,
+                room_bytes: broker.map_or(0, |broker| broker.room_bytes),
+            }
+        };
+        nodes.into_iter().map(convert).collect()
+    }
+
+    /// The planner's view of the partitions, in the same order. A partition without a leader is pinned, because it has no source to copy.
+    pub fn planner_partitions(&self) -> Vec<balance::Partition> {
+        let topics = self
+            .partitions
+            .chunk_by(|a, b| a.name.topic == b.name.topic);
+        let convert = |topic, partition: &SurveyedPartition| balance::Partition {
+            topic,
+            replicas: partition.replicas.clone(),
+            replication_factor: partition.replicas.len().max(1),
+            size_bytes: partition.size_bytes,
+            is_pinned: partition.leader.is_none(),
+        };
+        topics
+            .enumerate()
+            .flat_map(|(topic, all)| all.iter().map(move |partition| convert(topic, partition)))
+            .collect()
+    }
+}
+
+impl SurveyedBroker {
+    /// Whether the broker accepts new replicas.
+    pub fn is_open(&self) -> bool {
+        !self.is_down && !self.is_draining
+    }
+}
+
+fn room_bytes(space: DiskSpace, percent_max: u8) -> u64 {
+    let kept_free_bytes = space.total_bytes / 100 * u64::from(100 - percent_max);
+    space.usable_bytes.saturating_sub(kept_free_bytes)
+}
+
+#[cfg(test)]
+impl Survey {
+    /// Running brokers 1 to `broker_count` with 10 GB of room each, and the topic `t` with one partition of 1 GB for each replica list.
+    pub fn example(broker_count: i32, replica_lists: &[&[i32]]) -> Self {
+        let broker = |id| {
+            let broker = SurveyedBroker {
+                room_bytes: 10_000_000_000,
+                ..SurveyedBroker::default()
+            };
+            (NodeId(id), broker)
+        };
+        let partition = |(index, replicas): (i32, &&[i32])| SurveyedPartition {
+            name: TopicPartition::new("t", index),
+            replicas: replicas.iter().copied().map(NodeId).collect(),
+            leader: Some(NodeId(replicas[0])),
+            size_bytes: 1_000_000_000,
+        };
+        Self {
+            brokers: (1..=broker_count).map(broker).collect(),
+            partitions: (0..).zip(replica_lists).map(partition).collect(),
+            in_progress: BTreeMap::new(),
+        }
+    }
+
+    pub fn broker_mut(&mut self, id: i32) -> &mut SurveyedBroker {
+        self.brokers
+            .get_mut(&NodeId(id))
+            .expect("the broker exists")
+    }
+}

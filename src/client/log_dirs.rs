@@ -1,0 +1,58 @@
+//! Requests the sizes of a broker's replicas and the usage of its disks.
+
+use std::collections::BTreeMap;
+
+use kafka_protocol::messages::{ApiKey, DescribeLogDirsRequest};
+
+use super::cluster::Cluster;
+use super::error::ClientError;
+use super::metadata::{Broker, TopicPartition};
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct LogDirs {
+    /// The size of each replica in bytes.
+    pub replica_sizes: BTreeMap<TopicPartition, u64>,
+    /// `None` if the broker does not report it.
+    pub space: Option<DiskSpace>,
+}
+
+/// The sums over a broker's log directories.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct DiskSpace {
+    pub total_bytes: u64,
+    pub usable_bytes: u64,
+}
+
+impl Cluster {
+    /// A directory that has failed counts as having no usable space.
+    pub fn describe_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
+        let response = self.ask(&broker.address, |connection| {
+            let response = connection.call(&DescribeLogDirsRequest::default().with_topics(None))?;
+            let about = format!("broker {}", broker.node);
+            connection.refuse_error(ApiKey::DescribeLogDirs, &about, response.error_code, None)?;
+            Ok(response)
+        })?;
+        let mut dirs = LogDirs::default();
+        for dir in &response.results {
+            let (total_bytes, usable_bytes) = match dir.error_code {
+                0 => (dir.total_bytes, dir.usable_bytes),
+                _ => (dir.total_bytes.max(0), 0),
+            };
+            if let (Ok(total_bytes), Ok(usable_bytes)) =
+                (u64::try_from(total_bytes), u64::try_from(usable_bytes))
+            {
+                let space = dirs.space.get_or_insert_default();
+                space.total_bytes = space.total_bytes.saturating_add(total_bytes);
+                space.usable_bytes = space.usable_bytes.saturating_add(usable_bytes);
+            }
+            for topic in &dir.topics {
+                for replica in topic.partitions.iter().filter(|log| !log.is_future_key) {
+                    let name = TopicPartition::new(&topic.name, replica.partition_index);
+                    let size_bytes = replica.partition_size.max(0) as u64;
+                    dirs.replica_sizes.insert(name, size_bytes);
+                }
+            }
+        }
+        Ok(dirs)
+    }
+}

@@ -73,6 +73,8 @@ struct Scenario {
     stall_max: Duration,
     /// The stalls within one blocking call add up.
     may_stall_until: Duration,
+    /// A broker whose allocation has failed counts as full for 30 s, even if it has room again.
+    has_filled_disk: bool,
     move_steps: Vec<Running<()>>,
 }
 
@@ -113,6 +115,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         broken: None,
         stall_max: Duration::ZERO,
         may_stall_until: Duration::ZERO,
+        has_filled_disk: false,
         move_steps: Vec::new(),
     };
     let played = scenario.play();
@@ -298,6 +301,7 @@ impl Scenario {
                 );
             }
             20 => {
+                self.has_filled_disk = true;
                 stage.counts.full_disks += 1;
                 stage.machines[at].excuses = DISK_ERRORS;
                 stage
@@ -323,6 +327,9 @@ impl Scenario {
     fn check_disk_rules(&mut self) -> Option<()> {
         self.settle_stalls()?;
         disk_rules::high_watermarks_are_stored(&mut self.stage, &self.load)?;
+        if self.has_filled_disk {
+            return Some(());
+        }
         for machine in &mut self.stage.machines {
             machine.excuses = DISK_ERRORS;
         }

@@ -16,6 +16,8 @@ SETTINGS = [
     "auto.leader.rebalance.enable=false",
 ]
 LEADER, LOCAL_FOLLOWER = 1, 3
+VERIFICATION_TOOL = "org.apache.kafka.tools.ReplicaVerificationTool"
+CONSUMER = {"group.id": "g", "enable.auto.commit": False, "client.rack": "rack-3", **QUIET}
 
 
 def served_bytes(cluster: LocalCluster, node: int) -> float:
@@ -35,7 +37,7 @@ def expect_next(consumer: Consumer, values: list[bytes]) -> None:
 
 def expect_no_lag(cluster: LocalCluster, topic: str) -> None:
     """The tool reports until it is stopped. A report with a lag may precede the followers' first heartbeat."""
-    command = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{CACHE}/kafka/libs/*", "org.apache.kafka.tools.ReplicaVerificationTool"]
+    command = ["java", "-Xmx256m", "-XX:TieredStopAtLevel=1", "-cp", f"{CACHE}/kafka/libs/*", VERIFICATION_TOOL]
     command += ["--broker-list", cluster.bootstrap, "--topics-include", topic, "--time", "-2", "--report-interval-ms", "200"]
     output = cluster.folder / "verification.log"
     with output.open("w") as log, subprocess.Popen(command, stdout=log, stderr=subprocess.STDOUT) as tool:
@@ -47,7 +49,7 @@ def expect_no_lag(cluster: LocalCluster, topic: str) -> None:
     assert "max lag is 0 " in said and "doesn't match" not in said, said
 
 
-def a_consumer_reads_from_the_follower_in_its_rack_and_from_the_leader_when_that_follower_is_gone(binary: str, folder: pathlib.Path) -> None:
+def a_consumer_reads_from_the_follower_in_its_rack_until_that_follower_dies(binary: str, folder: pathlib.Path) -> None:
     with LocalCluster(binary, folder, 3, SETTINGS, racks=3) as cluster:
         cluster.await_whole()
         Replicated(cluster, "t")
@@ -55,7 +57,7 @@ def a_consumer_reads_from_the_follower_in_its_rack_and_from_the_leader_when_that
         expect_no_lag(cluster, "t")
 
         before = {node: served_bytes(cluster, node) for node in cluster.clients}
-        consumer = Consumer({"bootstrap.servers": cluster.bootstrap, "group.id": "g", "enable.auto.commit": False, "client.rack": "rack-3", **QUIET})
+        consumer = Consumer({"bootstrap.servers": cluster.bootstrap, **CONSUMER})
         try:
             consumer.assign([TopicPartition("t", 0, 0)])
             expect_next(consumer, first)
@@ -69,4 +71,4 @@ def a_consumer_reads_from_the_follower_in_its_rack_and_from_the_leader_when_that
             consumer.close()
 
 
-CHECKS = [a_consumer_reads_from_the_follower_in_its_rack_and_from_the_leader_when_that_follower_is_gone]
+CHECKS = [a_consumer_reads_from_the_follower_in_its_rack_until_that_follower_dies]

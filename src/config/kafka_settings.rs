@@ -48,9 +48,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         Only(&["false"], "metrics are served only over HTTP, at admin.listener"),
         "kafka.csv.metrics.reporter.enabled",
     ),
-    (Only(&[], "consumers always fetch from the leader"), "replica.selector.class"),
     (Only(&[], "config providers are not supported; values are used literally"), "config.providers"),
-    (Only(&[], "a log directory cannot be cordoned"), "cordoned.log.dirs"),
     (
         Only(&[], "ZooKeeper is not supported: remove this config, and set controller.quorum.voters for \
              a cluster of several nodes"),

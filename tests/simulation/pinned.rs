@@ -124,6 +124,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::LoneAckWithoutLease
         | Planted::LeaderCheckSkipped
         | Planted::FollowerBeyondHighWatermark
+        | Planted::FollowerServesUncommitted
+        | Planted::FollowerRejectsLaterOffset
         | Planted::TimedOutGroupWriteDropped
         | Planted::DurableAcrossHole
         | Planted::RevokeSkipped
@@ -168,7 +170,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DeltaAppliedTwice => (0, DISAGREEMENT),
         Planted::TwoClustersFormed => (3, &["a second cluster"]),
         Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
-        Planted::RecordBeforeLevel => (1, &["written before its level"]),
+        Planted::RecordBeforeLevel => (1, &["written before its level: a record"]),
         Planted::LevelRisesWithoutMember => (1, &["the level rose too early"]),
         Planted::TruncateToHighWatermark => (1, LACK),
         Planted::TruncationSkipped => (1, LACK),
@@ -181,6 +183,8 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::LoneAckWithoutLease => (40, LACK),
         Planted::LeaderCheckSkipped => (1, STALE_LEADER),
         Planted::FollowerBeyondHighWatermark => (0, LACK),
+        Planted::FollowerServesUncommitted => (0, &["shown above the high watermark"]),
+        Planted::FollowerRejectsLaterOffset => (0, &["is out of range"]),
         Planted::TimedOutGroupWriteDropped => (18, &["a settled offset has changed"]),
         Planted::JournalFreedEarly => (3, LOSS),
         Planted::DurableAcrossHole => (0, LACK),

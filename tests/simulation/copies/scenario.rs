@@ -37,7 +37,11 @@ mod majority_loss;
 mod moves;
 
 /// Small ones, so that things happen.
-const SETTINGS: [(&str, &str); 8] = [
+const SETTINGS: [(&str, &str); 9] = [
+    (
+        "replica.selector.class",
+        "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+    ),
     ("replica.lag.time.max.ms", "1500"),
     ("leader.imbalance.check.interval.seconds", "3"),
     ("log.retention.check.interval.ms", "1500"),
@@ -69,6 +73,8 @@ struct Scenario {
     stall_max: Duration,
     /// The stalls within one blocking call add up.
     may_stall_until: Duration,
+    /// A broker whose allocation has failed counts as full for 30 s, even if it has room again.
+    has_filled_disk: bool,
     move_steps: Vec<Running<()>>,
 }
 
@@ -109,6 +115,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         broken: None,
         stall_max: Duration::ZERO,
         may_stall_until: Duration::ZERO,
+        has_filled_disk: false,
         move_steps: Vec::new(),
     };
     let played = scenario.play();
@@ -131,6 +138,7 @@ impl Scenario {
         for topic in Topic::ALL {
             clients.push(self.spawn(move |it| Producer::new(it, topic).run_idempotent()));
             clients.push(self.spawn(move |it| Consumer::new(it, topic).run()));
+            clients.push(self.spawn(move |load| Consumer::new(load, topic).run_on_followers()));
             clients.push(self.spawn(move |load| Consumer::new(load, topic).list_latest()));
         }
         clients.extend(
@@ -293,6 +301,7 @@ impl Scenario {
                 );
             }
             20 => {
+                self.has_filled_disk = true;
                 stage.counts.full_disks += 1;
                 stage.machines[at].excuses = DISK_ERRORS;
                 stage
@@ -318,6 +327,9 @@ impl Scenario {
     fn check_disk_rules(&mut self) -> Option<()> {
         self.settle_stalls()?;
         disk_rules::high_watermarks_are_stored(&mut self.stage, &self.load)?;
+        if self.has_filled_disk {
+            return Some(());
+        }
         for machine in &mut self.stage.machines {
             machine.excuses = DISK_ERRORS;
         }

@@ -6,21 +6,27 @@ use crate::metadata::{ClusterLevel, Nodes};
 /// The level that introduced the configs in `GATED`.
 const NEEDED: ClusterLevel = ClusterLevel::Reassignment;
 
-/// The gated configs, each with the only value that lower levels support.
-const GATED: &[(&str, &str)] = &[
-    ("compression.gzip.level", "-1"),
-    ("compression.lz4.level", "9"),
-    ("compression.type", "producer"),
-    ("compression.zstd.level", "3"),
-    ("cordoned.log.dirs", ""),
-    ("follower.replication.throttled.rate", "9223372036854775807"),
-    ("follower.replication.throttled.replicas", ""),
-    ("leader.replication.throttled.rate", "9223372036854775807"),
-    ("leader.replication.throttled.replicas", ""),
-    ("log.roll.jitter.ms", "0"),
-    ("segment.jitter.ms", "0"),
-    ("self.healing.enable", "false"),
-    ("write.caching", "false"),
+/// The gated configs, each with the only value that lower levels support. `None`: they reject the name itself.
+const GATED: &[(&str, Option<&str>)] = &[
+    ("compression.gzip.level", Some("-1")),
+    ("compression.lz4.level", Some("9")),
+    ("compression.type", Some("producer")),
+    ("compression.zstd.level", Some("3")),
+    ("cordoned.log.dirs", Some("")),
+    (
+        "follower.replication.throttled.rate",
+        Some("9223372036854775807"),
+    ),
+    ("follower.replication.throttled.replicas", Some("")),
+    (
+        "leader.replication.throttled.rate",
+        Some("9223372036854775807"),
+    ),
+    ("leader.replication.throttled.replicas", Some("")),
+    ("log.roll.jitter.ms", Some("0")),
+    ("segment.jitter.ms", Some("0")),
+    ("self.healing.enable", Some("false")),
+    ("write.caching", None),
 ];
 
 /// Checks that the cluster level allows these topic or broker configs.
@@ -32,7 +38,7 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
     for &(name, supported) in GATED {
         if let Some(value) = overrides
             .get(name)
-            .filter(|value| value.trim() != supported)
+            .filter(|value| Some(value.trim()) != supported)
         {
             return Err(ConfigError::Invalid {
                 name: name.into(),
@@ -68,6 +74,7 @@ mod tests {
             ("leader.replication.throttled.replicas", "*"),
             ("follower.replication.throttled.rate", "1000000"),
             ("write.caching", "true"),
+            ("write.caching", "false"),
         ] {
             assert!(!allows(1, name, value));
             assert!(allows(2, name, value));

@@ -1,4 +1,4 @@
-"""An idempotent acks=all producer and a consumer group that run during an upgrade, and the audit of what they saw."""
+"""An idempotent acks=all producer and a consumer group that run while a cluster changes, and the audit of what they saw."""
 
 import threading
 import time
@@ -21,13 +21,15 @@ def place_and_number(message: Message) -> tuple[Place, int]:
 class Load:
     """Each record's value is its number, counted from 0."""
 
-    def __init__(self, bootstrap: str, topic: str, partition_count: int) -> None:
+    def __init__(self, bootstrap: str, topic: str, partition_count: int, records_per_second: int = RECORDS_PER_SECOND) -> None:
         self.bootstrap, self.topic, self.partition_count = bootstrap, topic, partition_count
+        self.records_per_second = records_per_second
         self.sent_count = 0
         self.acknowledged: set[int] = set()
         self.consumed: dict[Place, int] = {}
         self.committed: dict[int, int] = {}
         self.faults: list[str] = []
+        self.consumer_errors: list[str] = []
         self.stop_producing, self.stop_consuming = threading.Event(), threading.Event()
         self.producer = threading.Thread(target=self.produce, daemon=True)
         self.consumer = threading.Thread(target=self.consume, daemon=True)
@@ -37,7 +39,7 @@ class Load:
     def produce(self) -> None:
         producer = Producer({"bootstrap.servers": self.bootstrap, "enable.idempotence": True, "log_level": 0})
         while not self.stop_producing.wait(0.01):
-            for _ in range(RECORDS_PER_SECOND // 100):
+            for _ in range(self.records_per_second // 100):
                 value = str(self.sent_count).ljust(RECORD_BYTES).encode()
                 producer.produce(self.topic, value, partition=self.sent_count % self.partition_count, on_delivery=self.on_delivery)
                 self.sent_count += 1
@@ -58,7 +60,9 @@ class Load:
         consumer = self.new_consumer("upgrade")
         consumer.subscribe([self.topic])
         while not self.stop_consuming.is_set():
-            messages = [message for message in consumer.consume(1000, 0.1) if not message.error()]
+            polled = consumer.consume(1000, 0.1)
+            self.consumer_errors += [str(message.error()) for message in polled if message.error()]
+            messages = [message for message in polled if not message.error()]
             for place, number in map(place_and_number, messages):
                 if self.consumed.setdefault(place, number) != number:
                     self.faults.append(f"partition and offset {place} held two different records")
@@ -75,7 +79,7 @@ class Load:
 
     def await_progress(self) -> None:
         """Waits until a second's worth of new records is acknowledged, consumed and committed."""
-        goal, deadline = self.sent_count + RECORDS_PER_SECOND, time.monotonic() + WAIT_S
+        goal, deadline = self.sent_count + self.records_per_second, time.monotonic() + WAIT_S
         while min(len(self.acknowledged), len(self.consumed), sum(self.committed.values())) < goal:
             assert not self.faults, self.faults[0]
             assert time.monotonic() < deadline, f"the clients made no progress within {WAIT_S} s"

@@ -446,7 +446,7 @@ mod tests {
             self.files.get(key(number), &path, OpenMode::Create).await
         }
 
-        /// How many of its files this process has open.
+        /// How many of its files this process has open. A file that is being opened has a second descriptor, which is budgeted separately.
         fn open_count(&self) -> usize {
             let open = std::fs::read_dir("/proc/self/fd").unwrap();
             let targets = open.filter_map(|entry| std::fs::read_link(entry.ok()?.path()).ok());
@@ -454,7 +454,8 @@ mod tests {
             targets
                 .filter(|target| target.starts_with(self.directory.path()))
                 .filter(|target| !target.to_string_lossy().ends_with("(deleted)"))
-                .count()
+                .collect::<BTreeSet<_>>()
+                .len()
         }
     }
 

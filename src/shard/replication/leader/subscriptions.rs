@@ -3,7 +3,7 @@
 //! ```text
 //!  Subscribe               the metadata matches, and the logs agree
 //! -----------> pending ------------------------------------------------> active ---> ended by Cancel, a new epoch or a closed connection
-//!                 '---- the logs diverge ---> the follower is told to truncate, and subscribes again
+//!                 '---- the logs diverge ---> the follower truncates its log and subscribes again
 //! ```
 //!
 //! A partition is never both pending and active.

@@ -125,13 +125,16 @@ fn an_override_replaces_the_limit_of_its_host() {
 }
 
 #[test]
-fn only_the_rack_is_described_as_null() {
+fn only_configs_without_a_default_are_described_as_null() {
     let data = new_directory();
     let broker = Broker::start(data.path(), &[]);
     let mut configs = described(&mut broker.client());
     assert_eq!(configs["default.replication.factor"].as_deref(), Some("1"));
     configs.retain(|_, value| value.is_none());
-    assert_eq!(Vec::from_iter(configs.keys()), ["broker.rack"]);
+    assert_eq!(
+        Vec::from_iter(configs.keys()),
+        ["broker.rack", "cluster.level.pin", "replica.selector.class"]
+    );
 }
 
 #[test]

@@ -52,9 +52,13 @@ def expect_no_lag(cluster: LocalCluster, topic: str) -> None:
 def a_consumer_reads_from_the_follower_in_its_rack_until_that_follower_dies(binary: str, folder: pathlib.Path) -> None:
     with LocalCluster(binary, folder, 3, SETTINGS, racks=3) as cluster:
         cluster.await_whole()
+        # A topic of its own: the tool's last fetches still wait on all brokers, and would be served the consumer's records.
+        Replicated(cluster, "verified")
+        produce(cluster, "verified", [0], "first")
+        expect_no_lag(cluster, "verified")
+
         Replicated(cluster, "t")
         first = produce(cluster, "t", [0], "first")
-        expect_no_lag(cluster, "t")
 
         before = {node: served_bytes(cluster, node) for node in cluster.clients}
         consumer = Consumer({"bootstrap.servers": cluster.bootstrap, **CONSUMER})

@@ -35,6 +35,7 @@ mod journal_faults;
 mod losses;
 mod majority_loss;
 mod moves;
+mod self_healing;
 
 /// Small ones, so that things happen.
 const SETTINGS: [(&str, &str); 9] = [
@@ -118,7 +119,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         has_filled_disk: false,
         move_steps: Vec::new(),
     };
-    let played = scenario.play();
+    let played = scenario.play(self_healing::is_used(seed, planted));
     scenario
         .stage
         .report(played, &scenario.load.counts.borrow())
@@ -126,7 +127,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
 
 /// `None` from a step: the world has failed.
 impl Scenario {
-    fn play(&mut self) -> Option<()> {
+    fn play(&mut self, uses_self_healing: bool) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
         self.watch()?;
         let mut clients = vec![
@@ -173,6 +174,9 @@ impl Scenario {
             self.without_moves(Self::check_disk_rules)?;
         }
         self.load.moves.pause_count.set(1);
+        if uses_self_healing {
+            self.lose_broker_with_self_healing()?;
+        }
         self.heal()?;
         self.load.is_over.set(true);
         clients.append(&mut self.move_steps);

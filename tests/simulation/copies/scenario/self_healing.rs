@@ -1,0 +1,69 @@
+//! A broker is lost while self-healing is on, and returns later. The rules of `disks` and `move_rules` apply to the controller's moves too.
+
+use corelog::io::planted::Planted;
+use corelog::metadata::Partition;
+use corelog::model::NodeId;
+use rand::RngExt;
+
+use super::{HARMLESS_STRIKE_COUNT, Scenario};
+use crate::cluster::stage::RECOVERS_WITHIN_MS;
+use crate::copies::admin::insist_on_config;
+
+/// Half of the seeds that reassign partitions, if no fault is planted.
+pub fn is_used(seed: u64, planted: Option<Planted>) -> bool {
+    planted.is_none() && seed % 3 == 1
+}
+
+impl Scenario {
+    pub(super) fn lose_broker_with_self_healing(&mut self) -> Option<()> {
+        self.settle_stalls()?;
+        self.configure("self.healing.delay.ms", "1000")?;
+        self.configure("self.healing.moves.max", "2")?;
+        self.configure("self.healing.enable", "true")?;
+        let brokers = self.stage.first_broker..self.stage.machines.len();
+        let lost = self.stage.rng.random_range(brokers.clone());
+        self.stage.world.tell(format_args!("node {lost} is lost"));
+        self.stage.kill(lost);
+        if self.stage.rng.random_bool(0.5) {
+            // The active controller, a source or a target restarts during the repair.
+            self.stage.pause(4_000)?;
+            let other = self.stage.rng.random_range(0..self.stage.machines.len());
+            if other != lost {
+                self.stage.kill(other);
+                self.stage.start(other);
+            }
+        }
+        let load = self.load.clone();
+        let is_healed = |partition: &Partition| {
+            !partition.replicas.contains(&NodeId(lost as i32))
+                || partition.replication_factor() == brokers.len()
+                || partition.replication_factor() == 1
+        };
+        self.stage.expect(
+            "the lost broker's replicas are replaced",
+            RECOVERS_WITHIN_MS,
+            |stage| {
+                let others = (0..stage.machines.len()).filter(|at| *at != lost);
+                others.for_each(|at| stage.start(at));
+                load.image()
+                    .topics()
+                    .flat_map(|topic| &topic.partitions)
+                    .all(is_healed)
+            },
+        )?;
+        // The broker returns as a new broker, and a fault hits the moves towards it.
+        self.stage.start(lost);
+        self.stage.pause(6_000)?;
+        self.strike_among(HARMLESS_STRIKE_COUNT)?;
+        self.stage.pause(2_500)?;
+        self.heal()?;
+        self.configure("self.healing.enable", "false")?;
+        self.settle()
+    }
+
+    fn configure(&mut self, name: &'static str, value: &'static str) -> Option<()> {
+        let request =
+            self.spawn(move |load| async move { insist_on_config(&load, None, name, value).await });
+        self.finish("a config is set", vec![request])
+    }
+}

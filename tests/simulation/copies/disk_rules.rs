@@ -1,5 +1,6 @@
 //! Rules about disks that hold only after some seconds without other faults. Each check begins with a cluster that is whole and under load.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
@@ -19,6 +20,9 @@ const TRANSFERS_WITHIN: Duration = Duration::from_secs(4);
 
 /// Long enough for a round of preferred-leader balancing after the transfers.
 const FULL_FOR: Duration = Duration::from_secs(8);
+
+/// A broker whose allocation failed below the disk guard's marks refuses leadership for 30 s. Its clock may be 4.5 % slow.
+pub const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(32);
 
 /// Every replica stores a high watermark that covers what clients have been told by now.
 pub fn high_watermarks_are_stored(stage: &mut Stage, load: &Load) -> Option<()> {
@@ -45,8 +49,12 @@ fn stored(stage: &Stage, node: NodeId, id: TopicPartition) -> i64 {
 }
 
 /// Holds the disks of one, several or all brokers above a mark of the disk guard. They give up leadership wherever an in-sync replica has
-/// room, and no transfer goes to them.
-pub fn full_disks_do_not_lead(stage: &mut Stage, load: &Load) -> Option<()> {
+/// room, and no transfer goes to them. A broker that may still count as full from an earlier fault need not take over.
+pub fn full_disks_do_not_lead(
+    stage: &mut Stage,
+    load: &Load,
+    may_count_as_full_until: &BTreeMap<NodeId, Duration>,
+) -> Option<()> {
     let first = load.state(Topic::Kept).leader?;
     let share = [0.0, 0.5, 1.0][stage.rng.random_range(0..3)];
     let mut full = Vec::new();
@@ -74,11 +82,17 @@ pub fn full_disks_do_not_lead(stage: &mut Stage, load: &Load) -> Option<()> {
             return true;
         }
         let now = stage.world.now();
+        let may_refuse = |node: &NodeId| {
+            is_full(*node)
+                || may_count_as_full_until
+                    .get(node)
+                    .is_some_and(|until| now < *until)
+        };
         for (at, topic) in Topic::ALL.into_iter().enumerate() {
             let state = load.state(topic);
             let has_moved = std::mem::replace(&mut leaders[at], state.leader) != state.leader;
             let has_full_leader = state.leader.is_some_and(is_full);
-            if !has_full_leader || state.isr.iter().copied().all(is_full) {
+            if !has_full_leader || state.isr.iter().all(may_refuse) {
                 well_led_at[at] = now;
             }
             if now - well_led_at[at] > TRANSFERS_WITHIN {

@@ -4,7 +4,7 @@
 //! power of all nodes, or their kill with `write.caching`, after which exactly that may be gone which no disk has kept.
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -74,8 +74,8 @@ struct Scenario {
     stall_max: Duration,
     /// The stalls within one blocking call add up.
     may_stall_until: Duration,
-    /// A broker whose allocation has failed counts as full for 30 s, even if it has room again.
-    has_filled_disk: bool,
+    /// The brokers whose disks were full, and until when they may refuse leadership because of it.
+    may_count_as_full_until: BTreeMap<NodeId, Duration>,
     move_steps: Vec<Running<()>>,
 }
 
@@ -116,7 +116,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         broken: None,
         stall_max: Duration::ZERO,
         may_stall_until: Duration::ZERO,
-        has_filled_disk: false,
+        may_count_as_full_until: BTreeMap::new(),
         move_steps: Vec::new(),
     };
     let played = scenario.play(self_healing::is_used(seed, planted));
@@ -305,7 +305,8 @@ impl Scenario {
                 );
             }
             20 => {
-                self.has_filled_disk = true;
+                self.may_count_as_full_until
+                    .insert(NodeId(at as i32), Duration::MAX);
                 stage.counts.full_disks += 1;
                 stage.machines[at].excuses = DISK_ERRORS;
                 stage
@@ -331,13 +332,14 @@ impl Scenario {
     fn check_disk_rules(&mut self) -> Option<()> {
         self.settle_stalls()?;
         disk_rules::high_watermarks_are_stored(&mut self.stage, &self.load)?;
-        if self.has_filled_disk {
-            return Some(());
-        }
         for machine in &mut self.stage.machines {
             machine.excuses = DISK_ERRORS;
         }
-        disk_rules::full_disks_do_not_lead(&mut self.stage, &self.load)
+        disk_rules::full_disks_do_not_lead(
+            &mut self.stage,
+            &self.load,
+            &self.may_count_as_full_until,
+        )
     }
 
     /// No node reaches another for longer than a group write waits. No controller can replace the coordinator meanwhile, so the writes
@@ -447,6 +449,9 @@ impl Scenario {
 
     fn await_health(&mut self) -> Option<()> {
         self.stage.end_faults();
+        for until in self.may_count_as_full_until.values_mut() {
+            *until = (*until).min(self.stage.world.now() + disk_rules::REFUSAL_COUNTS_FOR);
+        }
         if let Some(at) = self.broken.take() {
             self.stage.lose_power(at);
         }

@@ -53,7 +53,9 @@ impl Scenario {
         )?;
         // The broker returns as a new broker, and a fault hits the moves towards it.
         self.stage.start(lost);
-        self.stage.pause(6_000)?;
+        // The moves start after the delay, the next check and a disk report.
+        self.stage.run_for(2_500)?;
+        self.stage.pause(1_500)?;
         self.strike_among(HARMLESS_STRIKE_COUNT)?;
         self.stage.pause(2_500)?;
         self.heal()?;

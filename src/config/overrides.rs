@@ -1,10 +1,14 @@
 //! The configs that one source has set explicitly, as unparsed text.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// Settings that were set by somebody, by name, as they were written. What is not in it has a lower layer's value.
+///
+/// Clones share their text until one of them changes, so copying a topic or comparing it with its copy does not depend on the size of its
+/// configs. A list of throttled replicas has up to 32 KiB.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Overrides(BTreeMap<String, String>);
+pub struct Overrides(Arc<BTreeMap<String, String>>);
 
 impl Overrides {
     pub fn get(&self, name: &str) -> Option<&str> {
@@ -12,11 +16,11 @@ impl Overrides {
     }
 
     pub fn set(&mut self, name: &str, value: &str) {
-        self.0.insert(name.into(), value.into());
+        Arc::make_mut(&mut self.0).insert(name.into(), value.into());
     }
 
     pub fn remove(&mut self, name: &str) {
-        self.0.remove(name);
+        Arc::make_mut(&mut self.0).remove(name);
     }
 
     #[cfg(test)]
@@ -34,11 +38,9 @@ impl Overrides {
 
 impl<N: Into<String>, V: Into<String>> FromIterator<(N, V)> for Overrides {
     fn from_iter<I: IntoIterator<Item = (N, V)>>(entries: I) -> Self {
-        Self(
-            entries
-                .into_iter()
-                .map(|(name, value)| (name.into(), value.into()))
-                .collect(),
-        )
+        let entries = entries
+            .into_iter()
+            .map(|(name, value)| (name.into(), value.into()));
+        Self(Arc::new(entries.collect()))
     }
 }

@@ -8,7 +8,7 @@
 //! No throttle applies to a follower that the high watermark may wait for, or to records above the high watermark. So a throttle never
 //! delays a producer.
 
-use crate::config::ThrottleSide;
+use crate::config::{Overrides, ThrottleSide};
 use crate::metadata::{ImageVersion, MetadataImage};
 use crate::model::{NodeId, TopicPartition};
 use crate::shard::context::ShardContext;
@@ -19,6 +19,15 @@ pub struct Throttles {
     leader: NodeId,
     follower: NodeId,
     known: Option<(ImageVersion, Throttled)>,
+    /// Every completed move changes the image. The lists are as long as the whole reassignment, so they are parsed only when they change.
+    listed: Option<Listed>,
+}
+
+/// Whether a topic with these configs lists the leader's replica and the follower's replica.
+struct Listed {
+    overrides: Overrides,
+    leader: bool,
+    follower: bool,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -42,6 +51,7 @@ impl Throttles {
             leader,
             follower,
             known: None,
+            listed: None,
         }
     }
 
@@ -57,7 +67,7 @@ impl Throttles {
         throttled
     }
 
-    fn look_up(&self, image: &MetadataImage) -> Option<Throttled> {
+    fn look_up(&mut self, image: &MetadataImage) -> Option<Throttled> {
         let (topic, index) = (
             image.topic_by_id(self.partition.topic)?,
             self.partition.partition,
@@ -66,18 +76,61 @@ impl Throttles {
         if state.is_electable(self.follower) || state.last_known.contains(&self.follower) {
             return None;
         }
-        let on_follower = ThrottleSide::Follower.lists(&topic.overrides, index, self.follower);
+        let overrides = &topic.overrides;
+        self.listed.take_if(|listed| listed.overrides != *overrides);
+        let listed = self.listed.get_or_insert_with(|| Listed {
+            overrides: overrides.clone(),
+            leader: ThrottleSide::Leader.lists(overrides, index, self.leader),
+            follower: ThrottleSide::Follower.lists(overrides, index, self.follower),
+        });
+        let (on_leader, on_follower) = (listed.leader, listed.follower);
         let rate_of = |broker| {
             let settings = image.broker_settings(broker);
             let rate = settings.get(ThrottleSide::Follower.rate_config())?;
             rate.trim().parse().ok()
         };
         Some(Throttled {
-            on_leader: ThrottleSide::Leader.lists(&topic.overrides, index, self.leader),
+            on_leader,
             on_follower,
             follower_bytes_per_second: on_follower
                 .then(|| rate_of(Some(self.follower)).or_else(|| rate_of(None)))
                 .flatten(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn the_throttles_follow_the_lists_and_the_isr() {
+        TestShard::run(async |shard| {
+            let (partition, follower) = (shard.create("t", &[]).await, NodeId(2));
+            let mut throttles = Throttles::new(partition.partition, TestShard::NODE, follower);
+            let mut sides = || {
+                let image = shard.parts.context.newest_image();
+                let throttled = throttles.look_up(&image).unwrap_or_default();
+                (throttled.on_leader, throttled.on_follower)
+            };
+            assert_eq!(sides(), (false, false));
+            shard
+                .configure(
+                    &partition,
+                    &[(ThrottleSide::Leader.replicas_config(), "0:1")],
+                )
+                .await;
+            assert_eq!(sides(), (true, false));
+            shard
+                .configure(
+                    &partition,
+                    &[(ThrottleSide::Follower.replicas_config(), "0:2")],
+                )
+                .await;
+            assert_eq!(sides(), (false, true));
+            shard.add_silent_follower(&partition).await;
+            assert_eq!(sides(), (false, false));
+        });
     }
 }

@@ -91,19 +91,23 @@ impl Hosting {
         let log_dir = self.context.log_dir().clone();
         let now_ns = self.context.clock().monotonic().as_ns();
         let router = self.context.router();
-        let created = wanted
-            .iter()
-            .any(|(wanted, _)| matches!(wanted.occasion, Occasion::Creation))
-            .then(|| TopicList::of(&config, &image, router.shard_count()))
-            .flatten()
-            .map(|list| (router.me(), list));
-        let opened = blocking::run(move || open_all(wanted, created, &log_dir, now_ns)).await;
+        let (shard, shard_count) = (router.me(), router.shard_count());
+        let opened = blocking::run(move || {
+            // The list has every topic of the cluster, so it is built outside the shard's thread.
+            let created = wanted
+                .iter()
+                .any(|(wanted, _)| matches!(wanted.occasion, Occasion::Creation))
+                .then(|| TopicList::of(&config, &image, shard_count))
+                .flatten()
+                .map(|list| (shard, list));
+            open_all(wanted, created, &log_dir, now_ns)
+        });
         let Opened {
             hosted,
             lost,
             failed,
             displaced,
-        } = opened;
+        } = opened.await;
         tell_of_strays(&displaced);
         self.strays.remove_later(displaced);
         for (it, found) in hosted {

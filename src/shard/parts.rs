@@ -197,7 +197,7 @@ impl Parts {
             // What is being prepared or deleted changes files, and what is being checked may be the broker's own; it ends soon, since nothing
             // more is admitted.
             let is_quiet = |it: &HostedPartition| {
-                !it.preparation.is_under_way.get()
+                !it.preparation.is_running()
                     && !self.retention.is_deleting(it)
                     && !it.parked.is_checking()
             };
@@ -214,7 +214,7 @@ impl Parts {
                 first_failure = first_failure.and(Err(format!("{}: {error}", partition.topic)));
                 continue;
             }
-            if partition.places.active.get().is_some()
+            if partition.places.is_active()
                 && let Some(turn) = partition.directory.turn().await
             {
                 self.activity.put_to_rest(&partition, turn).await;

@@ -1,28 +1,29 @@
 //! A list of the partitions that currently meet some condition, such as having unwritten batches. Adding a partition takes constant time.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::shard::hosted::partition::{HostedPartition, Places};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::ListKind;
 
-/// Each partition at most once, which its flag in [`Places`] sees to.
+/// Contains each partition at most once.
 pub struct PartitionList {
     members: RefCell<VecDeque<Rc<HostedPartition>>>,
-    flag_of: fn(&Places) -> &Cell<bool>,
+    kind: ListKind,
 }
 
 impl PartitionList {
-    pub fn new(flag_of: fn(&Places) -> &Cell<bool>) -> Self {
+    pub fn new(kind: ListKind) -> Self {
         Self {
             members: RefCell::default(),
-            flag_of,
+            kind,
         }
     }
 
     /// True if it was not there.
     pub fn add(&self, partition: &Rc<HostedPartition>) -> bool {
-        let is_new = !(self.flag_of)(&partition.places).replace(true);
+        let is_new = partition.places.enter(self.kind);
         if is_new {
             self.members.borrow_mut().push_back(partition.clone());
         }
@@ -33,7 +34,7 @@ impl PartitionList {
     pub fn take(&self) -> Vec<Rc<HostedPartition>> {
         let members = Vec::from(self.members.take());
         for member in &members {
-            (self.flag_of)(&member.places).set(false);
+            member.places.leave(self.kind);
         }
         members
     }
@@ -41,7 +42,7 @@ impl PartitionList {
     /// Removes the member that came first.
     pub fn pop(&self) -> Option<Rc<HostedPartition>> {
         let first = self.members.borrow_mut().pop_front()?;
-        (self.flag_of)(&first.places).set(false);
+        first.places.leave(self.kind);
         Some(first)
     }
 
@@ -67,7 +68,7 @@ mod tests {
     fn a_partition_stands_in_it_once_until_it_is_taken() {
         TestShard::run(async |shard| {
             let (list, partition) = (
-                PartitionList::new(|it| &it.dirty),
+                PartitionList::new(ListKind::Dirty),
                 shard.create("t", &[]).await,
             );
             for _ in 0..2 {

@@ -14,6 +14,8 @@ pub(super) mod health;
 pub(super) mod list;
 pub(super) mod parked;
 pub(super) mod partition;
+pub(super) mod places;
+pub(super) mod preparation;
 mod replication;
 pub(super) mod replies;
 pub(super) mod schedule;

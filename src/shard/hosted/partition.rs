@@ -3,10 +3,9 @@
 use std::cell::{Cell, OnceCell, RefCell};
 
 use crate::config::TopicConfig;
-use crate::io::clock::Monotonic;
 use crate::io::event::Event;
 use crate::metrics::Counter;
-use crate::model::{FilePosition, LeaderEpoch, Offset, TopicName, TopicPartition};
+use crate::model::{LeaderEpoch, Offset, TopicName, TopicPartition};
 use crate::partition::follower::Follower;
 use crate::partition::leader::Progress;
 use crate::partition::replica::{NotLeader, Replica};
@@ -17,6 +16,8 @@ use crate::shard::hosted::checkpoints::{Checkpointed, Checkpoints};
 use crate::shard::hosted::directory::Directory;
 use crate::shard::hosted::health::{Damage, Health};
 use crate::shard::hosted::parked::ParkedBatches;
+use crate::shard::hosted::places::Places;
+use crate::shard::hosted::preparation::Preparation;
 use crate::shard::hosted::replication::Replication;
 use crate::shard::hosted::streams::Streams;
 use crate::shard::hosted::token::AppendToken;
@@ -53,61 +54,6 @@ pub struct HostedPartition {
     why_gone: OnceCell<PartitionError>,
     log_id: LogId,
     log_dir: LogDir,
-}
-
-/// Which of the shard's lists and schedules contain the partition.
-#[derive(Default)]
-pub struct Places {
-    /// It has bytes to write.
-    pub dirty: Cell<bool>,
-    /// Its newest bytes wait for a journal block or for write-back memory.
-    pub unjournaled: Cell<bool>,
-    /// It has entries in the part of the journal that is not being freed yet.
-    pub journaled: Cell<bool>,
-    /// It holds write-back memory.
-    pub gathering: Cell<bool>,
-    /// Its next background write waits for the disk scheduler.
-    pub backlogged: Cell<bool>,
-    /// When its acknowledged bytes that are only in memory will be written.
-    pub write_back_due: Cell<Option<Monotonic>>,
-    /// When `flush.ms` expires for its written bytes that no fdatasync covers.
-    pub sync_due: Cell<Option<Monotonic>>,
-    /// The next round of fdatasyncs covers it.
-    pub wants_sync: Cell<bool>,
-    /// When it will next be checked for idleness, if it had recent appends.
-    pub active: Cell<Option<Monotonic>>,
-}
-
-/// The state of the preallocated space after the log's end.
-#[derive(Default)]
-pub struct Preparation {
-    /// A task is preparing space or a segment.
-    pub is_under_way: Cell<bool>,
-    /// The next segment's file is being named after the log's end, so nothing may be appended.
-    pub is_rolling: Cell<bool>,
-    /// The last attempt failed, and the failure was logged.
-    pub is_out_of_space: Cell<bool>,
-    pub spare: Cell<Spare>,
-}
-
-/// The file that waits to become the next segment.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Spare {
-    #[default]
-    Absent,
-    /// With this much space.
-    Ready(FilePosition),
-    /// The next attempt comes after the roll, so that not every append takes all that is left of the disk for a moment.
-    Failed,
-}
-
-impl Spare {
-    pub fn size_bytes(self) -> u64 {
-        match self {
-            Self::Ready(prepared) => prepared.0,
-            Self::Absent | Self::Failed => 0,
-        }
-    }
 }
 
 impl HostedPartition {
@@ -301,7 +247,7 @@ impl HostedPartition {
     pub fn preallocated_bytes(&self) -> u64 {
         let replica = self.replica.borrow();
         let active = replica.log().active();
-        active.space.prepared().0 - active.size().0 + self.preparation.spare.get().size_bytes()
+        active.space.prepared().0 - active.size().0 + self.preparation.spare().size_bytes()
     }
 
     /// How much a recovery would read.

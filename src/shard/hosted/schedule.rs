@@ -1,24 +1,25 @@
 //! Orders partitions by their next deadline, so that periodic work visits only the partitions that are due.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::io::clock::Monotonic;
-use crate::shard::hosted::partition::{HostedPartition, Places};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::Deadline;
 use crate::storage::log::LogId;
 
-/// Each partition at most once; its time also stands in its [`Places`].
+/// Contains each partition at most once. The partition's `places` also have its time.
 pub struct Schedule {
     by_time: RefCell<BTreeMap<(Monotonic, LogId), Rc<HostedPartition>>>,
-    due_of: fn(&Places) -> &Cell<Option<Monotonic>>,
+    deadline: Deadline,
 }
 
 impl Schedule {
-    pub fn new(due_of: fn(&Places) -> &Cell<Option<Monotonic>>) -> Self {
+    pub fn new(deadline: Deadline) -> Self {
         Self {
             by_time: RefCell::default(),
-            due_of,
+            deadline,
         }
     }
 
@@ -26,7 +27,7 @@ impl Schedule {
     pub fn set(&self, partition: &Rc<HostedPartition>, due: Monotonic) {
         self.remove(partition);
         if !partition.is_gone() {
-            (self.due_of)(&partition.places).set(Some(due));
+            partition.places.schedule(self.deadline, due);
             self.by_time
                 .borrow_mut()
                 .insert((due, partition.log_id()), partition.clone());
@@ -34,7 +35,7 @@ impl Schedule {
     }
 
     pub fn remove(&self, partition: &HostedPartition) {
-        if let Some(due) = (self.due_of)(&partition.places).take() {
+        if let Some(due) = partition.places.unschedule(self.deadline) {
             self.by_time.borrow_mut().remove(&(due, partition.log_id()));
         }
     }

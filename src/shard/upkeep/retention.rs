@@ -361,7 +361,7 @@ impl Retention {
             tracing::warn!(%error, "cannot delete old segments; retrying at the next start");
         }
         // The disk may have too little for a segment while the guard sees room.
-        let delay = match partition.preparation.is_out_of_space.get() {
+        let delay = match partition.preparation.is_out_of_space() {
             true => Duration::ZERO,
             false => Duration::from_millis(partition.config.get().file_delete_delay_ms),
         };

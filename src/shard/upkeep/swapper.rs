@@ -138,7 +138,7 @@ impl Swapper {
             .end_swap(group, Some(cleaned));
         partition.changes.notify();
         drop(turn);
-        if partition.places.active.get().is_none() {
+        if !partition.places.is_active() {
             // Nobody puts it to rest again.
             partition.replica.borrow_mut().log_mut().release_memory();
         }

@@ -12,7 +12,9 @@ use crate::io::{executor, fs};
 use crate::model::FilePosition;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::{HostedPartition, Spare};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::Deadline;
+use crate::shard::hosted::preparation::Spare;
 use crate::shard::hosted::schedule::Schedule;
 use crate::shard::write::caching;
 use crate::shard::write::checkpointer::Checkpointer;
@@ -52,7 +54,7 @@ impl Activity {
             context: context.clone(),
             checkpointer: checkpointer.clone(),
             sealer: sealer.clone(),
-            active: Schedule::new(|it| &it.active),
+            active: Schedule::new(Deadline::IdleCheck),
             headroom_bytes: Cell::new(0),
             written_bytes: Cell::new(0),
         })
@@ -60,7 +62,7 @@ impl Activity {
 
     /// Has the partition looked after until it is idle.
     pub fn mark_active(&self, partition: &Rc<HostedPartition>) {
-        if partition.places.active.get().is_none() {
+        if !partition.places.is_active() {
             self.active.set(partition, self.context.clock().monotonic());
         }
     }
@@ -167,7 +169,7 @@ impl Activity {
         let released = self.release_space(partition, end, &turn);
         future::zip(caching::remove_mark(partition, &turn), released).await;
         drop(turn);
-        if !partition.preparation.is_under_way.get() {
+        if !partition.preparation.is_running() {
             self.context.files().close_log(partition.log_id());
         }
     }
@@ -187,7 +189,7 @@ impl Activity {
             let gives_back = log.space().give_back(kept);
             gives_back.then(|| (log.active_key(), log.active().path().to_owned()))
         };
-        if let Spare::Ready(_) = partition.preparation.spare.take() {
+        if let Spare::Ready(_) = partition.preparation.forget_spare() {
             let _ = turn
                 .change(|dir| fs::remove_file(dir.join(segment_name::spare_file())))
                 .await;

@@ -8,6 +8,7 @@ use crate::model::internal_topic::is_internal;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::Deadline;
 use crate::shard::hosted::schedule::Schedule;
 use crate::shard::hosted::write_state::CachingMark;
 use crate::shard::write::queue::WriteQueue;
@@ -29,7 +30,7 @@ impl Caching {
         Rc::new(Self {
             context: context.clone(),
             queue: queue.clone(),
-            due: Schedule::new(|places| &places.write_back_due),
+            due: Schedule::new(Deadline::WriteBack),
         })
     }
 
@@ -39,9 +40,9 @@ impl Caching {
         if !is_enabled(partition) || partition.appends.is_paced() {
             return false;
         }
-        let mark = partition.writes.caching_mark.get();
+        let mark = partition.writes.caching_mark();
         if mark == CachingMark::Absent {
-            partition.writes.caching_mark.set(CachingMark::BeingCreated);
+            partition.writes.set_caching_mark(CachingMark::BeingCreated);
             executor::spawn_local(create_mark(self.context.clone(), partition.clone())).detach();
         }
         mark == CachingMark::Present
@@ -50,7 +51,7 @@ impl Caching {
     /// Counts the partition's log as durable up to its end.
     pub fn cache(&self, partition: &Rc<HostedPartition>) {
         partition.replica.borrow_mut().log_mut().cache_writes();
-        if partition.places.write_back_due.get().is_none()
+        if partition.places.due(Deadline::WriteBack).is_none()
             && let Some(interval) = flush_interval(partition)
         {
             let now = self.context.clock().monotonic();
@@ -81,7 +82,7 @@ fn is_enabled(partition: &HostedPartition) -> bool {
 
 /// Whether the mark remains from an earlier config, and everything that was acknowledged from memory is written.
 pub fn has_outdated_mark(partition: &HostedPartition) -> bool {
-    partition.writes.caching_mark.get() == CachingMark::Present
+    partition.writes.caching_mark() == CachingMark::Present
         && !is_enabled(partition)
         && !partition.replica.borrow().log().marks().has_cached_writes()
 }
@@ -89,12 +90,12 @@ pub fn has_outdated_mark(partition: &HostedPartition) -> bool {
 async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) {
     let turn = partition.directory.turn().await;
     // A partition that has gone idle meanwhile would keep the mark until the next start.
-    let is_wanted = !context.is_stopping() && partition.places.active.get().is_some();
+    let is_wanted = !context.is_stopping() && partition.places.is_active();
     let is_created = match &turn {
         Some(turn) if is_wanted => turn.change(caching_mark::create).await.is_ok(),
         _ => false,
     };
-    partition.writes.caching_mark.set(if is_created {
+    partition.writes.set_caching_mark(if is_created {
         CachingMark::Present
     } else {
         CachingMark::Absent
@@ -103,8 +104,8 @@ async fn create_mark(context: Rc<ShardContext>, partition: Rc<HostedPartition>) 
 
 /// For a partition that has no acknowledged bytes only in memory.
 pub async fn remove_mark(partition: &HostedPartition, turn: &DirectoryTurn) {
-    if partition.writes.caching_mark.get() == CachingMark::Present {
-        partition.writes.caching_mark.set(CachingMark::Absent);
+    if partition.writes.caching_mark() == CachingMark::Present {
+        partition.writes.set_caching_mark(CachingMark::Absent);
         if let Err(error) = turn.change(caching_mark::remove).await {
             tracing::warn!(%error, "the next start will treat this replica as if it had lost records");
         }

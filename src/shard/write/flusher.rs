@@ -16,6 +16,7 @@ use crate::io::executor;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::ListKind;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::caching::Caching;
 use crate::shard::write::journal::Journal;
@@ -71,7 +72,7 @@ impl Flusher {
             segments: parts.segments,
             syncer: parts.syncer,
             activity: parts.activity,
-            unjournaled: PartitionList::new(|places| &places.unjournaled),
+            unjournaled: PartitionList::new(ListKind::Unjournaled),
             entry_bytes_max,
         })
     }

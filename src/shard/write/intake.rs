@@ -156,7 +156,7 @@ impl Intake {
 
     fn append_waiting_copies(&self, partition: &Rc<HostedPartition>) {
         partition.parked.append_copied(|run| {
-            if partition.preparation.is_rolling.get() {
+            if partition.preparation.is_rolling() {
                 return Err(run);
             }
             let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
@@ -220,7 +220,7 @@ impl Intake {
         mut token: AppendToken,
     ) -> bool {
         let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
-        let outcome = if partition.preparation.is_rolling.get() {
+        let outcome = if partition.preparation.is_rolling() {
             Outcome::NotNow(Admission::AfterRoll)
         } else {
             let mut replica = partition.replica.borrow_mut();
@@ -359,17 +359,16 @@ impl Intake {
 
     /// Has space prepared if the partition needs some and nobody prepares it yet, and appends what waits for it.
     fn make_room(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
-        let is_under_way = &partition.preparation.is_under_way;
-        if is_under_way.get() || !self.lacks_room(partition) {
+        if partition.preparation.is_running() || !self.lacks_room(partition) {
             return;
         }
-        is_under_way.set(true);
+        partition.preparation.begin();
         let (intake, partition) = (self.clone(), partition.clone());
         executor::spawn_local(async move {
             if let Err(why) = intake.prepare_and_append(&partition).await {
                 intake.replies.refuse_parked(&partition, &why);
             }
-            partition.preparation.is_under_way.set(false);
+            partition.preparation.end();
             partition.changes.notify();
         })
         .detach();

@@ -95,7 +95,7 @@ impl Journal {
             self.context.metrics().count(Counter::JournalFull, 1);
         }
         for (partition, _) in &ranges {
-            partition.writes.last_block.set(Some(head.sequence));
+            partition.writes.on_journaled(head.sequence);
         }
         self.in_flight.borrow_mut().push_back(InFlight {
             ranges,
@@ -170,7 +170,7 @@ impl Journal {
         partition: &HostedPartition,
     ) -> Result<(), PartitionError> {
         assert!(partition.is_gone(), "a revoked log gets no more entries");
-        let is_live = |ring: &Ring| partition.writes.last_block.get() >= Some(ring.tail().sequence);
+        let is_live = |ring: &Ring| partition.writes.last_block() >= Some(ring.tail().sequence);
         self.until(|ring| ring.has_room() || !is_live(ring)).await?;
         if !is_live(&self.ring()) || Planted::RevokeSkipped.is_here() {
             return Ok(());

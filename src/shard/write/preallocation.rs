@@ -77,7 +77,7 @@ impl Preallocation {
             let is_over =
                 partition.preallocated_bytes() > limit_bytes * 3 / 2 + PREPARE_STEP_BYTES_MIN;
             if is_over
-                && !partition.preparation.is_under_way.get()
+                && !partition.preparation.is_running()
                 && partition.check_usable().is_ok()
                 && !self.context.is_stopping()
                 && let Some(turn) = partition.directory.free_turn()

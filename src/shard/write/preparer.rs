@@ -15,7 +15,8 @@ use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::{HostedPartition, Spare};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::preparation::Spare;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::write::flusher::Flusher;
 use crate::shard::write::preallocation::Preallocation;
@@ -87,9 +88,9 @@ impl Preparer {
             None => return Ok(()),
             Some(Need::Step(to)) => self.prepare_step(partition, to, &turn).await,
             Some(Need::Segment { first_bytes }) => {
-                state.is_rolling.set(true);
+                state.begin_roll();
                 let prepared = self.prepare_segment(partition, first_bytes, &turn).await;
-                state.is_rolling.set(false);
+                state.end_roll();
                 prepared
             }
             Some(Need::Spare(prepared)) => {
@@ -101,7 +102,7 @@ impl Preparer {
             return Err(partition.why_gone());
         }
         let Err(error) = prepared else {
-            state.is_out_of_space.set(false);
+            state.on_prepared();
             return Ok(());
         };
         let why = self.space_error(error);
@@ -112,7 +113,7 @@ impl Preparer {
             }
         }
         let is_told = matches!(why, PartitionError::Shortage(_));
-        if !is_told && !state.is_out_of_space.replace(true) {
+        if !is_told && state.on_out_of_space() {
             let (topic, index) = (&partition.topic, partition.partition.partition);
             tracing::warn!(%topic, partition = %index, reason = %why, "no disk space: rejecting batches");
         }
@@ -179,7 +180,7 @@ impl Preparer {
         let replica = partition.replica.borrow();
         let log = replica.log();
         let space = &log.active().space;
-        let spare = partition.preparation.spare.get();
+        let spare = partition.preparation.spare();
         let limit_bytes = self.preallocation.limit_bytes(partition);
         let ahead_bytes_max = limit_bytes.saturating_sub(spare.size_bytes());
         if let Some(first) = partition.parked.first_extent() {
@@ -214,7 +215,7 @@ impl Preparer {
                 to.0 - partition.replica.borrow().log().active().space.prepared().0
             }
             Some(Need::Segment { first_bytes }) => {
-                let spare = partition.preparation.spare.get();
+                let spare = partition.preparation.spare();
                 self.first_space(partition, spare, first_bytes).0 - spare.size_bytes()
             }
             Some(Need::Spare(prepared)) => prepared.0,
@@ -338,7 +339,7 @@ impl Preparer {
         first_bytes: u64,
         turn: &DirectoryTurn,
     ) -> Result<FilePosition, DiskError> {
-        let spare = partition.preparation.spare.replace(Spare::Failed);
+        let spare = partition.preparation.use_spare();
         let file = self
             .context
             .files()
@@ -352,7 +353,7 @@ impl Preparer {
         sync_names(partition, turn).await?;
         turn.change(move |_| names.put_in_place()).await?;
         file.note_renamed(next.segment_path());
-        partition.preparation.spare.set(Spare::Absent);
+        partition.preparation.forget_spare();
         Ok(prepared)
     }
 
@@ -373,10 +374,10 @@ impl Preparer {
             file.allocate(prepared.0).await
         };
         match made.await {
-            Ok(()) => partition.preparation.spare.set(Spare::Ready(prepared)),
+            Ok(()) => partition.preparation.set_spare(Spare::Ready(prepared)),
             Err(error) => {
                 tracing::debug!(%error, "cannot preallocate the next segment");
-                partition.preparation.spare.set(Spare::Failed);
+                partition.preparation.set_spare(Spare::Failed);
                 let _ = turn.change(move |_| fs::remove_file(&path)).await;
             }
         }
@@ -449,7 +450,7 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             // A shorter log may not preallocate a whole batch of this size.
             shard.fill_segments(&partition, 12).await;
-            assert!(matches!(partition.preparation.spare.get(), Spare::Ready(_)));
+            assert!(matches!(partition.preparation.spare(), Spare::Ready(_)));
             shard.disk.set_full(true);
             shard.fill_segments(&partition, 1).await;
             assert_eq!(file_count(&partition, ".log"), 13);
@@ -462,7 +463,7 @@ mod tests {
             let partition = shard.create("t", &[]).await;
             shard.fill_segments(&partition, 1).await;
             let large = shard.produce(&partition, TestShard::LARGE_BYTES);
-            assert!(partition.preparation.is_rolling.get());
+            assert!(partition.preparation.is_rolling());
             shard
                 .parts
                 .replies

@@ -5,6 +5,7 @@ use std::rc::Rc;
 use crate::io::event::Signal;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::ListKind;
 use crate::storage::appender::Urgency;
 
 pub struct WriteQueue {
@@ -15,7 +16,7 @@ pub struct WriteQueue {
 impl WriteQueue {
     pub fn new() -> Rc<Self> {
         Rc::new(Self {
-            dirty: PartitionList::new(|places| &places.dirty),
+            dirty: PartitionList::new(ListKind::Dirty),
             has_work: Signal::new(),
         })
     }

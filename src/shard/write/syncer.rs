@@ -20,6 +20,7 @@ use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::{Deadline, ListKind};
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::schedule::Schedule;
 use crate::shard::write::journal::Journal;
@@ -97,8 +98,8 @@ impl Syncer {
             replies: replies.clone(),
             queue: queue.clone(),
             journal: journal.cloned(),
-            waiting: PartitionList::new(|it| &it.wants_sync),
-            unsynced: Schedule::new(|it| &it.sync_due),
+            waiting: PartitionList::new(ListKind::WantsSync),
+            unsynced: Schedule::new(Deadline::Sync),
             unsynced_bytes: Cell::new(0),
             last_ahead: Cell::new(None),
             ahead_bytes: context.config().flush_ahead_bytes,
@@ -131,7 +132,7 @@ impl Syncer {
     ) {
         self.unsynced_bytes
             .update(|bytes| bytes + written_bytes as u64);
-        if partition.places.sync_due.get().is_none() && is_unsynced(partition) {
+        if partition.places.due(Deadline::Sync).is_none() && is_unsynced(partition) {
             self.schedule(partition, now);
         }
         self.advance(partition);
@@ -156,8 +157,7 @@ impl Syncer {
         if let Some(wait) = flush_interval(partition)
             && partition
                 .places
-                .sync_due
-                .get()
+                .due(Deadline::Sync)
                 .is_none_or(|due| now + wait < due)
         {
             self.unsynced.set(partition, now + wait);
@@ -352,7 +352,7 @@ impl Syncer {
         journal_end: BlockSequence,
     ) -> Result<Synced, PartitionError> {
         if plan.segments.is_some() {
-            let _turn = partition.writes.syncs.take().await;
+            let _turn = partition.writes.syncs().take().await;
             partition.check_usable()?;
             let files = partition.replica.borrow().log().files_to_sync(plan);
             let started = self.context.clock().monotonic();

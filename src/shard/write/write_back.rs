@@ -6,6 +6,7 @@ use std::rc::Rc;
 use crate::io::reached::Reached;
 use crate::shard::hosted::list::PartitionList;
 use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::places::ListKind;
 
 pub struct WriteBack {
     held_bytes_max: usize,
@@ -31,9 +32,9 @@ impl WriteBack {
         Rc::new(Self {
             held_bytes_max,
             held_bytes: Cell::new(0),
-            gathering: PartitionList::new(|places| &places.gathering),
-            backlog: PartitionList::new(|places| &places.backlogged),
-            journaled: PartitionList::new(|places| &places.journaled),
+            gathering: PartitionList::new(ListKind::Gathering),
+            backlog: PartitionList::new(ListKind::Backlogged),
+            journaled: PartitionList::new(ListKind::Journaled),
             has_gone: Cell::new(false),
         })
     }
@@ -59,7 +60,7 @@ impl WriteBack {
     }
 
     fn set_held(&self, partition: &HostedPartition, held_bytes: usize) {
-        let before_bytes = partition.writes.held_bytes.replace(held_bytes);
+        let before_bytes = partition.writes.replace_held_bytes(held_bytes);
         self.held_bytes
             .update(|all_bytes| all_bytes - before_bytes + held_bytes);
     }

@@ -1,0 +1,72 @@
+//! Records which of the shard's lists and schedules contain a partition. Only `PartitionList` and `Schedule` change these records.
+
+use std::cell::Cell;
+
+use crate::io::clock::Monotonic;
+
+/// Names a `PartitionList`. A shard has one list of each kind.
+#[derive(Clone, Copy, Debug)]
+pub enum ListKind {
+    /// The partition has bytes to write.
+    Dirty,
+    /// Its newest bytes wait for a journal block or for write-back memory.
+    Unjournaled,
+    /// It has entries in the part of the journal that is not being freed yet.
+    Journaled,
+    /// It holds write-back memory.
+    Gathering,
+    /// Its next background write waits for the disk scheduler.
+    Backlogged,
+    /// The next round of fdatasyncs covers it.
+    WantsSync,
+}
+
+/// Names a `Schedule`. A shard has one schedule of each kind.
+#[derive(Clone, Copy, Debug)]
+pub enum Deadline {
+    /// When the partition's acknowledged bytes that are only in memory will be written.
+    WriteBack,
+    /// When `flush.ms` expires for its written bytes that no fdatasync covers.
+    Sync,
+    /// When it will next be checked for idleness, if it had recent appends.
+    IdleCheck,
+}
+
+#[derive(Default)]
+pub struct Places {
+    is_listed: [Cell<bool>; ListKind::WantsSync as usize + 1],
+    deadlines: [Cell<Option<Monotonic>>; Deadline::IdleCheck as usize + 1],
+}
+
+impl Places {
+    pub fn due(&self, deadline: Deadline) -> Option<Monotonic> {
+        self.deadlines[deadline as usize].get()
+    }
+
+    /// Whether the partition had recent appends.
+    pub fn is_active(&self) -> bool {
+        self.due(Deadline::IdleCheck).is_some()
+    }
+
+    /// Returns false if the partition is already in the list.
+    pub(super) fn enter(&self, list: ListKind) -> bool {
+        !self.is_listed[list as usize].replace(true)
+    }
+
+    pub(super) fn leave(&self, list: ListKind) {
+        let was_listed = self.is_listed[list as usize].replace(false);
+        assert!(was_listed, "a partition is in a list at most once");
+    }
+
+    pub(super) fn schedule(&self, deadline: Deadline, due: Monotonic) {
+        let before = self.deadlines[deadline as usize].replace(Some(due));
+        assert!(
+            before.is_none(),
+            "a partition is in a schedule at most once"
+        );
+    }
+
+    pub(super) fn unschedule(&self, deadline: Deadline) -> Option<Monotonic> {
+        self.deadlines[deadline as usize].take()
+    }
+}

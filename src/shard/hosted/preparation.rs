@@ -1,0 +1,110 @@
+//! The state of the preallocated space after a log's end.
+//!
+//! Invariants:
+//! - At most one task prepares space for a partition.
+//! - At most one roll is in progress.
+//! - A spare file is made only while there is none.
+
+use std::cell::Cell;
+
+use crate::model::FilePosition;
+
+#[derive(Default)]
+pub struct Preparation {
+    is_running: Cell<bool>,
+    is_rolling: Cell<bool>,
+    is_out_of_space: Cell<bool>,
+    spare: Cell<Spare>,
+}
+
+/// The file that waits to become the next segment.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Spare {
+    #[default]
+    Absent,
+    /// With this much space.
+    Ready(FilePosition),
+    /// The next attempt comes after the roll, so that not every append takes all that is left of the disk for a moment.
+    Failed,
+}
+
+impl Spare {
+    pub fn size_bytes(self) -> u64 {
+        match self {
+            Self::Ready(prepared) => prepared.0,
+            Self::Absent | Self::Failed => 0,
+        }
+    }
+}
+
+impl Preparation {
+    /// Whether a task is preparing space or a segment.
+    pub fn is_running(&self) -> bool {
+        self.is_running.get()
+    }
+
+    pub fn begin(&self) {
+        assert!(
+            !self.is_running.replace(true),
+            "one task at a time prepares space"
+        );
+    }
+
+    pub fn end(&self) {
+        assert!(self.is_running.replace(false), "only a running task ends");
+    }
+
+    /// Whether the next segment's file is being named after the log's end. Nothing may be appended meanwhile.
+    pub fn is_rolling(&self) -> bool {
+        self.is_rolling.get()
+    }
+
+    pub fn begin_roll(&self) {
+        assert!(!self.is_rolling.replace(true), "one roll at a time");
+    }
+
+    pub fn end_roll(&self) {
+        assert!(
+            self.is_rolling.replace(false),
+            "only a roll in progress ends"
+        );
+    }
+
+    /// Whether the last attempt failed, and the failure was logged.
+    pub fn is_out_of_space(&self) -> bool {
+        self.is_out_of_space.get()
+    }
+
+    /// Returns whether this failure is the first since the last success.
+    pub fn on_out_of_space(&self) -> bool {
+        !self.is_out_of_space.replace(true)
+    }
+
+    pub fn on_prepared(&self) {
+        self.is_out_of_space.set(false);
+    }
+
+    pub fn spare(&self) -> Spare {
+        self.spare.get()
+    }
+
+    /// Records the result of an attempt to make the spare file.
+    pub fn set_spare(&self, spare: Spare) {
+        assert_eq!(
+            self.spare.replace(spare),
+            Spare::Absent,
+            "a log has one spare file"
+        );
+    }
+
+    /// Gives the spare file to the roll in progress. The spare counts as failed until the roll succeeds and calls `forget_spare`.
+    pub fn use_spare(&self) -> Spare {
+        assert!(self.is_rolling(), "only a roll uses the spare file");
+        self.spare.replace(Spare::Failed)
+    }
+
+    /// Call this when the spare file has become a segment or is being removed. Returns its last state.
+    pub fn forget_spare(&self) -> Spare {
+        self.spare.take()
+    }
+}

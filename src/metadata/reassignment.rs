@@ -66,6 +66,11 @@ impl Partition {
         self.history.last_removal.is_some()
     }
 
+    /// The last leader epoch in which a replica was removed. A removal that leaves one replica ends that epoch.
+    pub fn last_removal_epoch(&self) -> Option<LeaderEpoch> {
+        self.history.last_removal
+    }
+
     /// Whether an operator has lowered the replication factor, and has not raised it since.
     pub fn has_shrunk(&self) -> bool {
         self.history.has_shrunk

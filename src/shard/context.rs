@@ -211,6 +211,13 @@ impl ShardContext {
         self.lease.holds(now)
     }
 
+    /// Grants a lease for an hour, because a test shard has no controller.
+    #[cfg(test)]
+    pub(super) fn grant_lease(&self) {
+        self.lease
+            .grant_until(self.clock.monotonic() + std::time::Duration::from_secs(3_600));
+    }
+
     pub(super) fn renew_lease(&self) {
         self.lease.renew(
             &self.cluster,

@@ -22,6 +22,11 @@ impl ShardLease {
         now < self.until.get()
     }
 
+    #[cfg(test)]
+    pub fn grant_until(&self, until: Monotonic) {
+        self.until.set(until);
+    }
+
     /// See `ClusterView::is_deserted`.
     pub fn is_deserted(&self) -> bool {
         self.is_deserted.get()

@@ -18,7 +18,9 @@ use crate::metadata::{
     ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Partition,
 };
 use crate::metrics::{MetricsRegistry, ShardFigures};
-use crate::model::{LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId};
+use crate::model::{
+    LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId, TopicPartition,
+};
 use crate::partition::leader::Acks;
 use crate::record::encode::BatchBuilder;
 use crate::record::header::RecordBatchHeader;
@@ -235,6 +237,12 @@ impl TestShard {
         .await;
     }
 
+    /// Replaces the partition's state, including its reassignment.
+    pub async fn set_partition(&self, id: TopicPartition, state: &Partition) {
+        self.apply_all(&Vec::from_iter(MetadataRecord::setting(id, state)))
+            .await;
+    }
+
     /// A new epoch.
     pub async fn elect(&self, partition: &HostedPartition, leader: Option<NodeId>) {
         self.change_partition(partition, |it| {
@@ -256,6 +264,15 @@ impl TestShard {
         partition: &HostedPartition,
         records: Bytes,
     ) -> impl Future<Output = Result<Offset, PartitionError>> + use<> {
+        self.append_with(Acks::All, partition, records)
+    }
+
+    pub fn append_with(
+        &self,
+        acks: Acks,
+        partition: &HostedPartition,
+        records: Bytes,
+    ) -> impl Future<Output = Result<Offset, PartitionError>> + use<> {
         let items = vec![AppendItem {
             partition: partition.partition,
             records,
@@ -264,7 +281,7 @@ impl TestShard {
         self.parts.intake.append(
             AppendRequest {
                 items,
-                acks: Acks::All,
+                acks,
                 timeout: Duration::MAX,
                 sent_at: Monotonic::ZERO,
             },

@@ -2,11 +2,13 @@
 
 use std::cell::Cell;
 
+use crate::metadata::Partition;
 use crate::model::Offset;
 
 #[derive(Default)]
 pub struct Replication {
     is_replicated: Cell<bool>,
+    allows_leader_acks: Cell<bool>,
     wanted_start: Cell<Offset>,
 }
 
@@ -15,9 +17,16 @@ impl Replication {
         self.is_replicated.get()
     }
 
-    /// Returns the previous value.
-    pub fn set_replicated(&self, is_replicated: bool) -> bool {
-        self.is_replicated.replace(is_replicated)
+    /// Whether `acks=1` may be acknowledged ahead of the high watermark. A single replica never loses such a record to a failover, and that
+    /// also holds while it moves to another broker.
+    pub fn allows_leader_acks(&self) -> bool {
+        self.allows_leader_acks.get()
+    }
+
+    pub fn follow_metadata(&self, state: &Partition) {
+        self.is_replicated.set(state.is_replicated());
+        self.allows_leader_acks
+            .set(state.replication_factor() > 1 || state.target_replicas().len() > 1);
     }
 
     /// The log start offset that the leader requests from the controller. It only increases while the role lasts.

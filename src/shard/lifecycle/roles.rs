@@ -68,7 +68,8 @@ impl Roles {
         {
             return self.resign(partition, &PartitionError::NotLeader);
         }
-        let was_replicated = partition.replication.set_replicated(state.is_replicated());
+        let was_replicated = partition.replication.is_replicated();
+        partition.replication.follow_metadata(state);
         match state
             .leader
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
@@ -86,6 +87,8 @@ impl Roles {
             self.context.reviews().call(partition.partition);
         } else if was_replicated {
             self.retention.take_over_start(partition, state.log_start);
+        } else {
+            self.retention.restore_start(partition, state);
         }
         if partition.is_behind() {
             self.activity.mark_active(partition);
@@ -144,6 +147,10 @@ impl Roles {
         });
         if !continues {
             self.groups.on_elected(partition);
+            if state.adding.contains(&self.context.me()) {
+                // The reassignment completes only when this log is synced, and `flush.ms` may never ask for that.
+                self.syncer.request(partition);
+            }
         }
     }
 
@@ -181,8 +188,113 @@ impl Roles {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::metadata::Nodes;
     use crate::model::{NodeId, Offset};
-    use crate::shard::test_shard::{TestShard, sequenced};
+    use crate::partition::leader::Acks;
+    use crate::shard::test_shard::{TestShard, batch, sequenced};
+
+    fn state_of(shard: &TestShard, partition: &HostedPartition) -> Partition {
+        let image = shard.parts.context.newest_image();
+        image.partition(partition.partition).unwrap().clone()
+    }
+
+    /// Starts a reassignment to `target`, and puts node 2 into the ISR. Node 2 acknowledges nothing.
+    async fn add_silent_replica(shard: &TestShard, partition: &HostedPartition, target: &[i32]) {
+        let target: Vec<_> = target.iter().copied().map(NodeId).collect();
+        let started = state_of(shard, partition).reassigned(&target, 1, &Nodes::example());
+        let joined = started.unwrap().changed(|state| state.isr.push(NodeId(2)));
+        shard.set_partition(partition.partition, &joined).await;
+    }
+
+    #[test]
+    fn a_single_replica_that_moves_acknowledges_nothing_that_its_successor_lacks() {
+        TestShard::run(async |shard| {
+            for (name, target, is_acknowledged) in
+                [("moves", &[2][..], false), ("grows", &[1, 2], true)]
+            {
+                let partition = shard.create(name, &[]).await;
+                add_silent_replica(&shard, &partition, target).await;
+                shard.parts.context.grant_lease();
+                let reply = shard.append_with(Acks::Leader, &partition, batch(10));
+                let reply = executor::timeout(Duration::from_secs(1), reply).await;
+                assert_eq!(matches!(reply, Ok(Ok(_))), is_acknowledged, "{name}");
+            }
+        });
+    }
+
+    #[test]
+    fn a_new_replica_that_becomes_leader_syncs_its_log_whatever_flush_ms_is() {
+        TestShard::run(async |shard| {
+            let partition = shard
+                .create("t", &[("flush.ms", &i64::MAX.to_string())])
+                .await;
+            shard.produce(&partition, 10).await.unwrap();
+            let synced = || {
+                partition
+                    .replica
+                    .borrow()
+                    .log()
+                    .marks()
+                    .durable_synced()
+                    .offset
+            };
+            shard.pass(1).await;
+            assert_eq!(synced(), Offset(0));
+            let elected = state_of(&shard, &partition).changed(|state| {
+                state.replicas.push(NodeId(2));
+                (state.adding, state.removing) = (vec![TestShard::NODE], vec![NodeId(2)]);
+                state.set_leader(Some(TestShard::NODE));
+            });
+            shard.set_partition(partition.partition, &elected).await;
+            shard.pass(1).await;
+            assert_eq!(synced(), Offset(1));
+        });
+    }
+
+    /// Writes `record_count` records, and shrinks the partition to this replica with log start offset 2. The broker is killed before a
+    /// checkpoint has stored that offset.
+    async fn killed_while_shrinking(
+        shard: TestShard,
+        record_count: usize,
+    ) -> (TestShard, Rc<HostedPartition>) {
+        let partition = shard.create("t", &[]).await;
+        for _ in 0..record_count {
+            shard.produce(&partition, 10).await.unwrap();
+        }
+        add_silent_replica(&shard, &partition, &[1, 2]).await;
+        let mut state = state_of(&shard, &partition);
+        state.log_start = Offset(2);
+        let shrunk = state
+            .reassigned(&[TestShard::NODE], 1, &Nodes::example())
+            .unwrap();
+        assert!(!shrunk.is_replicated());
+        std::mem::forget(partition.directory.turn().await);
+        shard.set_partition(partition.partition, &shrunk).await;
+        let shard = shard.restart_after_kill().await;
+        let partition = shard.parts.table.get(partition.partition).unwrap();
+        (shard, partition)
+    }
+
+    #[test]
+    fn records_stay_deleted_after_a_crash_while_the_partition_shrinks_to_one_replica() {
+        TestShard::run(async |shard| {
+            let (_shard, partition) = killed_while_shrinking(shard, 3).await;
+            assert_eq!(partition.replica.borrow().log().start(), Offset(2));
+        });
+    }
+
+    #[test]
+    fn the_log_start_offset_from_before_a_shrink_deletes_no_later_record() {
+        TestShard::run(async |shard| {
+            // The log is empty, as after the loss of its directory.
+            let (shard, partition) = killed_while_shrinking(shard, 0).await;
+            for _ in 0..3 {
+                shard.produce(&partition, 10).await.unwrap();
+                shard.parts.roles.follow_image(&partition);
+            }
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [0, 1, 2]);
+        });
+    }
 
     #[test]
     fn the_log_and_its_producers_outlive_the_role_and_pending_acks_do_not() {

@@ -17,6 +17,7 @@ use rustc_hash::FxHashSet;
 
 use crate::io::executor;
 use crate::io::os_error::Shortage;
+use crate::metadata::Partition;
 use crate::metrics::Deletion;
 use crate::model::{Offset, TopicPartition};
 use crate::shard::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
@@ -224,6 +225,18 @@ impl Retention {
             let _failed = checkpointer.checkpoint(&partition).await;
         })
         .detach();
+    }
+
+    /// Repeats `take_over_start` for a single replica whose broker crashed before that checkpoint. The offset in the metadata applies only to
+    /// records from before the shrink, because a log that was lost since then reuses their offsets.
+    pub fn restore_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, state: &Partition) {
+        let replicated_end = state.last_removal_epoch().and_then(|epoch| {
+            let replica = partition.replica.borrow();
+            replica.end_of_epoch(epoch, state.leader_epoch)
+        });
+        if let Some(end) = replicated_end {
+            self.follow_start(partition, state.log_start.min(end.offset));
+        }
     }
 
     /// Takes the segments that are due out of the log and deletes their files, in the background; one such task for each partition.

@@ -100,13 +100,11 @@ mod tests {
         partition
     }
 
-    /// The partition counts as unreplicated meanwhile, because the test shard has no controller and so no lease.
     async fn append(shard: &TestShard, partition: &HostedPartition, count: usize, bytes: usize) {
+        shard.parts.context.grant_lease();
         for _ in 0..count {
-            partition.replication.set_replicated(false);
             let _ack = shard.produce(partition, bytes);
             shard.pass(1).await;
-            partition.replication.set_replicated(true);
         }
     }
 

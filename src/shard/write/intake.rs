@@ -277,7 +277,7 @@ impl Intake {
         };
         partition.appends.set_paced(false);
         // A single replica acknowledges what consumers can read. A leader that may have a successor acknowledges what the whole ISR has.
-        let acks = if !partition.replication.is_replicated()
+        let acks = if !partition.replication.allows_leader_acks()
             || may_be_replaced && !Planted::LoneAckWithoutLease.is_here()
         {
             Acks::All

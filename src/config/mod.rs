@@ -48,7 +48,7 @@ pub use layers::{Candidate, Source};
 pub use listener::{HostName, HostPort, Listener};
 pub use load::{LoadError, Loaded, Sources};
 pub use overrides::Overrides;
-pub use properties::parse_properties;
+pub use properties::{decode as decode_text, parse_properties};
 pub use replication::ReplicationConfig;
 pub use setting::{Importance, Setting, Unit, Update, ValueType};
 pub use throttled_replicas::ThrottleSide;

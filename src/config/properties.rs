@@ -25,7 +25,7 @@ pub struct PropertiesEntry {
 
 /// The text of a file. Java reads ISO 8859-1, but most files are saved as UTF-8, so only a line that is not UTF-8 is read as
 /// ISO 8859-1. A byte order mark selects UTF-16, which Windows tools write.
-pub(super) fn decode(bytes: &[u8]) -> String {
+pub fn decode(bytes: &[u8]) -> String {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
         let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
         String::from_utf16_lossy(&units.collect::<Vec<_>>())

@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use crate::cli::exit::CliError;
 use crate::client::metadata::TopicPartition;
+use crate::config::decode_text;
 use crate::model::NodeId;
 
 /// Enough for every partition of the largest cluster. A larger file is refused.
@@ -34,14 +35,14 @@ struct Entry {
 }
 
 pub(super) fn read(path: &Path) -> Result<Targets, CliError> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     File::open(path)
-        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text))
+        .and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes))
         .map_err(|error| CliError::Input(format!("cannot read {}: {error}", path.display())))?;
-    let parsed = if text.len() as u64 > FILE_BYTES_MAX {
+    let parsed = if bytes.len() as u64 > FILE_BYTES_MAX {
         Err(format!("it is larger than {FILE_BYTES_MAX} bytes"))
     } else {
-        parse(&text)
+        parse(&bytes)
     };
     parsed.map_err(|reason| {
         CliError::Usage(format!(
@@ -51,8 +52,13 @@ pub(super) fn read(path: &Path) -> Result<Targets, CliError> {
     })
 }
 
-pub(super) fn parse(text: &str) -> Result<Targets, String> {
-    let file: PlanFile = serde_json::from_str(text).map_err(|error| error.to_string())?;
+/// Accepts the byte order marks and the UTF-16 that Windows tools write.
+pub(super) fn parse(bytes: impl AsRef<[u8]>) -> Result<Targets, String> {
+    let text = decode_text(bytes.as_ref());
+    if text.trim().is_empty() {
+        return Err("it is empty".to_owned());
+    }
+    let file: PlanFile = serde_json::from_str(&text).map_err(|error| error.to_string())?;
     if let Some(version) = file.version.filter(|version| *version != 1) {
         return Err(format!(
             "its version is {version}, and only version 1 exists"
@@ -100,11 +106,22 @@ mod tests {
     }
 
     #[test]
+    fn a_file_saved_on_windows_is_accepted() {
+        let text =
+            "\u{feff}{\"partitions\":\r\n[{\"topic\":\"t\",\"partition\":0,\"replicas\":[1]}]}\r\n";
+        let expected = Ok(vec![(TopicPartition::new("t", 0), vec![NodeId(1)])]);
+        assert_eq!(parse(text), expected);
+        let utf16: Vec<_> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(parse(utf16), expected);
+    }
+
+    #[test]
     fn a_malformed_file_is_refused_with_the_reason() {
         let with =
             |fields: &str| format!(r#"{{"partitions":[{{"topic":"t","partition":0,{fields}}}]}}"#);
         for (text, reason) in [
-            (String::new(), "EOF while parsing"),
+            (String::new(), "it is empty"),
+            ("{".into(), "EOF while parsing"),
             ("7".into(), "expected an object with the field `partitions`"),
             (r#"{"topics":[]}"#.into(), "missing field `partitions`"),
             (

@@ -303,7 +303,7 @@ BROKER  REPLICAS  LEADERS  BYTES
 
     #[test]
     fn the_json_of_a_plan_is_a_plan_file() {
-        let targets = plan_file::parse(&example().to_json("planned").to_string());
+        let targets = plan_file::parse(example().to_json("planned").to_string());
         let expected = (TopicPartition::new("t", 0), vec![NodeId(3), NodeId(2)]);
         assert_eq!(targets, Ok(vec![expected]));
     }

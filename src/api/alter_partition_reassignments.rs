@@ -17,6 +17,7 @@ use crate::api::text::message;
 use crate::controller::{ControllerCommand, NotStored, Reassignment};
 use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use crate::model::{NodeId, PartitionIndex};
+use crate::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 
 /// Responds when the reassignments have started. They complete later.
 pub async fn handle(
@@ -40,6 +41,9 @@ pub async fn handle(
             .with_error_code(ResponseError::PolicyViolation.code())
             .with_error_message(message(why));
     }
+    let may_replace = !request
+        .unknown_tagged_fields
+        .contains_key(&KEEP_REASSIGNMENTS_IN_PROGRESS);
     let reassignments = request.topics.iter().flat_map(|topic| {
         let name: Arc<str> = topic.name.as_str().into();
         let reassignment = move |partition: &ReassignablePartition| Reassignment {
@@ -50,6 +54,7 @@ pub async fn handle(
                 .as_ref()
                 .map(|replicas| replicas.iter().map(|id| NodeId(id.0)).collect()),
             may_change_replication_factor,
+            may_replace,
         };
         topic.partitions.iter().map(reassignment)
     });

@@ -169,6 +169,7 @@ pub fn of_reassignment(error: &ReassignmentError) -> ResponseError {
             ResponseError::InvalidReplicationFactor
         }
         ReassignmentError::NotInProgress => ResponseError::NoReassignmentInProgress,
+        ReassignmentError::Conflict(_) => ResponseError::ReassignmentInProgress,
         ReassignmentError::UncleanCancellation => ResponseError::InvalidReplicaAssignment,
         ReassignmentError::Config(error) => of_config(error),
         ReassignmentError::NotStored(error) => of_not_stored(error),

@@ -130,9 +130,10 @@ impl Layout {
         self.partitions[partition].original.contains(&broker)
     }
 
-    /// Whether a replica of `partition` fits on `broker`. The layout remembers a refusal for `lacks_room`.
+    /// Whether a replica of `partition` fits on `broker`. Even an empty replica needs some room, because it will grow. The layout remembers
+    /// a refusal for `lacks_room`.
     pub fn check_room(&self, partition: usize, broker: BrokerIndex) -> bool {
-        let fits = self.partitions[partition].size_bytes <= self.brokers[broker].room_bytes
+        let fits = self.partitions[partition].size_bytes.max(1) <= self.brokers[broker].room_bytes
             || self.had_replica(partition, broker);
         if !fits {
             self.lacks_room.set(true);

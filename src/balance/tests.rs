@@ -361,3 +361,11 @@ fn ten_thousand_partitions_are_balanced() {
         );
     }
 }
+
+#[test]
+fn a_broker_without_room_gets_no_empty_replica() {
+    let mut brokers = brokers(2, 1);
+    brokers[1].room_bytes = 0;
+    let plan = plan(&brokers, &vec![partition(0, &[0], 0); 4], Goal::Rebalance);
+    assert!(plan.moves.is_empty() && plan.lacks_room);
+}

@@ -157,6 +157,7 @@ impl ErrorCode {
     pub const OUT_OF_ORDER_SEQUENCE_NUMBER: Self = Self(45);
     pub const DUPLICATE_SEQUENCE_NUMBER: Self = Self(46);
     pub const KAFKA_STORAGE_ERROR: Self = Self(56);
+    pub const REASSIGNMENT_IN_PROGRESS: Self = Self(60);
     pub const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub const MEMBER_ID_REQUIRED: Self = Self(79);
     pub const NO_REASSIGNMENT_IN_PROGRESS: Self = Self(85);

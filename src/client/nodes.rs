@@ -15,8 +15,8 @@ use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{host_and_port, topic_name};
 use crate::metadata::DirectoryId;
-use crate::model::NodeId;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use crate::model::{NodeId, TimestampMs};
 
 /// As the broker that was asked knows it.
 #[derive(Debug, Default, Serialize)]
@@ -155,6 +155,16 @@ impl Cluster {
                 response.error_message.as_deref(),
             )
         })
+    }
+
+    /// When the active controller last heard from `node`, by the clock of the broker that answers.
+    pub fn last_heard_from(&mut self, node: NodeId) -> Result<Option<TimestampMs>, ClientError> {
+        let quorum = self.quorum()?;
+        let logs = quorum.topics.iter().flat_map(|topic| &topic.partitions);
+        let mut replicas = logs.flat_map(|log| log.current_voters.iter().chain(&log.observers));
+        let heard = replicas
+            .find(|replica| replica.replica_id.0 == node.0 && replica.last_fetch_timestamp >= 0);
+        Ok(heard.map(|replica| TimestampMs(replica.last_fetch_timestamp)))
     }
 
     fn quorum(&mut self) -> Result<DescribeQuorumResponse, ClientError> {

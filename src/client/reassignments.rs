@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
 };
@@ -13,6 +14,7 @@ use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{TopicPartition, by_topic, topic_name};
 use crate::model::NodeId;
+use crate::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 
 /// Longer lists are sent in several requests, which keeps each metadata change small.
 const PARTITIONS_PER_REQUEST_MAX: usize = 1000;
@@ -74,9 +76,31 @@ impl Cluster {
         &mut self,
         changes: &[ReassignmentChange],
     ) -> Result<Vec<(TopicPartition, ClientError)>, ClientError> {
+        self.reassign(changes, &BTreeMap::new())
+    }
+
+    /// Like `alter_reassignments`, but if one partition is moving to another target, Corelog rejects all changes of the same request with
+    /// REASSIGNMENT_IN_PROGRESS. Kafka replaces the target.
+    pub fn start_reassignments(
+        &mut self,
+        changes: &[ReassignmentChange],
+    ) -> Result<Vec<(TopicPartition, ClientError)>, ClientError> {
+        self.reassign(
+            changes,
+            &[(KEEP_REASSIGNMENTS_IN_PROGRESS, Bytes::new())].into(),
+        )
+    }
+
+    fn reassign(
+        &mut self,
+        changes: &[ReassignmentChange],
+        tags: &BTreeMap<i32, Bytes>,
+    ) -> Result<Vec<(TopicPartition, ClientError)>, ClientError> {
         let mut rejected = Vec::new();
         for chunk in changes.chunks(PARTITIONS_PER_REQUEST_MAX) {
-            let request = request_for(chunk).with_timeout_ms(self.change_timeout_ms());
+            let request = request_for(chunk)
+                .with_timeout_ms(self.change_timeout_ms())
+                .with_unknown_tagged_fields(tags.clone());
             rejected.extend(self.until_ready(|cluster| cluster.send_reassignments(&request))?);
         }
         Ok(rejected)

@@ -160,6 +160,8 @@ pub struct Reassignment {
     /// The new replicas, with the preferred leader first. `None` cancels the reassignment in progress.
     pub target: Option<Vec<NodeId>>,
     pub may_change_replication_factor: bool,
+    /// Whether the target may replace that of a reassignment in progress, as in Kafka. If not, such a conflict rejects the whole request.
+    pub may_replace: bool,
 }
 
 /// A membership change that an operator requests. A voter is identified by its node id and directory id (KIP-853).

@@ -279,6 +279,8 @@ pub enum ReassignmentError {
     ReplicationFactorChanged { from: usize, to: usize },
     #[error("no reassignment of this partition is in progress")]
     NotInProgress,
+    #[error("another operation is moving {0}")]
+    Conflict(String),
     #[error(
         "cannot cancel the reassignment: no original replica has all committed records, so it would require an unclean leader election"
     )]

@@ -10,6 +10,7 @@ pub mod api_versions;
 pub mod fetch_response;
 pub mod field;
 pub mod frame;
+pub mod own_tags;
 pub mod request;
 pub mod request_shapes;
 pub mod response;

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use clap::Args;
 use serde_json::json;
 
-use super::execution::carry_out;
+use super::execution::{carry_out, carry_out_between};
 use super::partitions::cancel_moves;
 use super::proposal::Proposal;
 use super::survey::Survey;
@@ -25,6 +25,12 @@ use crate::model::{NodeId, counted};
 /// The controller counts a node as running for a moment after its last heartbeat. `unregister` retries for this long.
 const STOPPING_MAX: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
+
+/// A node that is only a controller counts as stopped if it sends no heartbeat for this long.
+const HEARTBEAT_WAIT_MAX: Duration = Duration::from_secs(4);
+
+/// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
+const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct NodeArguments {
@@ -44,7 +50,7 @@ pub(in crate::cli) fn rebalance(options: &MoveOptions) -> Result<Outcome, CliErr
     let mut cluster = options.cluster.connect()?;
     let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
     let proposal = propose_rebalance(&survey, options.throttle)?;
-    carry_out(&mut cluster, proposal, options, |_| Ok(()))
+    carry_out(&mut cluster, proposal, options)
 }
 
 fn propose_rebalance(survey: &Survey, throttle: Option<u64>) -> Result<Proposal, CliError> {
@@ -88,14 +94,15 @@ pub(in crate::cli) fn drain(node: NodeId, options: &MoveOptions) -> Result<Outco
         let value = "*".to_owned();
         configure(cluster, node, ConfigChange::Set { name, value })
     };
-    let outcome = carry_out(&mut cluster, proposal, options, cordon)?;
+    // A topic may have been created between the survey and the cordon.
+    let verify = |cluster: &mut Cluster| match replicas_on(cluster, node)? {
+        Some(held) => Err(CliError::Input(format!(
+            "broker {node} still has {held}: run this command again when these partitions have a leader"
+        ))),
+        None => Ok(()),
+    };
+    let outcome = carry_out_between(&mut cluster, proposal, options, cordon, verify)?;
     if options.yes && !options.no_wait {
-        // A topic may have been created between the survey and the cordon.
-        if let Some(held) = replicas_on(&mut cluster, node)? {
-            return Err(CliError::Input(format!(
-                "broker {node} still has {held}: run this command again when these partitions have a leader"
-            )));
-        }
         tell(&format!("broker {node} has no replicas"));
     }
     Ok(outcome)
@@ -230,7 +237,11 @@ pub(in crate::cli) fn unregister(arguments: &NodeArguments) -> Result<Outcome, C
             "it still has {held}; move them with `corelog cluster drain {node}`"
         ));
     }
-    if described.client.is_some() && !described.fenced {
+    let is_running = match described.client {
+        Some(_) => !described.fenced,
+        None => is_heard_from(&mut cluster, node)?,
+    };
+    if is_running {
         return refuse(if described.voter {
             format!(
                 "it is still running; run `corelog cluster voter remove {node}`, and then stop it"
@@ -263,6 +274,24 @@ pub(in crate::cli) fn unregister(arguments: &NodeArguments) -> Result<Outcome, C
             }
         }
     })
+}
+
+/// Whether a node that is only a controller is running. Such a node is never fenced, so this watches its heartbeats for a moment.
+fn is_heard_from(cluster: &mut Cluster, node: NodeId) -> Result<bool, CliError> {
+    if cluster.describe()?.controller == Some(node.0) {
+        return Ok(true);
+    }
+    let deadline = Instant::now() + HEARTBEAT_WAIT_MAX;
+    let mut first = None;
+    while Instant::now() < deadline {
+        if let Some(last) = cluster.last_heard_from(node)?
+            && last.0.saturating_sub(first.get_or_insert(last).0) > HEARD_AT_JITTER_MS_MAX
+        {
+            return Ok(true);
+        }
+        thread::sleep(RETRY_INTERVAL);
+    }
+    Ok(false)
 }
 
 impl NodeArguments {

@@ -28,21 +28,33 @@ const OUTAGE_MAX: Duration = Duration::from_secs(120);
 /// How long a move must look superseded before it counts as superseded. A broker's metadata may lag behind the controller's.
 const METADATA_LAG_MAX: Duration = Duration::from_secs(3);
 
-/// Prints the plan. With `--yes`, runs `prepare` and then the moves.
+/// Prints the plan. With `--yes`, runs the moves.
 pub(super) fn carry_out(
+    cluster: &mut Cluster,
+    proposal: Proposal,
+    options: &MoveOptions,
+) -> Result<Outcome, CliError> {
+    carry_out_between(cluster, proposal, options, |_| Ok(()), |_| Ok(()))
+}
+
+/// Like `carry_out`, with a step before the moves and a step after they have completed.
+pub(super) fn carry_out_between(
     cluster: &mut Cluster,
     mut proposal: Proposal,
     options: &MoveOptions,
     prepare: impl FnOnce(&mut Cluster) -> Result<(), CliError>,
+    verify: impl FnOnce(&mut Cluster) -> Result<(), CliError>,
 ) -> Result<Outcome, CliError> {
     if !options.json {
         print(&proposal.to_string())?;
     }
-    let result = if options.yes {
-        prepare(cluster).and_then(|()| execute(cluster, &mut proposal, options))
-    } else {
-        Ok(())
-    };
+    let mut result = Ok(());
+    if options.yes {
+        result = prepare(cluster).and_then(|()| execute(cluster, &mut proposal, options));
+        if result.is_ok() && (!options.no_wait || proposal.moves.is_empty()) {
+            result = verify(cluster);
+        }
+    }
     let status = match &result {
         Err(_) if proposal.count(MoveState::Cancelled) > 0 => "cancelled",
         Err(_) => "failed",
@@ -94,7 +106,12 @@ fn execute(
             cancelled.map_err(left_running)?;
         }
     }
-    if run.in_progress().next().is_none() {
+    if run.has_met_conflict() && !throttle.set.is_empty() {
+        // The other operation may have set its throttle after this command read the values to restore.
+        tell(
+            "the throttle stays for the other operation: `corelog partition moves --wait` removes it",
+        );
+    } else if run.in_progress().next().is_none() {
         let restored = run.retry(|cluster| cluster.alter_many_configs(&throttle.restore));
         if let Err(error) = restored {
             tell(&format!(
@@ -147,7 +164,7 @@ impl<'a> Run<'a> {
             proposed.state = MoveState::InProgress;
             changes.push((proposed.name.clone(), Some(proposed.target.clone())));
         }
-        let rejected = self.retry(|cluster| cluster.alter_reassignments(&changes))?;
+        let rejected = self.retry(|cluster| cluster.start_reassignments(&changes))?;
         let mut rejected: BTreeMap<_, _> = rejected.into_iter().collect();
         for proposed in self.moves.iter_mut() {
             if let Some(error) = rejected.remove(&proposed.name) {
@@ -243,6 +260,11 @@ impl<'a> Run<'a> {
             counted(self.moves.len(), "move"),
             problems.join("; ")
         )))
+    }
+
+    fn has_met_conflict(&self) -> bool {
+        let mut codes = self.rejections.iter().map(ClientError::code);
+        codes.any(|code| code == Some(ErrorCode::REASSIGNMENT_IN_PROGRESS))
     }
 
     fn in_progress(&self) -> impl Iterator<Item = &ProposedMove> {

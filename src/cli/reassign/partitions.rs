@@ -110,7 +110,7 @@ fn move_partitions(arguments: &MoveArguments) -> Result<Outcome, CliError> {
     let mut cluster = options.cluster.connect()?;
     let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
     let proposal = propose_targets(&survey, targets, options.throttle)?;
-    carry_out(&mut cluster, proposal, options, |_| Ok(()))
+    carry_out(&mut cluster, proposal, options)
 }
 
 fn propose_targets(
@@ -162,6 +162,11 @@ fn check_target(
             let state = if broker.is_down { "down" } else { "draining" };
             return Err(format!("broker {node} is {state}"));
         }
+        if !partition.replicas.contains(node) && broker.room_bytes == 0 {
+            return Err(format!(
+                "the disk of broker {node} is fuller than --max-disk-usage"
+            ));
+        }
     }
     if partition.leader.is_none() && partition.replicas != target {
         return Err("the partition has no leader".to_owned());
@@ -178,7 +183,7 @@ pub(in crate::cli) fn change_replication_factor(
     cluster.topic(topic)?;
     let survey = Survey::take(&mut cluster, options.max_disk_usage)?;
     let proposal = propose_factor(&survey, topic, replication_factor, options.throttle)?;
-    carry_out(&mut cluster, proposal, options, |_| Ok(()))
+    carry_out(&mut cluster, proposal, options)
 }
 
 fn propose_factor(
@@ -333,7 +338,8 @@ mod tests {
 
     #[test]
     fn a_target_that_cannot_be_reached_is_refused_with_the_reason() {
-        let mut survey = Survey::example(5, &[&[1, 3]]);
+        let mut survey = Survey::example(6, &[&[1, 3]]);
+        survey.broker_mut(6).room_bytes = 0;
         survey.broker_mut(3).is_draining = true;
         survey.broker_mut(2).is_draining = true;
         survey.broker_mut(4).is_down = true;
@@ -354,6 +360,7 @@ mod tests {
             (0, [1, 9], "the cluster has no broker 9"),
             (0, [1, 2], "broker 2 is draining"),
             (0, [1, 4], "broker 4 is down"),
+            (0, [1, 6], "the disk of broker 6 is fuller"),
             (
                 0,
                 [1, 5],

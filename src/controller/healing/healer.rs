@@ -227,6 +227,7 @@ impl Healer {
                 partition: id.partition,
                 target: Some(planned.target),
                 may_change_replication_factor: false,
+                may_replace: true,
             }
         };
         (working, plan.moves.into_iter().map(start).collect())

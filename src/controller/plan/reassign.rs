@@ -18,6 +18,16 @@ pub struct PlannedReassignments {
 
 /// Turns target replica lists into records. If a partition appears more than once, its reassignments apply in order.
 pub fn plan_reassignments(basis: &Basis, reassignments: &[Reassignment]) -> PlannedReassignments {
+    if let Some(first) = reassignments
+        .iter()
+        .find(|reassignment| conflicts(&basis.image, reassignment))
+    {
+        let error = ReassignmentError::Conflict(format!("{}-{}", first.topic, first.partition));
+        return PlannedReassignments {
+            results: vec![Err(error); reassignments.len()],
+            records: Vec::new(),
+        };
+    }
     let mut changed: BTreeMap<TopicPartition, Partition> = BTreeMap::new();
     let plan = |reassignment: &Reassignment| {
         let topic = basis.image.topic(&reassignment.topic);
@@ -40,6 +50,17 @@ pub fn plan_reassignments(basis: &Basis, reassignments: &[Reassignment]) -> Plan
         results,
         records: records.collect(),
     }
+}
+
+/// The same target is no conflict, so that a client can repeat its request.
+fn conflicts(image: &MetadataImage, reassignment: &Reassignment) -> bool {
+    let topic = image.topic(&reassignment.topic);
+    let partition = topic.and_then(|topic| topic.partition(reassignment.partition));
+    !reassignment.may_replace
+        && partition.is_some_and(|partition| {
+            partition.is_reassigning()
+                && reassignment.target.as_deref() != Some(partition.target_replicas())
+        })
 }
 
 /// Returns `None` if the partition stays as it is.
@@ -132,6 +153,7 @@ mod tests {
             partition: PartitionIndex(0),
             target: target.map(|ids| ids.iter().copied().map(NodeId).collect()),
             may_change_replication_factor: false,
+            may_replace: true,
         }
     }
 
@@ -176,6 +198,26 @@ mod tests {
             assert!(
                 error.contains(reason) && planned.records.is_empty(),
                 "{error}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_request_that_must_not_replace_a_target_is_rejected_as_a_whole_but_can_be_repeated() {
+        let careful = |target| Reassignment {
+            may_replace: false,
+            ..to(Some(target))
+        };
+        let mut basis = basis(ClusterLevel::NEWEST);
+        let started = plan_reassignments(&basis, &[careful(&[2])]);
+        basis.image = Arc::new(basis.image.apply(&started.records).unwrap());
+        assert!(plan_reassignments(&basis, &[careful(&[2])]).results[0].is_ok());
+        let planned = plan_reassignments(&basis, &[to(Some(&[1])), careful(&[3])]);
+        assert!(planned.records.is_empty());
+        for result in planned.results {
+            assert_eq!(
+                result.unwrap_err().to_string(),
+                "another operation is moving t-0"
             );
         }
     }

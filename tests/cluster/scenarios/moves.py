@@ -11,7 +11,7 @@ import time
 import urllib.request
 
 from harness.broker import Corelog
-from harness.local_cluster import WAIT_S, run
+from harness.local_cluster import WAIT_S, LocalCluster, run
 from harness.replicated import states
 from releases.load import Load
 
@@ -221,4 +221,13 @@ def a_cluster_grows_shrinks_and_heals_without_losing_a_record(binary, folder):
         load.audit()
 
 
-CHECKS = [a_cluster_grows_shrinks_and_heals_without_losing_a_record]
+def a_refused_unregistration_leaves_a_running_controller_among_the_voters(binary, folder):
+    with LocalCluster(binary, folder, 1, ["log.journal.bytes=4194304"], controllers=3) as cluster:
+        active = cluster.await_whole()
+        standby = next(node["id"] for node in cluster.describe()["nodes"] if node["voter"] and node["id"] != active)
+        for node in (active, standby):
+            assert "still running" in run(binary, "cluster", "unregister", node, "--yes", "-b", cluster.bootstrap, code=1)
+        assert sum(node["voter"] for node in cluster.describe()["nodes"]) == 3
+
+
+CHECKS = [a_cluster_grows_shrinks_and_heals_without_losing_a_record, a_refused_unregistration_leaves_a_running_controller_among_the_voters]

@@ -1,0 +1,5 @@
+//! The tagged fields (KIP-482) that Corelog adds to Kafka's requests. Other brokers ignore them. The numbers are far above Kafka's own.
+
+/// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is moving to another target, all of them
+/// are rejected with REASSIGNMENT_IN_PROGRESS.
+pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;

@@ -123,6 +123,7 @@ mod tests {
     use std::thread;
 
     use crossbeam::channel;
+    use glommio::{Latency, Shares};
 
     use super::super::pulse;
     use super::super::task::yield_now;
@@ -147,47 +148,54 @@ mod tests {
             .expect("the executor sleeps on runnable tasks");
     }
 
+    /// The short slice belongs to a queue, as in a shard. As the slice of the default queue it could end before the
+    /// executor's first turn, when no guard is in place yet.
+    async fn in_short_slices(work: impl Future<Output = ()> + 'static) {
+        let queue = glommio::executor().create_task_queue(
+            Shares::default(),
+            Latency::Matters(SHORT_TIME_SLICE),
+            "short slices",
+        );
+        glommio::spawn_local_into(work, queue)
+            .expect("the queue exists")
+            .await;
+    }
+
+    fn executor(name: &str) -> LocalExecutor {
+        build(name, Core::Unpinned, READ_MEMORY_BYTES_PER_EXECUTOR).expect("an executor")
+    }
+
     #[test]
     fn executor_does_not_park_for_ever_with_runnable_queues() {
         ends_within_a_minute(|| {
-            let executor = build_preempted_after(
-                SHORT_TIME_SLICE,
-                "parks",
-                Core::Unpinned,
-                READ_MEMORY_BYTES_PER_EXECUTOR,
-            )
-            .expect("an executor");
-            run(&executor, "parks", TICK_MS, async {
+            let work = in_short_slices(async {
                 for _ in 0..YIELD_COUNT {
                     yield_now().await;
                 }
             });
+            run(&executor("parks"), "parks", TICK_MS, work);
         });
     }
 
     #[test]
     fn an_executor_that_sleeps_on_its_own_tick_is_woken_from_outside() {
         ends_within_a_minute(|| {
-            let executor = build_preempted_after(
-                SHORT_TIME_SLICE,
-                "no tick",
-                Core::Unpinned,
-                READ_MEMORY_BYTES_PER_EXECUTOR,
-            )
-            .expect("an executor");
             // No tick here, as after a sleep on the tick's own task: only the pulse is left.
             let heart = pulse::watch("no tick");
-            executor.run(async {
+            executor("no tick").run(async {
                 poll_fn(|cx| {
                     heart.start(cx.waker().clone());
                     Poll::Ready(())
                 })
                 .await;
-                for _ in 0..YIELD_COUNT {
-                    heart.beat();
-                    yield_now().await;
-                }
-                heart.stop();
+                in_short_slices(async move {
+                    for _ in 0..YIELD_COUNT {
+                        heart.beat();
+                        yield_now().await;
+                    }
+                    heart.stop();
+                })
+                .await;
             });
         });
     }

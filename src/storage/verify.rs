@@ -132,6 +132,7 @@ struct Verifier<'a> {
     files: PartitionFiles,
     overlay: PartitionOverlay,
     point: Option<RecoveryPoint>,
+    log_start: Offset,
     epochs: Option<LeaderEpochs>,
     /// Of the batch in front, over all segments.
     leader_epoch: LeaderEpoch,
@@ -152,6 +153,7 @@ impl<'a> Verifier<'a> {
             files,
             overlay,
             point: None,
+            log_start: Offset::ZERO,
             epochs: None,
             leader_epoch: LeaderEpoch::UNKNOWN,
             is_cleaned: None,
@@ -164,7 +166,10 @@ impl<'a> Verifier<'a> {
     /// A new partition has none of the state files; a damaged one is a problem.
     fn read_state(&mut self) -> Result<(), FileError> {
         match PartitionCheckpoint::read(self.dir)? {
-            Ok(checkpoint) => self.point = Some(checkpoint.recovery_point),
+            Ok(checkpoint) => {
+                self.point = Some(checkpoint.recovery_point);
+                self.log_start = checkpoint.log_start_offset;
+            }
             Err(CheckpointDamage::Missing) => {}
             Err(damage) => self.report_state(super::checkpoint::CHECKPOINT_FILE, damage.into()),
         }
@@ -268,7 +273,8 @@ impl<'a> Verifier<'a> {
             && self
                 .point
                 .is_some_and(|point| point.offset <= header.base_offset);
-        let known = known.filter(|_| !is_not_stored_yet);
+        // Deleted records stay in the first segment, but the epochs begin at the log start offset.
+        let known = known.filter(|_| !is_not_stored_yet && header.base_offset >= self.log_start);
         if found < last {
             faults.push(BadBatch::LeaderEpoch { last, found }.into());
         } else if let Some(known) = known.filter(|&known| known != Some(found)) {

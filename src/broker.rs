@@ -149,12 +149,14 @@ impl Broker {
         let cluster = ClusterWatch::default();
         metrics.set_memory_budget(memory.parts());
         metrics.set_descriptor_budget(descriptors.parts());
+        let static_config = config.clone();
         let admin = start_admin(&mut config, |listener| {
             AdminServer::start(
                 listener,
                 metrics.clone(),
                 readiness.clone(),
                 cluster.clone(),
+                static_config.clone(),
                 descriptors.admin,
             )
         })?;

@@ -12,6 +12,7 @@ pub mod client;
 pub mod config;
 pub mod controller;
 pub mod group;
+pub mod health;
 pub mod io;
 pub mod metadata;
 pub mod metrics;

@@ -1,10 +1,11 @@
-//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, and the status page.
+//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, the check before a stop, and the status page.
 //!
 //! Owns: the admin listener and its thread, the readiness state of the process, and the output format of metrics.
-//! Must never know: partitions, clients or the log. It only reads metrics and the readiness state.
+//! Must never know: clients or the log. It only reads metrics, the cluster's metadata and the readiness state.
 //! Runs on: its own thread, which is not pinned to a core, so that a scrape never runs on a shard's event loop.
 //! After a crash: nothing survives. The process starts as not ready.
 
+mod can_stop;
 mod cluster_figures;
 mod connection_limit;
 mod disk_growth;

@@ -8,7 +8,7 @@ use std::time::{Instant, SystemTime};
 
 use axum::Router;
 use axum::extract::State;
-use axum::http::{StatusCode, header};
+use axum::http::{StatusCode, Uri, header};
 use axum::response::{Html, IntoResponse};
 use axum::routing::get;
 use prometheus_client::encoding::prometheus_text;
@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 
+use super::can_stop;
 use super::cluster_figures::ClusterFigures;
 use super::connection_limit::{LimitedListener, Limits};
 use super::disk_growth::DiskGrowth;
@@ -26,7 +27,7 @@ use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
 use super::status_page::{self, Rates};
 use super::throughput::Throughput;
-use crate::config::HostPort;
+use crate::config::{BrokerConfig, HostPort};
 use crate::controller::ClusterWatch;
 use crate::metrics::{Gauge, MetricsRegistry};
 
@@ -54,6 +55,8 @@ struct Pages {
     metrics: MetricsRegistry,
     readiness: Arc<Readiness>,
     cluster: ClusterWatch,
+    /// The static config of this node.
+    config: BrokerConfig,
     registry: Registry,
     samples: Mutex<Samples>,
     growth: Arc<Mutex<DiskGrowth>>,
@@ -75,13 +78,14 @@ impl AdminServer {
         metrics: MetricsRegistry,
         readiness: Arc<Readiness>,
         cluster: ClusterWatch,
+        config: BrokerConfig,
         connections_max: usize,
     ) -> Result<Self, AdminError> {
         let limits = Limits {
             connections_max,
             ..Limits::default()
         };
-        Self::start_limited(listener, metrics, readiness, cluster, limits)
+        Self::start_limited(listener, metrics, readiness, cluster, config, limits)
     }
 
     fn start_limited(
@@ -89,6 +93,7 @@ impl AdminServer {
         metrics: MetricsRegistry,
         readiness: Arc<Readiness>,
         cluster: ClusterWatch,
+        config: BrokerConfig,
         limits: Limits,
     ) -> Result<Self, AdminError> {
         let listen = |source| AdminError::Listen {
@@ -109,7 +114,7 @@ impl AdminServer {
             .map_err(AdminError::Thread)?;
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
-        let pages = Arc::new(Pages::new(metrics, readiness, cluster));
+        let pages = Arc::new(Pages::new(metrics, readiness, cluster, config));
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
             let listener = LimitedListener::new(TcpListener::from_std(listener)?, limits);
@@ -155,7 +160,12 @@ impl Drop for AdminServer {
 }
 
 impl Pages {
-    fn new(metrics: MetricsRegistry, readiness: Arc<Readiness>, cluster: ClusterWatch) -> Self {
+    fn new(
+        metrics: MetricsRegistry,
+        readiness: Arc<Readiness>,
+        cluster: ClusterWatch,
+        config: BrokerConfig,
+    ) -> Self {
         let mut registry = Registry::default();
         let growth = Arc::default();
         registry.register_collector(Box::new(Figures {
@@ -168,6 +178,7 @@ impl Pages {
             metrics,
             readiness,
             cluster,
+            config,
             registry,
             samples: Mutex::default(),
             growth,
@@ -182,6 +193,7 @@ fn routes(pages: Arc<Pages>) -> Router {
         .route("/metrics", get(metrics))
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
+        .route("/can-stop", get(can_stop))
         .with_state(pages)
 }
 
@@ -249,6 +261,16 @@ async fn readyz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
     (status, format!("{phase}\n"))
 }
 
+async fn can_stop(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse {
+    let view = pages.cluster.view();
+    let (status, body) = can_stop::respond(view.as_deref(), &pages.config, uri.query());
+    let headers = [
+        (header::CONTENT_TYPE, "application/json"),
+        (header::CACHE_CONTROL, "no-store"),
+    ];
+    (status, headers, body)
+}
+
 async fn sample_figures(pages: Arc<Pages>) {
     let mut ticks = tokio::time::interval(SAMPLE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
@@ -294,6 +316,7 @@ mod tests {
             MetricsRegistry::new(1),
             readiness.clone(),
             ClusterWatch::default(),
+            BrokerConfig::default(),
             limits,
         )
         .unwrap();
@@ -350,6 +373,7 @@ mod tests {
             MetricsRegistry::new(1),
             readiness,
             ClusterWatch::default(),
+            BrokerConfig::default(),
             1,
         )
         .unwrap_err();

@@ -15,6 +15,7 @@ use uuid::Uuid;
 use crate::api::context::ApiContext;
 use crate::api::text::{message, text};
 use crate::controller::ClusterView;
+use crate::health::METADATA_AGE_MAX;
 use crate::metadata::{Member, Seat};
 use crate::model::TimestampMs;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
@@ -92,8 +93,9 @@ fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData
             )
     };
     let nodes = view.image.nodes();
+    let leader = view.leader.filter(|_| view.image_age <= METADATA_AGE_MAX);
     let log = PartitionData::default()
-        .with_leader_id(BrokerId(view.leader.map_or(-1, |it| it.0)))
+        .with_leader_id(BrokerId(leader.map_or(-1, |it| it.0)))
         .with_leader_epoch(i32::try_from(view.term).unwrap_or(i32::MAX))
         .with_high_watermark(end_after(view.report.version.max(view.image.version()).0))
         .with_current_voters(nodes.voters().map(state).collect())
@@ -104,7 +106,7 @@ fn describe(view: &ClusterView, now: TimestampMs, version: i16) -> PartitionData
                 .map(state)
                 .collect(),
         );
-    match view.leader {
+    match leader {
         Some(_) => log.with_error_message(None),
         None => log
             .with_error_code(ResponseError::NotLeaderOrFollower.code())

@@ -20,7 +20,7 @@ const EXIT_CODES: &str = "Exit codes:
   0    success; for a broker, a clean shutdown with everything flushed
   1    failure: the broker could not start or hit an error, or the cluster rejected the request or is unreachable
   2    invalid arguments, or an unknown or invalid config
-  3    a check failed: preflight reported FAIL, or log verify found damage
+  3    a check failed: preflight reported FAIL, log verify found damage, or cluster health found a problem
   128+N  a second signal N ended the process immediately (SIGINT: 130, SIGTERM: 143)
   134  the process panicked (SIGABRT); this is a bug, and has the same effect on the data as kill -9
 
@@ -52,12 +52,12 @@ pub(super) enum Command {
         #[command(subcommand)]
         command: LogCommand,
     },
-    /// Describe and rebalance the cluster, drain and remove brokers, elect partition leaders, and change the voters.
+    /// Check, describe and rebalance the cluster, drain and remove brokers, elect partition leaders, and change the voters.
     Cluster {
         #[command(subcommand)]
         command: ClusterCommand,
     },
-    /// Create, list, describe, alter and delete topics.
+    /// Create, list, describe, alter and delete topics, and delete their oldest records.
     Topic {
         #[command(subcommand)]
         command: TopicCommand,
@@ -135,6 +135,9 @@ pub(super) struct BrokerArguments {
     /// Format of the broker's log output; sets log.format.
     #[arg(long, value_enum)]
     pub(super) log_format: Option<LogFormatArgument>,
+    /// The same as --log-format json.
+    #[arg(long, conflicts_with = "log_format")]
+    json: bool,
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
@@ -146,7 +149,10 @@ pub(super) enum LogFormatArgument {
 impl BrokerArguments {
     /// What `--set` says, with the flags that are only another way to say it.
     pub(super) fn assignments(&self) -> Vec<String> {
-        let format = self.log_format.map(|format| match format {
+        let format = self
+            .log_format
+            .or(self.json.then_some(LogFormatArgument::Json));
+        let format = format.map(|format| match format {
             LogFormatArgument::Human => "log.format=human".to_owned(),
             LogFormatArgument::Json => "log.format=json".to_owned(),
         });
@@ -164,6 +170,21 @@ mod tests {
     #[test]
     fn the_definition_is_consistent() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn every_command_has_a_json_flag_unless_it_prints_a_file_for_another_program() {
+        let mut commands = vec![Arguments::command()];
+        while let Some(command) = commands.pop() {
+            commands.extend(command.get_subcommands().cloned());
+            let has_json = command
+                .get_arguments()
+                .any(|flag| flag.get_long() == Some("json"));
+            let name = command.get_name();
+            let is_exempt =
+                command.has_subcommands() || ["completions", "man-pages"].contains(&name);
+            assert!(has_json || is_exempt, "{name}");
+        }
     }
 
     #[test]

@@ -1,9 +1,12 @@
-//! `corelog cluster`: describes the cluster, elects partition leaders, and adds or removes voters. `reassign` has the other subcommands.
+//! `corelog cluster`: describes the cluster, elects partition leaders, and adds or removes voters. `health` and `reassign` have the other subcommands.
 
 use clap::{Args, Subcommand};
+use serde_json::json;
 
+use super::changes::Changes;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
+use super::health::{self, HEALTH_HELP, HealthArguments};
 use super::reassign::brokers::{self, NodeArguments};
 use super::reassign::{MOVE_HELP, MoveOptions};
 use super::table::{Align, Table};
@@ -14,6 +17,9 @@ use crate::model::NodeId;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum ClusterCommand {
+    /// Say whether the cluster is healthy, degraded or unavailable, and how to fix each problem.
+    #[command(after_help = HEALTH_HELP)]
+    Health(HealthArguments),
     /// Show the active controller, its term, and each node with its position in the metadata log.
     Describe {
         #[command(flatten)]
@@ -32,6 +38,9 @@ pub(super) enum ClusterCommand {
         /// Allow an out-of-sync replica to become leader. Records that it lacks are lost permanently.
         #[arg(long, requires = "topic")]
         unclean: bool,
+        /// Print JSON.
+        #[arg(long)]
+        json: bool,
         #[command(flatten)]
         cluster: ClusterArguments,
     },
@@ -69,12 +78,16 @@ pub(super) enum VoterCommand {
 pub(super) struct VoterArguments {
     /// The node.id of the node.
     id: i32,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
     #[command(flatten)]
     cluster: ClusterArguments,
 }
 
 pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
     print(&match command {
+        ClusterCommand::Health(arguments) => return health::run(&arguments),
         ClusterCommand::Rebalance(options) => return brokers::rebalance(&options),
         ClusterCommand::Drain { id, options } => return brokers::drain(NodeId(id), &options),
         ClusterCommand::Undrain(arguments) => return brokers::undrain(&arguments),
@@ -91,6 +104,7 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
             topic,
             partition,
             unclean,
+            json,
             cluster,
         } => {
             let election = if unclean {
@@ -101,6 +115,16 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
             let outcomes = cluster
                 .connect()?
                 .elect_leaders(election, topic.as_deref().zip(partition))?;
+            if json {
+                let mut changes = Changes::default();
+                for outcome in outcomes {
+                    match outcome {
+                        Ok(name) => changes.done(&name, "elected"),
+                        Err(error) => changes.refused(error),
+                    }
+                }
+                return changes.finish(json);
+            }
             for name in outcomes.iter().flatten() {
                 print(&format!("{name} has a new leader"))?;
             }
@@ -109,20 +133,27 @@ pub(super) fn run(command: ClusterCommand) -> Result<Outcome, CliError> {
                 outcomes.into_iter().collect::<Result<Vec<_>, _>>()?.len()
             )
         }
-        ClusterCommand::Voter {
-            command: VoterCommand::Add(VoterArguments { id, cluster }),
-        } => {
-            cluster.connect()?.add_voter(NodeId(id))?;
-            format!("node {id} is now a voter")
-        }
-        ClusterCommand::Voter {
-            command: VoterCommand::Remove(VoterArguments { id, cluster }),
-        } => {
-            cluster.connect()?.remove_voter(NodeId(id))?;
-            format!("node {id} is no longer a voter")
-        }
+        ClusterCommand::Voter { command } => change_voter(command)?,
     })?;
     Ok(Outcome::Done)
+}
+
+fn change_voter(command: VoterCommand) -> Result<String, CliError> {
+    let is_voter = matches!(command, VoterCommand::Add(_));
+    let (VoterCommand::Add(arguments) | VoterCommand::Remove(arguments)) = command;
+    let (node, mut cluster) = (NodeId(arguments.id), arguments.cluster.connect()?);
+    let text = if is_voter {
+        cluster.add_voter(node)?;
+        format!("node {node} is now a voter")
+    } else {
+        cluster.remove_voter(node)?;
+        format!("node {node} is no longer a voter")
+    };
+    Ok(if arguments.json {
+        to_json(&json!({"node": node.0, "voter": is_voter}))
+    } else {
+        text
+    })
 }
 
 fn text(described: DescribedCluster) -> String {

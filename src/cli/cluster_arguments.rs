@@ -47,6 +47,14 @@ impl ClusterArguments {
         self.timeout.unwrap_or(default)
     }
 
+    /// For a command that polls: a silent broker must not use up a long `--timeout` in one request.
+    pub(super) fn for_polling(&self) -> Self {
+        Self {
+            bootstrap: self.bootstrap.clone(),
+            timeout: Some(self.timeout().min(TIMEOUT_DEFAULT)),
+        }
+    }
+
     pub(super) fn connect(&self) -> Result<Cluster, ClientError> {
         let brief = self.timeout().min(CONNECT_TIMEOUT);
         let options = ClientOptions {

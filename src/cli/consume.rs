@@ -1,5 +1,7 @@
 //! `corelog consume`: prints records as lines.
 
+mod end;
+mod filter;
 mod format;
 mod output;
 mod session;
@@ -14,13 +16,15 @@ use crate::client::cluster::Cluster;
 use crate::client::membership::{Membership, REBALANCE_TIMEOUT};
 use crate::client::metadata::TopicPartition;
 use crate::client::wait::Wait;
-use crate::model::{TimestampMs, counted};
+use crate::model::{Offset, TimestampMs, counted};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::signals::on_first_signal;
 use super::tell;
 use super::time::{parse_time, parse_timeout};
+use end::Until;
+use filter::Filter;
 use format::RecordFormat;
 use output::{Format, Output};
 use session::{Bounds, Session, Timeouts};
@@ -59,7 +63,7 @@ pub(super) struct ConsumeArguments {
     /// Join this consumer group: share the partitions with its other members, start at its committed offsets, and commit.
     #[arg(long, short)]
     group: Option<String>,
-    /// Exit after this many records.
+    /// Exit after printing this many records.
     #[arg(long, short = 'n', value_name = "COUNT")]
     max_messages: Option<u64>,
     /// Exit when no record has arrived for this long, such as 5s. Time during which no broker is reachable does not count.
@@ -68,6 +72,14 @@ pub(super) struct ConsumeArguments {
     /// Exit after the last record that exists when the command starts.
     #[arg(long, short = 'e')]
     until_end: bool,
+    /// Stop each partition before this offset. Without --until-end, wait for a partition that has not reached it.
+    #[arg(long, value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    until_offset: Option<i64>,
+    /// Stop each partition before its first record at or after this time. Takes the same values as --from-time.
+    #[arg(long, value_name = "TIME", value_parser = parse_time)]
+    until_time: Option<TimestampMs>,
+    #[command(flatten)]
+    filter: Filter,
     /// Output format of each record: %t topic, %p partition, %o offset, %T timestamp in ms, %k key, %v value, %h headers; \t, \n.
     #[arg(
         long,
@@ -93,6 +105,7 @@ pub(super) struct ConsumeArguments {
 }
 
 pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
+    check_range(arguments)?;
     let mut cluster = arguments.cluster.connect()?;
     let start = match arguments.from_time {
         Some(time) => Start::Time(time),
@@ -109,7 +122,11 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
     let bounds = Bounds {
         records_max: arguments.max_messages,
         idle_timeout: arguments.idle_timeout,
-        until_end: arguments.until_end,
+        until: Until {
+            log_end: arguments.until_end,
+            offset: arguments.until_offset.map(Offset),
+            time: arguments.until_time,
+        },
     };
     let request = arguments.cluster.timeout();
     let timeouts = Timeouts {
@@ -121,7 +138,13 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
             .max(JOIN_TIMEOUT_MIN),
     };
     stop_on_signal(cluster.wait().clone())?;
-    let mut session = Session::new(start, bounds, timeouts, Output::new(format));
+    let mut session = Session::new(
+        start,
+        bounds,
+        timeouts,
+        arguments.filter.clone(),
+        Output::new(format),
+    );
     match &arguments.group {
         None => session.run_alone(&mut cluster, &partitions)?,
         Some(group) => {
@@ -129,6 +152,24 @@ pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
         }
     }
     Ok(Outcome::Done)
+}
+
+fn check_range(arguments: &ConsumeArguments) -> Result<(), CliError> {
+    if let (Start::Offset(from), Some(until)) = (arguments.from, arguments.until_offset)
+        && until < from.0
+    {
+        return Err(CliError::Usage(format!(
+            "--until-offset {until} is before --from {from}"
+        )));
+    }
+    if let (Some(from), Some(until)) = (arguments.from_time, arguments.until_time)
+        && until < from
+    {
+        return Err(CliError::Usage(
+            "--until-time is before --from-time".to_owned(),
+        ));
+    }
+    Ok(())
 }
 
 /// Those that were named, or all; each topic and partition exists.

@@ -1,6 +1,7 @@
 //! `corelog produce`: sends each input line as a record.
 
 mod batches;
+mod input;
 mod line_reader;
 mod lines;
 
@@ -26,6 +27,7 @@ use super::exit::{CliError, Outcome};
 use super::time::parse_duration;
 use super::{print, tell, to_json};
 use batches::Batches;
+use input::{InputFormat, Parser};
 use lines::{Framing, LineFormat, Lines};
 
 /// How long a record waits for others to go with, unless its batch is full before.
@@ -68,7 +70,14 @@ pub(super) struct ProduceArguments {
     /// How long to retry records that fail, for example during a broker restart [default: --timeout if given, otherwise 2m]
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     delivery_timeout: Option<Duration>,
-    /// Print JSON.
+    /// What each line is: text, or a JSON record with "value" and optionally "key", "headers", "timestamp_ms" and "partition"
+    /// [default: text; with --json, json if the first line is output of `corelog consume --json`]
+    #[arg(long, value_enum, value_name = "FORMAT")]
+    input_format: Option<InputFormat>,
+    /// Ignore the "partition" of JSON records, and choose partitions by key.
+    #[arg(long, conflicts_with = "partition")]
+    repartition: bool,
+    /// Read the output of `corelog consume --json` as records, and print the summary as JSON. Other input is still sent as text.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
@@ -125,6 +134,7 @@ struct Produced {
 }
 
 pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
+    let input_format = input_format(arguments)?;
     let mut cluster = arguments.cluster.connect()?;
     let topic = topic(&mut cluster, arguments)?;
     let partitions = topic.partitions.len();
@@ -190,7 +200,8 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         &mut cluster,
         &delivery,
         &lines,
-        &format,
+        &mut Parser::new(input_format, format),
+        arguments.repartition,
         &mut batches,
         &mut confirmed,
     );
@@ -205,6 +216,19 @@ pub(super) fn run(arguments: &ProduceArguments) -> Result<Outcome, CliError> {
         produced.to_string()
     })?;
     sent.map(|()| Outcome::Done)
+}
+
+/// `None`: the first line decides.
+fn input_format(arguments: &ProduceArguments) -> Result<Option<InputFormat>, CliError> {
+    let has_text_flag =
+        arguments.raw || arguments.key_separator.is_some() || arguments.null_marker.is_some();
+    match arguments.input_format {
+        Some(InputFormat::Json) if has_text_flag => Err(CliError::Usage(
+            "--raw, --key-separator and --null-marker apply only to text input".to_owned(),
+        )),
+        None if has_text_flag || !arguments.json => Ok(Some(InputFormat::Text)),
+        format => Ok(format),
+    }
 }
 
 /// The topic, which is created only where that was asked for: a name with a typing error would make another one.
@@ -239,7 +263,8 @@ fn send_all(
     cluster: &mut Cluster,
     delivery: &Delivery,
     lines: &Lines,
-    format: &LineFormat,
+    parser: &mut Parser,
+    repartition: bool,
     batches: &mut Batches,
     confirmed: &mut u64,
 ) -> Result<(), CliError> {
@@ -251,34 +276,26 @@ fn send_all(
         let is_end = matches!(line, Err(RecvTimeoutError::Disconnected));
         let mut failed = None;
         if let Ok((line_number, line)) = line {
-            let pushed = line
+            let parsed = line
                 .map_err(|error| format!("cannot be read: {error}"))
-                .and_then(|line| {
-                    format
-                        .split(&line)
-                        .map(|(key, value)| batches.push(key, value))
-                });
+                .and_then(|line| parser.parse(&line));
+            let pushed = match parsed {
+                Ok(Some(mut record)) => {
+                    record.partition.take_if(|_| repartition);
+                    if batches.must_precede(&record) {
+                        send(cluster, delivery, batches, confirmed)?;
+                    }
+                    batches.push(&record)
+                }
+                blank_or_invalid => blank_or_invalid.map(drop),
+            };
             if let Err(reason) = pushed {
                 failed = Some(CliError::Input(format!("line {line_number} {reason}")));
             }
         }
         // What came before a line that is wrong is sent.
         if is_end || failed.is_some() || batches.are_due(LINGER) {
-            let (counts, batches) = batches.take();
-            let mut is_told = false;
-            cluster.produce(
-                delivery,
-                batches,
-                |at, _| *confirmed += counts[at],
-                |error| {
-                    is_told = true;
-                    let limit_s = delivery.timeout.as_secs_f64();
-                    tell(&format!("{error}; retrying for up to {limit_s} s"));
-                },
-            )?;
-            if is_told {
-                tell("the cluster is reachable again");
-            }
+            send(cluster, delivery, batches, confirmed)?;
         }
         match failed {
             Some(error) => return Err(error),
@@ -286,6 +303,30 @@ fn send_all(
             None => {}
         }
     }
+}
+
+fn send(
+    cluster: &mut Cluster,
+    delivery: &Delivery,
+    batches: &mut Batches,
+    confirmed: &mut u64,
+) -> Result<(), CliError> {
+    let (counts, batches) = batches.take();
+    let mut is_told = false;
+    cluster.produce(
+        delivery,
+        batches,
+        |at, _| *confirmed += counts[at],
+        |error| {
+            is_told = true;
+            let limit_s = delivery.timeout.as_secs_f64();
+            tell(&format!("{error}; retrying for up to {limit_s} s"));
+        },
+    )?;
+    if is_told {
+        tell("the cluster is reachable again");
+    }
+    Ok(())
 }
 
 impl std::fmt::Display for Produced {

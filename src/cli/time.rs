@@ -23,9 +23,13 @@ pub(super) fn parse_duration(text: &str) -> Result<Duration, String> {
 pub(super) fn parse_timeout(text: &str) -> Result<Duration, String> {
     let timeout = parse_duration(text)?;
     match timeout.is_zero() {
-        true => Err("the timeout must be greater than 0".to_owned()),
+        true => Err("the duration must be greater than 0".to_owned()),
         false => Ok(timeout),
     }
+}
+
+pub(super) fn now() -> TimestampMs {
+    TimestampMs(Timestamp::now().as_millisecond())
 }
 
 /// A moment: ISO 8601 (UTC where no zone is given), milliseconds since 1970, or how long ago.

@@ -70,7 +70,7 @@ impl Cluster {
     }
 
     /// Begins anew with the first of all known brokers that answers.
-    pub(super) fn reconnect(&mut self) -> Result<(), ClientError> {
+    pub fn reconnect(&mut self) -> Result<(), ClientError> {
         let known: Vec<String> = self.known.iter().cloned().collect();
         let (contact, connection) = first_that_answers(&known, &self.options, &self.wait)?;
         self.forget_routes();

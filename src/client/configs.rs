@@ -190,6 +190,17 @@ impl Cluster {
         resources: &[Resource],
         names: &[&str],
     ) -> Result<Vec<OwnConfigs>, ClientError> {
+        let is_own = |source| matches!(source, ConfigSource::Topic | ConfigSource::Broker);
+        self.selected_configs(resources, names, is_own)
+    }
+
+    /// Like `own_configs`, for the values whose source `is_wanted`.
+    pub(super) fn selected_configs(
+        &mut self,
+        resources: &[Resource],
+        names: &[&str],
+        is_wanted: impl Fn(ConfigSource) -> bool,
+    ) -> Result<Vec<OwnConfigs>, ClientError> {
         let mut found = Vec::new();
         for batch in batches(resources, |resource| resource) {
             let wanted = batch.iter().map(|resource| {
@@ -216,14 +227,12 @@ impl Cluster {
                         result.error_message.as_deref(),
                     );
                     broker.refuse_error(ApiKey::DescribeConfigs, &about, code, message)?;
-                    let own = result
+                    let values = result
                         .configs
                         .iter()
                         .map(ConfigEntry::read)
-                        .filter(|entry| {
-                            matches!(entry.source, ConfigSource::Topic | ConfigSource::Broker)
-                        });
-                    let values = own.filter_map(|entry| Some((entry.name, entry.value?)));
+                        .filter(|entry| is_wanted(entry.source))
+                        .filter_map(|entry| Some((entry.name, entry.value?)));
                     found.push((resource.clone(), values.collect()));
                 }
                 Ok(())

@@ -10,9 +10,11 @@
 
 pub mod bootstrap;
 pub mod cluster;
+pub mod cluster_state;
 pub mod configs;
 pub mod connection;
 pub mod consumer_protocol;
+pub mod delete_records;
 pub mod elections;
 pub mod error;
 pub mod fetch;

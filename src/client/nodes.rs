@@ -44,8 +44,15 @@ pub struct DescribedNode {
 
 impl Cluster {
     pub fn describe(&mut self) -> Result<DescribedCluster, ClientError> {
-        let (contact, quorum) = (self.contact(), self.quorum()?);
-        let cluster = self.ask(&contact, |broker| {
+        let quorum = self.quorum()?;
+        self.describe_with(&quorum)
+    }
+
+    pub(super) fn describe_with(
+        &mut self,
+        quorum: &DescribeQuorumResponse,
+    ) -> Result<DescribedCluster, ClientError> {
+        let cluster = self.ask(&self.contact(), |broker| {
             let response = broker
                 .call(&DescribeClusterRequest::default().with_include_fenced_brokers(true))?;
             broker.refuse_error(
@@ -157,7 +164,7 @@ impl Cluster {
         })
     }
 
-    fn quorum(&mut self) -> Result<DescribeQuorumResponse, ClientError> {
+    pub(super) fn quorum(&mut self) -> Result<DescribeQuorumResponse, ClientError> {
         let log = TopicData::default()
             .with_topic_name(topic_name(CLUSTER_METADATA_TOPIC))
             .with_partitions(vec![PartitionData::default()]);

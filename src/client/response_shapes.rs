@@ -513,6 +513,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::ApiVersions, (0, 2), 3, API_VERSIONS),
     api(ApiKey::CreateTopics, (2, 7), 5, CREATE_TOPICS),
     api(ApiKey::DeleteTopics, (1, 5), 4, DELETE_TOPICS),
+    api(ApiKey::DeleteRecords, (0, 2), 2, replicas::DELETE_RECORDS),
     api(ApiKey::InitProducerId, (0, 5), 2, INIT_PRODUCER_ID),
     api(ApiKey::DescribeConfigs, (1, 4), 4, DESCRIBE_CONFIGS),
     api(ApiKey::DescribeLogDirs, (1, 4), 2, replicas::LOG_DIRS),

@@ -97,6 +97,17 @@ impl BatchBuilder {
         value: Option<&[u8]>,
         headers: &[(&str, Option<&[u8]>)],
     ) {
+        self.push_with_binary_names(timestamp, key, value, headers);
+    }
+
+    /// Like `push`, for header names that need not be UTF-8.
+    pub fn push_with_binary_names(
+        &mut self,
+        timestamp: TimestampMs,
+        key: Option<&[u8]>,
+        value: Option<&[u8]>,
+        headers: &[(impl AsRef<[u8]>, Option<&[u8]>)],
+    ) {
         let (base, max) = self.timestamps.get_or_insert((timestamp, timestamp));
         let base = *base;
         *max = timestamp.max(*max);
@@ -109,7 +120,7 @@ impl BatchBuilder {
         write_nullable(body, value);
         varint::write(body, headers.len() as i64);
         for (name, value) in headers {
-            write_nullable(body, Some(name.as_bytes()));
+            write_nullable(body, Some(name.as_ref()));
             write_nullable(body, *value);
         }
         varint::write(&mut self.records, body.len() as i64);

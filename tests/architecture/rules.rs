@@ -15,7 +15,7 @@ const LAYERS: &[(u8, &[&str])] = &[
     (5, &["shard"]),
     (4, &["replication", "group", "controller"]),
     (3, &["partition", "peer", "client"]),
-    (2, &["storage", "protocol", "metadata", "balance"]),
+    (2, &["storage", "protocol", "metadata", "balance", "health"]),
     (1, &["io", "record", "metrics", "config"]),
     (0, &["model"]),
 ];

@@ -15,6 +15,8 @@ use crate::model::Offset;
 
 use super::super::exit::CliError;
 use super::super::tell;
+use super::end::{Ends, Until};
+use super::filter::Filter;
 use super::output::Output;
 use super::start::Start;
 
@@ -38,7 +40,7 @@ const NOT_COMMITTED: &str =
 pub(super) struct Bounds {
     pub(super) records_max: Option<u64>,
     pub(super) idle_timeout: Option<Duration>,
-    pub(super) until_end: bool,
+    pub(super) until: Until,
 }
 
 /// How long each kind of step may wait for the cluster.
@@ -56,13 +58,13 @@ pub(super) struct Timeouts {
 pub(super) struct Session {
     start: Start,
     bounds: Bounds,
+    filter: Filter,
     output: Output,
     timeouts: Timeouts,
     positions: BTreeMap<TopicPartition, Offset>,
     /// The positions at the last commit, or at the start of the generation.
     committed: BTreeMap<TopicPartition, Offset>,
-    /// Where each partition ended when reading began; kept only where that is the end.
-    ends: BTreeMap<TopicPartition, Offset>,
+    ends: Ends,
     /// In which order the next fetch asks the partitions: those that gave records go to the end.
     in_turn: Vec<TopicPartition>,
     outage: Outage,
@@ -78,15 +80,22 @@ enum Turn {
 }
 
 impl Session {
-    pub(super) fn new(start: Start, bounds: Bounds, timeouts: Timeouts, output: Output) -> Self {
+    pub(super) fn new(
+        start: Start,
+        bounds: Bounds,
+        timeouts: Timeouts,
+        filter: Filter,
+        output: Output,
+    ) -> Self {
         Self {
             start,
             bounds,
+            filter,
             output,
             timeouts,
             committed: BTreeMap::new(),
             positions: BTreeMap::new(),
-            ends: BTreeMap::new(),
+            ends: Ends::new(bounds.until),
             in_turn: Vec::new(),
             outage: Outage::new(timeouts.outage),
             record_count: 0,
@@ -298,15 +307,8 @@ impl Session {
         cluster: &mut Cluster,
         positions: BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
-        if self.bounds.until_end {
-            let partitions: Vec<_> = positions.keys().cloned().collect();
-            self.ends = cluster
-                .offsets(&partitions, OffsetAt::Latest)?
-                .into_iter()
-                .map(|(at, end)| (at, end.unwrap_or(Offset::ZERO)))
-                .collect();
-        }
         self.in_turn = positions.keys().cloned().collect();
+        self.ends.begin(cluster, &self.in_turn)?;
         self.committed.clone_from(&positions);
         self.positions = positions;
         self.newest = Instant::now();
@@ -330,11 +332,7 @@ impl Session {
             .bounds
             .records_max
             .is_some_and(|max| self.record_count >= max);
-        let is_behind_ends = self.bounds.until_end
-            && self
-                .positions
-                .iter()
-                .all(|(at, position)| *position >= self.ends[at]);
+        let is_behind_ends = self.ends.are_all_reached(&self.positions);
         let is_idle = self
             .bounds
             .idle_timeout
@@ -344,6 +342,7 @@ impl Session {
 
     /// One fetch and its records.
     fn turn(&mut self, cluster: &mut Cluster) -> Result<Turn, CliError> {
+        self.ends.resolve_time(cluster, &self.in_turn)?;
         if self.is_at_end() || cluster.wait().is_interrupted() {
             return Ok(Turn::End);
         }
@@ -352,6 +351,9 @@ impl Session {
             std::thread::sleep(FETCH_WAIT);
             return Ok(Turn::GoOn);
         }
+        // A partition that has ended would answer every fetch at once with the same records.
+        self.in_turn
+            .retain(|at| !self.ends.is_reached(at, self.positions[at]));
         let wait = FETCH_WAIT
             .min(self.timeouts.request / 2)
             .min(self.bounds.idle_timeout.unwrap_or(FETCH_WAIT));
@@ -375,18 +377,21 @@ impl Session {
         self.in_turn.sort_by_key(|at| gave.contains(at));
         let mut reached = Vec::new();
         for part in fetched {
-            let end = self.ends.get(&part.at).copied();
+            let (ends, filter) = (&mut self.ends, &self.filter);
             let (output, bounds) = (&mut self.output, &self.bounds);
             let (record_count, newest) = (&mut self.record_count, &mut self.newest);
             let mut is_over = false;
             let position = part.records(|record, timestamp_type| {
-                is_over = end.is_some_and(|end| record.offset >= end)
+                is_over = ends.excludes(&part.at, record.offset, record.timestamp)
                     || bounds.records_max.is_some_and(|max| *record_count >= max);
                 if is_over {
                     return ControlFlow::Break(());
                 }
-                *record_count += 1;
                 *newest = Instant::now();
+                if !filter.accepts(record) {
+                    return ControlFlow::Continue(());
+                }
+                *record_count += 1;
                 match output.write(&part.at, record, timestamp_type) {
                     true => ControlFlow::Continue(()),
                     false => ControlFlow::Break(()),

@@ -2,7 +2,7 @@
 
 use super::super::changes::Changes;
 use super::super::exit::{CliError, Outcome};
-use super::partitions::PartitionChoice;
+use super::super::partition_choice::PartitionChoice;
 use super::{DeleteArguments, DeleteOffsetsArguments};
 
 pub(super) fn run(arguments: &DeleteArguments) -> Result<Outcome, CliError> {

@@ -5,17 +5,17 @@ use std::fmt;
 
 use serde::Serialize;
 
-use crate::client::cluster::{Cluster, Topics};
+use crate::client::cluster::Cluster;
 use crate::client::error::ClientError;
 use crate::client::groups::Group;
 use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
 use crate::model::{Offset, counted};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
 use super::super::table::{Align, Table, printable};
-use super::DescribeArguments;
+use super::super::watch::watch;
+use super::{DescribeArguments, lag};
 
 /// A group, as `corelog group describe --json` prints it.
 #[derive(Debug, Serialize)]
@@ -57,12 +57,19 @@ struct DescribedPartition {
 }
 
 pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
-    let mut cluster = arguments.cluster.connect()?;
-    let described = arguments
-        .groups
-        .iter()
-        .map(|group| describe(&mut cluster, group))
-        .collect::<Result<Vec<_>, _>>()?;
+    let describe_all = |cluster: &mut Cluster| -> Result<Vec<_>, _> {
+        let groups = arguments.groups.iter();
+        groups.map(|group| describe(cluster, group)).collect()
+    };
+    if arguments.watch {
+        return watch(
+            &arguments.cluster,
+            arguments.interval,
+            arguments.json,
+            describe_all,
+        );
+    }
+    let described = describe_all(&mut arguments.cluster.connect()?)?;
     print_described(&described, arguments.json)?;
     Ok(Outcome::Done)
 }
@@ -76,32 +83,11 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError>
         .flat_map(|member| member.assigned.iter().cloned())
         .chain(committed.keys().cloned())
         .collect();
-    let ends = ends(cluster, &partitions)?;
-    Ok(Described::of(group, &partitions, &committed, &ends))
-}
-
-/// Of those that are there and have a leader.
-fn ends(
-    cluster: &mut Cluster,
-    partitions: &BTreeSet<TopicPartition>,
-) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-    let topics: BTreeSet<&String> = partitions.iter().map(|at| &at.topic).collect();
-    let topics: Vec<String> = topics.into_iter().cloned().collect();
-    let metadata = cluster.metadata(Topics::Named(&topics))?;
-    let mut led = Vec::new();
-    for topic in &metadata.topics {
-        for partition in &topic.partitions {
-            let at = TopicPartition::new(&topic.name, partition.index);
-            if partition.leader.is_some() && partitions.contains(&at) {
-                led.push(at);
-            }
-        }
-    }
-    let ends = cluster.offsets(&led, OffsetAt::Latest)?;
-    Ok(ends
+    let ends = lag::ends(cluster, &partitions)?
         .into_iter()
-        .filter_map(|(at, end)| end.map(|end| (at, end)))
-        .collect())
+        .filter_map(|(name, end)| Some((name, end?)))
+        .collect();
+    Ok(Described::of(group, &partitions, &committed, &ends))
 }
 
 impl Described {

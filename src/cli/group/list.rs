@@ -1,13 +1,16 @@
 //! `corelog group list`.
 
+use std::collections::BTreeMap;
+
 use serde::Serialize;
 
+use crate::client::cluster::Cluster;
 use crate::client::groups::ListedGroup;
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
-use super::super::{print, to_json};
-use super::ListArguments;
+use super::super::{print, tell, to_json};
+use super::{ListArguments, lag};
 
 /// A group, as `corelog group list --json` prints it.
 #[derive(Debug, Serialize)]
@@ -19,6 +22,8 @@ struct Listed {
     #[serde(rename = "type")]
     group_type: String,
     protocol_type: String,
+    /// In records. `null`: the committed offsets or an end offset could not be read.
+    lag: Option<i64>,
 }
 
 impl From<ListedGroup> for Listed {
@@ -28,13 +33,15 @@ impl From<ListedGroup> for Listed {
             state: group.state,
             group_type: group.group_type,
             protocol_type: group.protocol_type,
+            lag: None,
         }
     }
 }
 
 pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
-    let groups = arguments.cluster.connect()?.groups()?;
-    let listed: Vec<Listed> = groups.into_iter().map(Listed::from).collect();
+    let mut cluster = arguments.cluster.connect()?;
+    let mut listed: Vec<Listed> = cluster.groups()?.into_iter().map(Listed::from).collect();
+    add_lag(&mut cluster, &mut listed);
     print(&if arguments.json {
         to_json(&listed)
     } else {
@@ -43,16 +50,49 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
             ("STATE", Align::Left),
             ("TYPE", Align::Left),
             ("PROTOCOL", Align::Left),
+            ("LAG", Align::Right),
         ]);
         for group in listed {
             table.push([
                 group.group,
                 group.state,
                 group.group_type,
-                group.protocol_type,
+                // A group that only commits has no protocol. An empty cell would shift the lag for a script that splits at spaces.
+                Some(group.protocol_type)
+                    .filter(|name| !name.is_empty())
+                    .unwrap_or_else(|| "-".to_owned()),
+                group.lag.map_or("-".to_owned(), |lag| lag.to_string()),
             ]);
         }
         table.to_string()
     })?;
     Ok(Outcome::Done)
+}
+
+/// The list is of use without the lag, so an error only leaves the lag unknown and is reported on stderr.
+fn add_lag(cluster: &mut Cluster, listed: &mut [Listed]) {
+    let mut first_error = None;
+    let mut committed = BTreeMap::new();
+    for (index, group) in listed.iter().enumerate() {
+        match cluster.committed(&group.group) {
+            Ok(offsets) => drop(committed.insert(index, offsets)),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    let partitions = committed
+        .values()
+        .flat_map(BTreeMap::keys)
+        .cloned()
+        .collect();
+    match lag::ends(cluster, &partitions) {
+        Ok(ends) => {
+            for (index, offsets) in &committed {
+                listed[*index].lag = lag::total(offsets, &ends);
+            }
+        }
+        Err(error) => first_error = first_error.or(Some(error)),
+    }
+    if let Some(error) = first_error {
+        tell(&format!("the lag of some groups is unknown: {error}"));
+    }
 }

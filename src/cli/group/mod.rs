@@ -2,9 +2,11 @@
 
 mod delete;
 mod describe;
+mod lag;
 mod list;
-mod partitions;
 mod reset;
+
+use std::time::Duration;
 
 use clap::{ArgGroup, Args, Subcommand};
 
@@ -12,12 +14,12 @@ use crate::model::{Offset, TimestampMs};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
-use super::time::parse_time;
-use partitions::PartitionChoice;
+use super::partition_choice::PartitionChoice;
+use super::time::{parse_time, parse_timeout};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum GroupCommand {
-    /// List the groups.
+    /// List the groups with their lag.
     List(ListArguments),
     /// Show members, committed offsets and lag of groups.
     Describe(DescribeArguments),
@@ -42,6 +44,12 @@ pub(super) struct ListArguments {
 pub(super) struct DescribeArguments {
     #[arg(value_name = "GROUP", required = true)]
     groups: Vec<String>,
+    /// Repeat until interrupted. With --json, print one line each time.
+    #[arg(long, short)]
+    watch: bool,
+    /// The pause between two updates of --watch.
+    #[arg(long, value_name = "DURATION", default_value = "2s", requires = "watch", value_parser = parse_timeout)]
+    interval: Duration,
     /// Print JSON.
     #[arg(long)]
     json: bool,

@@ -12,9 +12,9 @@ use crate::client::offsets::OffsetAt;
 use crate::model::{Offset, counted};
 
 use super::super::exit::{CliError, Outcome};
+use super::super::partition_choice::PartitionChoice;
 use super::super::table::{Align, Table};
 use super::super::{print, to_json};
-use super::partitions::PartitionChoice;
 use super::{ResetArguments, Target};
 
 /// Where a partition's group stands and where it is to go on, as `corelog group reset-offsets --json` prints it.

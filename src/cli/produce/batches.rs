@@ -1,13 +1,15 @@
 //! Collects the records of `corelog produce` into one batch per partition.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
+use super::input::InputRecord;
+use crate::cli::time::now;
 use crate::client::metadata::TopicPartition;
 use crate::client::murmur2::partition_of;
-use crate::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use crate::model::{ProducerEpoch, ProducerId, Sequence, counted};
 use crate::record::Codec;
 use crate::record::encode::BatchBuilder;
 
@@ -67,24 +69,43 @@ impl Batches {
         }
     }
 
-    pub(super) fn push(&mut self, key: Option<&[u8]>, value: Option<&[u8]>) {
-        let partition = match (self.chosen, key) {
+    /// Whether the open batches must be sent first. A large record could otherwise push its batch over `max.message.bytes`.
+    pub(super) fn must_precede(&self, record: &InputRecord) -> bool {
+        self.oldest.is_some() && record.payload_bytes() >= BATCH_BYTES
+    }
+
+    /// An error completes the sentence "line N ...".
+    pub(super) fn push(&mut self, record: &InputRecord) -> Result<(), String> {
+        let (key, value) = (record.key.as_deref(), record.value.as_deref());
+        let partition = match (self.chosen.or(record.partition), key) {
+            (Some(chosen), _) if chosen as usize >= self.partitions => {
+                return Err(format!(
+                    "is for partition {chosen}, but {} has {}; add --repartition to choose partitions by key",
+                    self.topic,
+                    counted(self.partitions, "partition")
+                ));
+            }
             (Some(chosen), _) => chosen,
             (None, Some(key)) => partition_of(key, self.partitions) as i32,
             (None, None) => self.for_keyless[self.turn % self.for_keyless.len()],
         };
-        let headers: Vec<(&str, Option<&[u8]>)> = self
+        let own = record
             .headers
             .iter()
-            .map(|(name, value)| (name.as_str(), Some(value.as_bytes())))
-            .collect();
+            .map(|(name, value)| (&name[..], value.as_deref()));
+        let added = self
+            .headers
+            .iter()
+            .map(|(name, value)| (name.as_bytes(), Some(value.as_bytes())));
+        let headers: Vec<_> = own.chain(added).collect();
         let batch = self
             .open
             .entry(partition)
             .or_insert_with(|| BatchBuilder::new().codec(self.codec));
-        batch.push(now(), key, value, &headers);
+        batch.push_with_binary_names(record.timestamp.unwrap_or_else(now), key, value, &headers);
         self.is_full |= batch.uncompressed_bytes() >= BATCH_BYTES;
         self.oldest.get_or_insert_with(Instant::now);
+        Ok(())
     }
 
     pub(super) fn oldest(&self) -> Option<Instant> {
@@ -126,15 +147,19 @@ impl Batches {
     }
 }
 
-fn now() -> TimestampMs {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    TimestampMs(since.map_or(0, |since| since.as_millis() as i64))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::record::RecordBatchHeader;
+
+    fn push(batches: &mut Batches, key: Option<&[u8]>, value: Option<&[u8]>) {
+        let record = InputRecord {
+            key: key.map(<[u8]>::to_vec),
+            value: value.map(<[u8]>::to_vec),
+            ..InputRecord::default()
+        };
+        batches.push(&record).unwrap();
+    }
 
     fn batches(chosen: Option<i32>) -> Batches {
         let producer = Some((ProducerId(7), ProducerEpoch(0)));
@@ -146,8 +171,8 @@ mod tests {
         let mut batches = batches(None);
         let mut first_sequences = Vec::new();
         for _ in 0..4 {
-            batches.push(None, Some(b"a"));
-            batches.push(None, Some(b"b"));
+            push(&mut batches, None, Some(b"a"));
+            push(&mut batches, None, Some(b"b"));
             let (_, built) = batches.take();
             for (at, batch) in built {
                 let header = RecordBatchHeader::parse(&batch).unwrap();
@@ -170,12 +195,12 @@ mod tests {
     fn a_key_has_its_partition_and_records_without_one_go_batch_by_batch_in_turn() {
         let mut batches = batches(None);
         let by_key = partition_of(b"foobar", 3) as i32;
-        batches.push(Some(b"foobar"), None);
-        batches.push(Some(b"foobar"), Some(b"x"));
+        push(&mut batches, Some(b"foobar"), None);
+        push(&mut batches, Some(b"foobar"), Some(b"x"));
         assert_eq!(partitions(&mut batches), [(by_key, 2)]);
         for turn in [1, 2, 0] {
-            batches.push(None, Some(b"a"));
-            batches.push(None, Some(b"b"));
+            push(&mut batches, None, Some(b"a"));
+            push(&mut batches, None, Some(b"b"));
             assert_eq!(partitions(&mut batches), [(turn, 2)]);
         }
     }
@@ -184,9 +209,9 @@ mod tests {
     fn a_chosen_partition_gets_all_and_a_full_batch_is_due_at_once() {
         let mut batches = batches(Some(2));
         let hour = Duration::from_secs(3600);
-        batches.push(Some(b"k"), Some(b"small"));
+        push(&mut batches, Some(b"k"), Some(b"small"));
         assert!(!batches.are_due(hour));
-        batches.push(None, Some(&vec![0; BATCH_BYTES]));
+        push(&mut batches, None, Some(&vec![0; BATCH_BYTES]));
         assert!(batches.are_due(hour));
         assert_eq!(partitions(&mut batches), [(2, 2)]);
         assert!(!batches.are_due(Duration::ZERO));

@@ -1,5 +1,6 @@
 //! `corelog topic list`.
 
+use indicatif::DecimalBytes;
 use serde::Serialize;
 
 use crate::client::cluster::Topics;
@@ -9,6 +10,7 @@ use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
 use super::super::{print, to_json};
 use super::ListArguments;
+use super::sizes::{ReplicaSizes, TopicSize};
 
 /// A topic, as `corelog topic list --json` prints it.
 #[derive(Debug, Serialize)]
@@ -19,27 +21,35 @@ struct Listed {
     partitions: usize,
     /// The replication factor.
     replication: usize,
+    /// One replica of each partition. `null`: no broker reported one of the partitions.
+    size_bytes: Option<u64>,
+    /// All replicas on the brokers that answered.
+    replicated_bytes: Option<u64>,
 }
 
 impl Listed {
-    fn of(topic: &TopicMetadata) -> Self {
+    fn of(topic: &TopicMetadata, size: Option<TopicSize>) -> Self {
         Self {
             name: topic.name.clone(),
             id: topic.id.to_string(),
             internal: topic.is_internal,
             partitions: topic.partitions.len(),
             replication: topic.replication(),
+            size_bytes: size.map(|size| size.size_bytes),
+            replicated_bytes: size.map(|size| size.replicated_bytes),
         }
     }
 }
 
 pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
-    let metadata = arguments.cluster.connect()?.metadata(Topics::All)?;
+    let mut cluster = arguments.cluster.connect()?;
+    let metadata = cluster.metadata(Topics::All)?;
+    let sizes = ReplicaSizes::collect(&mut cluster, &metadata.brokers, arguments.cluster.timeout());
     let listed: Vec<Listed> = metadata
         .topics
         .iter()
         .filter(|topic| arguments.internal || !topic.is_internal)
-        .map(Listed::of)
+        .map(|topic| Listed::of(topic, sizes.of(topic)))
         .collect();
     print(&if arguments.json {
         to_json(&listed)
@@ -54,12 +64,18 @@ fn table(listed: &[Listed]) -> Table {
         ("TOPIC", Align::Left),
         ("PARTITIONS", Align::Right),
         ("REPLICATION", Align::Right),
+        ("SIZE", Align::Right),
+        ("ALL-REPLICAS", Align::Right),
     ]);
+    let size =
+        |bytes: Option<u64>| bytes.map_or("-".to_owned(), |bytes| DecimalBytes(bytes).to_string());
     for topic in listed {
         table.push([
             topic.name.clone(),
             topic.partitions.to_string(),
             topic.replication.to_string(),
+            size(topic.size_bytes),
+            size(topic.replicated_bytes),
         ]);
     }
     table
@@ -71,18 +87,23 @@ mod tests {
 
     #[test]
     fn topics_are_listed_one_a_line_under_aligned_titles() {
-        let listed = |name: &str, partitions| Listed {
+        let listed = |name: &str, partitions, size_bytes| Listed {
             name: name.to_owned(),
             id: String::new(),
             internal: false,
             partitions,
             replication: 1,
+            size_bytes,
+            replicated_bytes: size_bytes,
         };
         let expected = "\
-TOPIC             PARTITIONS  REPLICATION
-a                          3            1
-orders.customers        1000            1";
-        let table = table(&[listed("a", 3), listed("orders.customers", 1000)]);
+TOPIC             PARTITIONS  REPLICATION     SIZE  ALL-REPLICAS
+a                          3            1  1.50 kB       1.50 kB
+orders.customers        1000            1        -             -";
+        let table = table(&[
+            listed("a", 3, Some(1500)),
+            listed("orders.customers", 1000, None),
+        ]);
         assert_eq!(table.to_string(), expected);
     }
 }

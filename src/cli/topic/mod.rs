@@ -1,10 +1,12 @@
-//! `corelog topic`: creates, lists, describes, alters and deletes topics.
+//! `corelog topic`: creates, lists, describes, alters and deletes topics, and deletes their oldest records.
 
 mod alter;
 mod create;
 mod delete;
+mod delete_records;
 mod describe;
 mod list;
+mod sizes;
 
 use clap::{Args, Subcommand};
 
@@ -12,12 +14,13 @@ use super::assignment::parse_assignment;
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::reassign::{MOVE_HELP, MoveOptions};
+use delete_records::DeleteRecordsArguments;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TopicCommand {
     /// Create topics.
     Create(CreateArguments),
-    /// List the topics.
+    /// List the topics with their sizes.
     List(ListArguments),
     /// Show the configs, leaders, replicas and offsets of topics.
     Describe(DescribeArguments),
@@ -26,6 +29,8 @@ pub(super) enum TopicCommand {
     Alter(AlterArguments),
     /// Delete topics and all their records.
     Delete(DeleteArguments),
+    /// Delete the oldest records of partitions. This is a dry run unless --yes is given.
+    DeleteRecords(DeleteRecordsArguments),
 }
 
 #[derive(Args, Debug)]
@@ -115,5 +120,6 @@ pub(super) fn run(command: TopicCommand) -> Result<Outcome, CliError> {
         TopicCommand::Describe(arguments) => describe::run(&arguments),
         TopicCommand::Alter(arguments) => alter::run(&arguments),
         TopicCommand::Delete(arguments) => delete::run(&arguments),
+        TopicCommand::DeleteRecords(arguments) => delete_records::run(&arguments),
     }
 }

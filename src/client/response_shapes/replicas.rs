@@ -1,4 +1,4 @@
-//! The schemas of the responses that concern the placement of replicas.
+//! The schemas of the responses that concern the placement and size of replicas.
 
 use crate::protocol::field::{BOOL, Field, INT16, INT32, INT64, Kind, array, field};
 
@@ -65,6 +65,23 @@ pub(super) const LOG_DIRS: &[Field] = &[
             array("Topics", &LOG_DIR_TOPIC),
             field("TotalBytes", INT64).since(4),
             field("UsableBytes", INT64).since(4),
+        ]),
+    ),
+];
+
+const TRIMMED_PARTITION: Kind = Kind::Struct(&[
+    field("PartitionIndex", INT32),
+    field("LowWatermark", INT64),
+    field("ErrorCode", INT16),
+]);
+
+pub(super) const DELETE_RECORDS: &[Field] = &[
+    field("ThrottleTimeMs", INT32),
+    array(
+        "Topics",
+        &Kind::Struct(&[
+            field("Name", Kind::String),
+            array("Partitions", &TRIMMED_PARTITION),
         ]),
     ),
 ];

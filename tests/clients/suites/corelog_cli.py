@@ -33,7 +33,7 @@ def topics(suite):
     with suite.check("topic list, as a table and as JSON"):
         (listed,) = (topic for topic in as_json(suite, "topic", "list") if topic["name"] == name)
         expect((listed["partitions"], listed["replication"], listed["internal"]), (3, 1, False), "what is listed")
-        expect(re.search(rf"^{name} +3 +1$", corelog(suite, "topic", "list"), re.MULTILINE) is not None, True, "its line")
+        expect(re.search(rf"^{name} +3 +1 +(0 B +0 B|- +-)$", corelog(suite, "topic", "list"), re.MULTILINE) is not None, True, "its line")
     with suite.check("topic alter: partitions and settings"):
         corelog(suite, "topic", "alter", name, "--partitions", "4", "--set", "retention.ms=86400000")
         (described,) = described_with(suite, name, partitions=4)

@@ -1,4 +1,4 @@
-//! Parses and resolves `--topic TOPIC[:0,1,...]`.
+//! Parses and resolves `TOPIC[:0,1,...]`.
 
 use std::str::FromStr;
 
@@ -6,7 +6,7 @@ use crate::client::cluster::Cluster;
 use crate::client::metadata::TopicPartition;
 use crate::model::counted;
 
-use super::super::exit::CliError;
+use super::exit::CliError;
 
 /// `TOPIC`, or `TOPIC:0,1,...`.
 #[derive(Clone, Debug, PartialEq, Eq)]

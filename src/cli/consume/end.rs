@@ -1,0 +1,120 @@
+//! The end position of `corelog consume`.
+
+use std::collections::BTreeMap;
+
+use crate::cli::tell;
+use crate::cli::time::now;
+use crate::client::cluster::Cluster;
+use crate::client::error::ClientError;
+use crate::client::metadata::TopicPartition;
+use crate::client::offsets::OffsetAt;
+use crate::model::{Offset, TimestampMs};
+
+/// A partition ends at the first of these limits that it reaches.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Until {
+    /// The high watermark when reading begins.
+    pub(super) log_end: bool,
+    pub(super) offset: Option<Offset>,
+    pub(super) time: Option<TimestampMs>,
+}
+
+/// The first offset of each partition that is not printed, as far as it is known.
+#[derive(Debug)]
+pub(super) struct Ends {
+    until: Until,
+    offsets: BTreeMap<TopicPartition, Offset>,
+    /// `until.time`, until it has passed and its offsets have been looked up.
+    pending_time: Option<TimestampMs>,
+}
+
+impl Ends {
+    pub(super) fn new(until: Until) -> Self {
+        Self {
+            until,
+            offsets: BTreeMap::new(),
+            pending_time: until.time,
+        }
+    }
+
+    /// Starts again with these partitions.
+    pub(super) fn begin(
+        &mut self,
+        cluster: &mut Cluster,
+        partitions: &[TopicPartition],
+    ) -> Result<(), ClientError> {
+        *self = Self::new(self.until);
+        if !self.until.log_end && self.until.offset.is_none() {
+            return Ok(());
+        }
+        let mut is_reported = false;
+        for (name, log_end) in cluster.offsets(partitions, OffsetAt::Latest)? {
+            let log_end = log_end.unwrap_or(Offset::ZERO);
+            if self.until.log_end {
+                self.lower(&name, log_end);
+            }
+            let Some(offset) = self.until.offset else {
+                continue;
+            };
+            self.lower(&name, offset);
+            if self.offsets[&name] > log_end && self.until.time.is_none() && !is_reported {
+                is_reported = true;
+                tell(&format!(
+                    "{name} ends at offset {log_end}; waiting until it reaches {offset} (--until-end does not wait)"
+                ));
+            }
+        }
+        Ok(())
+    }
+
+    /// Once the end time has passed, a partition without a record that new ends at its high watermark.
+    pub(super) fn resolve_time(
+        &mut self,
+        cluster: &mut Cluster,
+        partitions: &[TopicPartition],
+    ) -> Result<(), ClientError> {
+        let Some(time) = self.pending_time.filter(|time| *time <= now()) else {
+            return Ok(());
+        };
+        let log_ends = cluster.offsets(partitions, OffsetAt::Latest)?;
+        let found = cluster.offsets(partitions, OffsetAt::Time(time))?;
+        for name in partitions {
+            self.lower(name, found[name].or(log_ends[name]).unwrap_or(Offset::ZERO));
+        }
+        self.pending_time = None;
+        Ok(())
+    }
+
+    /// Whether this record is at or after the end of its partition.
+    pub(super) fn excludes(
+        &mut self,
+        name: &TopicPartition,
+        offset: Offset,
+        timestamp: TimestampMs,
+    ) -> bool {
+        if self.until.time.is_some_and(|time| timestamp >= time) {
+            self.lower(name, offset);
+        }
+        self.is_reached(name, offset)
+    }
+
+    pub(super) fn is_reached(&self, name: &TopicPartition, position: Offset) -> bool {
+        self.offsets.get(name).is_some_and(|end| position >= *end)
+    }
+
+    pub(super) fn are_all_reached(&self, positions: &BTreeMap<TopicPartition, Offset>) -> bool {
+        // A group member without partitions has only the time to wait for.
+        let is_bounded = self.until.log_end
+            || self.until.offset.is_some()
+            || self.until.time.is_some() && (self.pending_time.is_none() || !positions.is_empty());
+        is_bounded
+            && positions
+                .iter()
+                .all(|(name, position)| self.is_reached(name, *position))
+    }
+
+    fn lower(&mut self, name: &TopicPartition, offset: Offset) {
+        let end = self.offsets.entry(name.clone()).or_insert(offset);
+        *end = offset.min(*end);
+    }
+}

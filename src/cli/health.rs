@@ -1,0 +1,197 @@
+//! `corelog cluster health`.
+
+use std::fmt::Write;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use clap::Args;
+use serde::Serialize;
+
+use super::cluster_arguments::ClusterArguments;
+use super::exit::{CliError, Outcome};
+use super::table::printable;
+use super::{print, tell, to_json};
+use crate::client::cluster::Cluster;
+use crate::health::{self, ClusterState, HealthReport, Problem, ProblemKind, StopReport, Verdict};
+use crate::model::{NodeId, counted};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
+
+/// While `--wait` waits, it reports a changed state at most this often.
+const REPORT_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The text names this many partitions for each problem. JSON has all.
+const PARTITIONS_SHOWN_MAX: usize = 8;
+
+pub(super) const HEALTH_HELP: &str = "\
+Verdicts:
+  healthy      all brokers and voters are up, and all replicas are in sync
+  degraded     all requests can succeed, but a node is down or a partition is under-replicated
+  unavailable  a partition has no leader or is below min.insync.replicas, or there is no active controller
+
+The exit code is 0 if the cluster is healthy (with --can-stop: if the node can be stopped), 3 if not, and 1 if no broker answers.";
+
+#[derive(Args, Debug)]
+pub(super) struct HealthArguments {
+    /// Wait until the check passes, even through an outage. --timeout limits the whole wait [default: no limit]
+    #[arg(long, short)]
+    wait: bool,
+    /// Check instead whether this node can be stopped without making a partition or the controller quorum unavailable.
+    #[arg(long, value_name = "ID", value_parser = clap::value_parser!(i32).range(0..))]
+    can_stop: Option<i32>,
+    /// Accept these effects of the stop (comma-separated): single_replica, last_in_sync_replica, at_min_isr, quorum_loss.
+    #[arg(long, value_name = "KIND", requires = "can_stop", value_delimiter = ',', value_parser = ProblemKind::parse_allowed)]
+    allow: Vec<ProblemKind>,
+    /// Print JSON, with all affected partitions.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    cluster: ClusterArguments,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(untagged)]
+enum Report {
+    Health(HealthReport),
+    Stop(StopReport),
+}
+
+pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
+    let report = if arguments.wait {
+        wait(arguments)?
+    } else {
+        check(&arguments.cluster.connect()?.cluster_state()?, arguments)?
+    };
+    print(&if arguments.json {
+        to_json(&report)
+    } else {
+        report.text()
+    })?;
+    Ok(if report.passes() {
+        Outcome::Done
+    } else {
+        Outcome::FoundFault
+    })
+}
+
+fn check(cluster: &ClusterState, arguments: &HealthArguments) -> Result<Report, CliError> {
+    let Some(node) = arguments.can_stop.map(NodeId) else {
+        return Ok(Report::Health(health::assess(cluster)));
+    };
+    // A mistyped id has no replicas and no vote, so it would always be safe to stop.
+    if !cluster.brokers.contains_key(&node) && !cluster.voters.contains_key(&node) {
+        return Err(CliError::Input(format!(
+            "node {node} is neither a broker nor a voter of this cluster"
+        )));
+    }
+    Ok(Report::Stop(health::can_stop(
+        cluster,
+        node,
+        &arguments.allow,
+    )))
+}
+
+/// Returns the first report that passes, or the last result when the time is up.
+fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
+    let (started, limit) = (Instant::now(), arguments.cluster.timeout_or(Duration::MAX));
+    let mut target = arguments.cluster.for_polling();
+    let mut connection: Option<Cluster> = None;
+    let (mut reported, mut report_at) = (String::new(), started);
+    loop {
+        let state = connection
+            .take()
+            .map_or_else(|| target.connect(), Ok)
+            .and_then(|mut cluster| Ok((cluster.cluster_state()?, cluster)));
+        let result = match state {
+            Ok((state, cluster)) => {
+                connection = state.controller.map(|_| cluster);
+                Ok(check(&state, arguments)?)
+            }
+            Err(error) if error.is_final() => return Err(error.into()),
+            Err(error) => Err(error),
+        };
+        if connection.is_none() {
+            // This broker may be down or isolated, so ask the next one.
+            target.bootstrap.rotate_left(1);
+        }
+        if result.as_ref().is_ok_and(Report::passes) {
+            return Ok(result?);
+        }
+        if started.elapsed() >= limit {
+            tell(&format!("gave up waiting after {} s", limit.as_secs_f64()));
+            return Ok(result?);
+        }
+        let reason = match &result {
+            Ok(report) => {
+                let problems = report.problems().iter();
+                let summaries: Vec<_> = problems.map(|problem| problem.summary.as_str()).collect();
+                summaries.join("; ")
+            }
+            Err(error) => error.to_string(),
+        };
+        if reason != reported && Instant::now() >= report_at {
+            tell(&format!("waiting: {reason}"));
+            (reported, report_at) = (reason, Instant::now() + REPORT_INTERVAL);
+        }
+        sleep(POLL_INTERVAL);
+    }
+}
+
+impl Report {
+    fn passes(&self) -> bool {
+        match self {
+            Self::Health(report) => report.verdict == Verdict::Healthy,
+            Self::Stop(report) => report.can_stop,
+        }
+    }
+
+    fn problems(&self) -> &[Problem] {
+        match self {
+            Self::Health(report) => &report.problems,
+            Self::Stop(report) => &report.problems,
+        }
+    }
+
+    fn text(&self) -> String {
+        let headline = match self {
+            Self::Health(report) => format!(
+                "{}: {} of {} serving, {}, {}, {}",
+                report.verdict,
+                report.serving_broker_count,
+                counted(report.broker_count, "broker"),
+                report
+                    .controller
+                    .map_or("no controller".to_owned(), |id| format!("controller {id}")),
+                counted(report.topic_count, "topic"),
+                counted(report.partition_count, "partition"),
+            ),
+            Self::Stop(report) if report.can_stop => format!("node {} can be stopped", report.node),
+            Self::Stop(report) => format!("node {} cannot be stopped safely", report.node),
+        };
+        let problems = self.problems().iter().map(problem_text);
+        let paragraphs: Vec<_> = [headline].into_iter().chain(problems).collect();
+        paragraphs.join("\n\n")
+    }
+}
+
+fn problem_text(problem: &Problem) -> String {
+    let mut text = problem.summary.clone();
+    let shown = problem.partitions.iter().take(PARTITIONS_SHOWN_MAX);
+    let names: Vec<_> = shown
+        .map(|affected| format!("{}-{}", printable(&affected.topic), affected.partition))
+        .collect();
+    // Writing to a `String` cannot fail.
+    if !names.is_empty() {
+        let _ = write!(text, "\n  {}", names.join(", "));
+    }
+    if problem.partitions.len() > names.len() {
+        let more = problem.partitions.len() - names.len();
+        let _ = write!(text, " and {more} more (--json lists all)");
+    }
+    for (index, remedy) in problem.remedies.iter().enumerate() {
+        let label = if index == 0 { "fix" } else { "or" };
+        let command = printable(&remedy.command);
+        let _ = write!(text, "\n  {label}: {}\n      {command}", remedy.description);
+    }
+    text
+}

@@ -1,0 +1,223 @@
+//! Turns an input line into a record: either as text, or as the JSON that `corelog consume --json` prints.
+
+use base64::Engine;
+use base64::prelude::BASE64_STANDARD;
+use clap::ValueEnum;
+use serde_json::{Map, Value};
+
+use super::lines::LineFormat;
+use crate::cli::tell;
+use crate::model::TimestampMs;
+
+/// The fields that `corelog consume --json` prints. The target decides `topic`, `offset` and `timestamp_type`, so they are ignored.
+const FIELDS: [&str; 8] = [
+    "topic",
+    "partition",
+    "offset",
+    "timestamp_ms",
+    "timestamp_type",
+    "key",
+    "value",
+    "headers",
+];
+
+pub(super) type Header = (Vec<u8>, Option<Vec<u8>>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct InputRecord {
+    pub(super) partition: Option<i32>,
+    /// `None`: the current time.
+    pub(super) timestamp: Option<TimestampMs>,
+    pub(super) key: Option<Vec<u8>>,
+    pub(super) value: Option<Vec<u8>>,
+    pub(super) headers: Vec<Header>,
+}
+
+impl InputRecord {
+    pub(super) fn payload_bytes(&self) -> usize {
+        let length = |bytes: &Option<Vec<u8>>| bytes.as_ref().map_or(0, Vec::len);
+        let headers = self.headers.iter();
+        let header_bytes: usize = headers
+            .map(|(name, value)| name.len() + length(value))
+            .sum();
+        length(&self.key) + length(&self.value) + header_bytes
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum InputFormat {
+    Text,
+    Json,
+}
+
+#[derive(Debug)]
+pub(super) struct Parser {
+    /// `None` until the first line decides. `--json` has always sent lines as values, and these are often JSON themselves. So only a line
+    /// with exactly the fields of `corelog consume --json` selects the JSON format.
+    format: Option<InputFormat>,
+    text: LineFormat,
+}
+
+impl Parser {
+    pub(super) fn new(format: Option<InputFormat>, text: LineFormat) -> Self {
+        Self { format, text }
+    }
+
+    /// Returns `None` for a blank line between JSON records. An error completes the sentence "line N ...".
+    pub(super) fn parse(&mut self, line: &[u8]) -> Result<Option<InputRecord>, String> {
+        match self.format.get_or_insert_with(|| detect(line)) {
+            InputFormat::Json if line.trim_ascii().is_empty() => Ok(None),
+            InputFormat::Json => parse_json(line)
+                .map(Some)
+                .map_err(|reason| format!("is not a JSON record: {reason}")),
+            InputFormat::Text => {
+                let (key, value) = self.text.split(line)?;
+                Ok(Some(InputRecord {
+                    key: key.map(<[u8]>::to_vec),
+                    value: value.map(<[u8]>::to_vec),
+                    ..InputRecord::default()
+                }))
+            }
+        }
+    }
+}
+
+fn detect(line: &[u8]) -> InputFormat {
+    let Ok(fields) = object(line) else {
+        return InputFormat::Text;
+    };
+    if fields.len() == FIELDS.len() {
+        return InputFormat::Json;
+    }
+    if fields.contains_key("value") {
+        tell("sending each line as a value; to read the lines as records, add --input-format json");
+    }
+    InputFormat::Text
+}
+
+/// Parses an object that has only known fields.
+fn object(line: &[u8]) -> Result<Map<String, Value>, String> {
+    let fields = match serde_json::from_slice(line) {
+        Ok(Value::Object(fields)) => fields,
+        Ok(_) => return Err("expected an object".to_owned()),
+        Err(error) => return Err(format!("invalid JSON at column {}", error.column())),
+    };
+    match fields.keys().find(|name| !FIELDS.contains(&name.as_str())) {
+        Some(name) => Err(format!(
+            "unknown field {name:?}; the fields are {}",
+            FIELDS.join(", ")
+        )),
+        None => Ok(fields),
+    }
+}
+
+fn parse_json(line: &[u8]) -> Result<InputRecord, String> {
+    let mut fields = object(line)?;
+    // A forgotten value must not become a tombstone.
+    if !fields.contains_key("value") {
+        return Err("\"value\" is missing; write null for a tombstone".to_owned());
+    }
+    let mut take = |name: &str| fields.remove(name).unwrap_or_default();
+    let headers = match take("headers") {
+        Value::Null => Vec::new(),
+        Value::Array(headers) => headers,
+        _ => return Err("\"headers\" must be an array".to_owned()),
+    };
+    let partition = integer("partition", &take("partition"), 0, i32::MAX.into())?;
+    Ok(InputRecord {
+        partition: partition.map(|index| index as i32),
+        // -1 is Kafka's value for a record without a timestamp.
+        timestamp: integer("timestamp_ms", &take("timestamp_ms"), -1, i64::MAX)?.map(TimestampMs),
+        key: bytes("key", take("key"))?,
+        value: bytes("value", take("value"))?,
+        headers: headers.into_iter().map(header).collect::<Result<_, _>>()?,
+    })
+}
+
+fn integer(field: &str, value: &Value, min: i64, max: i64) -> Result<Option<i64>, String> {
+    match value.as_i64() {
+        Some(number) if (min..=max).contains(&number) => Ok(Some(number)),
+        None if value.is_null() => Ok(None),
+        _ => Err(format!(
+            "\"{field}\" must be an integer from {min} to {max}"
+        )),
+    }
+}
+
+fn bytes(field: &str, value: Value) -> Result<Option<Vec<u8>>, String> {
+    let encoded = match value {
+        Value::Null => return Ok(None),
+        Value::String(text) => return Ok(Some(text.into_bytes())),
+        Value::Object(ref fields) if fields.len() == 1 => value["base64"].as_str(),
+        _ => None,
+    };
+    let encoded = encoded
+        .ok_or_else(|| format!("\"{field}\" must be a string, null or {{\"base64\": \"...\"}}"))?;
+    let decoded = BASE64_STANDARD.decode(encoded);
+    decoded
+        .map(Some)
+        .map_err(|error| format!("\"{field}\" has invalid base64: {error}"))
+}
+
+fn header(header: Value) -> Result<Header, String> {
+    let malformed = || "a header must be an object with \"name\" and \"value\"".to_owned();
+    let Value::Object(mut fields) = header else {
+        return Err(malformed());
+    };
+    match (fields.remove("name"), fields.remove("value")) {
+        (Some(name), Some(value)) if fields.is_empty() => Ok((
+            bytes("name", name)?.ok_or_else(malformed)?,
+            bytes("value", value)?,
+        )),
+        _ => Err(malformed()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const CONSUMED: &str = r#"{"topic":"t","partition":2,"offset":9,"timestamp_ms":5,"timestamp_type":"CreateTime",
+        "key":{"base64":"/wA="},"value":null,"headers":[{"name":"h","value":""}]}"#;
+
+    #[test]
+    fn only_the_output_of_consume_selects_the_json_format() {
+        let first = |line: &str| Parser::new(None, LineFormat::default()).parse(line.as_bytes());
+        let expected = InputRecord {
+            partition: Some(2),
+            timestamp: Some(TimestampMs(5)),
+            key: Some(vec![0xff, 0]),
+            value: None,
+            headers: vec![(b"h".to_vec(), Some(Vec::new()))],
+        };
+        assert_eq!(first(CONSUMED), Ok(Some(expected)));
+        for text in ["plain", "", r#"{"key":"k","value":"v"}"#, r#"{"id":1}"#] {
+            assert_eq!(first(text).unwrap().unwrap().value, Some(text.into()));
+        }
+    }
+
+    #[test]
+    fn a_malformed_record_is_refused_with_the_field_at_fault() {
+        let cases = [
+            ("{", "invalid JSON"),
+            ("[]", "expected an object"),
+            (r#"{"key":"k"}"#, "\"value\" is missing"),
+            (r#"{"value":"v","kye":"k"}"#, "\"kye\""),
+            (r#"{"value":1}"#, "\"value\" must be"),
+            (r#"{"value":{"id":"x"}}"#, "\"value\" must be"),
+            (r#"{"value":{"base64":"!"}}"#, "invalid base64"),
+            (r#"{"value":"","partition":-1}"#, "\"partition\""),
+            (r#"{"value":"","partition":2147483648}"#, "\"partition\""),
+            (r#"{"value":"","timestamp_ms":1.5}"#, "\"timestamp_ms\""),
+            (r#"{"value":"","headers":{}}"#, "\"headers\""),
+            (
+                r#"{"value":"","headers":[{"name":null,"value":""}]}"#,
+                "a header",
+            ),
+        ];
+        for (line, expected) in cases {
+            let error = parse_json(line.as_bytes()).unwrap_err();
+            assert!(error.contains(expected), "{line}: {error}");
+        }
+    }
+}

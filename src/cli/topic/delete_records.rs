@@ -1,0 +1,192 @@
+//! `corelog topic delete-records`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use clap::{ArgGroup, Args};
+use serde::Serialize;
+
+use crate::cli::cluster_arguments::ClusterArguments;
+use crate::cli::exit::{CliError, Outcome};
+use crate::cli::partition_choice::PartitionChoice;
+use crate::cli::table::{Align, Table};
+use crate::cli::time::parse_time;
+use crate::cli::{print, to_json};
+use crate::client::cluster::Cluster;
+use crate::client::configs::Resource;
+use crate::client::metadata::TopicPartition;
+use crate::client::offsets::OffsetAt;
+use crate::model::{Offset, TimestampMs};
+
+#[derive(Args, Debug)]
+#[command(group(ArgGroup::new("which").required(true)))]
+pub(in crate::cli) struct DeleteRecordsArguments {
+    /// A topic, or some of its partitions.
+    #[arg(value_name = "TOPIC[:0,1,...]", required = true)]
+    topics: Vec<PartitionChoice>,
+    /// Delete the records before this offset. No partition may end before it.
+    #[arg(long, group = "which", value_name = "OFFSET", value_parser = clap::value_parser!(i64).range(0..))]
+    before_offset: Option<i64>,
+    /// Delete the records before the first one at or after this time: 2026-11-30T08:00:00Z, milliseconds since 1970, or an age such as 2h.
+    #[arg(long, group = "which", value_name = "TIME", value_parser = parse_time)]
+    before_time: Option<TimestampMs>,
+    /// Delete all records that exist now.
+    #[arg(long, group = "which")]
+    all: bool,
+    /// Delete the records instead of only showing the plan. This cannot be undone.
+    #[arg(long, short)]
+    yes: bool,
+    /// Print JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    cluster: ClusterArguments,
+}
+
+/// One partition, as `--json` prints it.
+#[derive(Debug, Serialize)]
+struct Deletion {
+    topic: String,
+    partition: i32,
+    start_offset: i64,
+    new_start_offset: i64,
+    end_offset: i64,
+    state: State,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+enum State {
+    /// The partition has no records to delete.
+    Unchanged,
+    Planned,
+    Deleted,
+    /// The broker refused, or did not answer. In the second case the records may be gone.
+    Failed,
+}
+
+pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliError> {
+    let mut cluster = arguments.cluster.connect()?;
+    let partitions = PartitionChoice::resolve(&arguments.topics, &mut cluster)?;
+    for topic in BTreeSet::from_iter(partitions.iter().map(|name| &name.topic)) {
+        check_topic(&mut cluster, topic)?;
+    }
+    let mut plan = plan(&mut cluster, &partitions, arguments)?;
+    let mut outcome = Ok(());
+    if arguments.yes {
+        let mut before = BTreeMap::new();
+        for (name, row) in plan
+            .iter_mut()
+            .filter(|(_, row)| row.state == State::Planned)
+        {
+            before.insert(name.clone(), Offset(row.new_start_offset));
+            row.state = State::Failed;
+        }
+        outcome = cluster.delete_records(&before, |name, start| {
+            if let Some(row) = plan.get_mut(name) {
+                (row.new_start_offset, row.state) = (start.0, State::Deleted);
+            }
+        });
+    }
+    let rows: Vec<_> = plan.into_values().collect();
+    print(&if arguments.json {
+        to_json(&rows)
+    } else if arguments.yes {
+        table(&rows).to_string()
+    } else {
+        format!(
+            "{}\ndry run: nothing was deleted; add --yes to apply",
+            table(&rows)
+        )
+    })?;
+    outcome?;
+    Ok(Outcome::Done)
+}
+
+/// Refuses what the broker would refuse, so that a dry run does not promise it.
+fn check_topic(cluster: &mut Cluster, topic: &str) -> Result<(), CliError> {
+    if cluster.topic(topic)?.is_internal {
+        return Err(CliError::Input(format!(
+            "{topic} is an internal topic, whose records cannot be deleted"
+        )));
+    }
+    let configs = cluster.describe_configs(&Resource::Topic(topic.to_owned()))?;
+    let policy = configs.iter().find(|entry| entry.name == "cleanup.policy");
+    match policy.and_then(|entry| entry.value.as_ref()) {
+        Some(policy) if policy.contains("compact") && !policy.contains("delete") => {
+            Err(CliError::Input(format!(
+                "{topic} has cleanup.policy={policy}; records can be deleted only if the policy includes delete"
+            )))
+        }
+        _ => Ok(()),
+    }
+}
+
+fn plan(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+    arguments: &DeleteRecordsArguments,
+) -> Result<BTreeMap<TopicPartition, Deletion>, CliError> {
+    let starts = cluster.offsets(partitions, OffsetAt::Earliest)?;
+    // The ends are read before the times, so that a record that arrives in between is never taken for an old one.
+    let ends = cluster.offsets(partitions, OffsetAt::Latest)?;
+    let times = match arguments.before_time {
+        Some(time) => cluster.offsets(partitions, OffsetAt::Time(time))?,
+        None => BTreeMap::new(),
+    };
+    let deletion = |name: &TopicPartition| {
+        let end = ends[name].unwrap_or(Offset::ZERO);
+        let start = starts[name].unwrap_or(end).min(end);
+        let wanted = match arguments.before_offset.map(Offset) {
+            Some(offset) if offset > end => {
+                return Err(CliError::Input(format!(
+                    "{name} ends at offset {end}, before {offset}; nothing was deleted. To delete all of its records, use --all"
+                )));
+            }
+            Some(offset) => offset,
+            None => times.get(name).copied().flatten().unwrap_or(end),
+        };
+        let new_start = wanted.clamp(start, end);
+        let deletion = Deletion {
+            topic: name.topic.clone(),
+            partition: name.partition,
+            start_offset: start.0,
+            new_start_offset: new_start.0,
+            end_offset: end.0,
+            state: if new_start > start {
+                State::Planned
+            } else {
+                State::Unchanged
+            },
+        };
+        Ok((name.clone(), deletion))
+    };
+    partitions.iter().map(deletion).collect()
+}
+
+fn table(rows: &[Deletion]) -> Table {
+    let mut table = Table::new(&[
+        ("TOPIC", Align::Left),
+        ("PARTITION", Align::Right),
+        ("START", Align::Right),
+        ("NEW-START", Align::Right),
+        ("END", Align::Right),
+        ("STATE", Align::Left),
+    ]);
+    for row in rows {
+        let state = match row.state {
+            State::Unchanged => "unchanged",
+            State::Planned => "planned",
+            State::Deleted => "deleted",
+            State::Failed => "failed",
+        };
+        table.push([
+            row.topic.clone(),
+            row.partition.to_string(),
+            row.start_offset.to_string(),
+            row.new_start_offset.to_string(),
+            row.end_offset.to_string(),
+            state.to_owned(),
+        ]);
+    }
+    table
+}

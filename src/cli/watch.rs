@@ -1,0 +1,63 @@
+//! Repeats a query and prints each result, for `--watch`.
+
+use std::fmt::Display;
+use std::io::{self, IsTerminal, Write};
+use std::thread::sleep;
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::Serialize;
+
+use super::cluster_arguments::ClusterArguments;
+use super::exit::{CliError, Outcome};
+use super::tell;
+use crate::client::cluster::Cluster;
+use crate::client::error::ClientError;
+
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[2J";
+
+/// Runs until a signal arrives, stdout is closed, or the cluster refuses the query. Once the first query has succeeded, an outage is only
+/// reported. JSON has one line for each result.
+pub(super) fn watch<T: Serialize + Display>(
+    target: &ClusterArguments,
+    interval: Duration,
+    as_json: bool,
+    query: impl Fn(&mut Cluster) -> Result<Vec<T>, ClientError>,
+) -> Result<Outcome, CliError> {
+    let mut cluster = target.connect()?;
+    let mut result = Ok(query(&mut cluster)?);
+    loop {
+        match result {
+            Ok(items) => match writeln!(io::stdout(), "{}", frame(&items, as_json)) {
+                Ok(()) => {}
+                Err(error) if error.kind() == io::ErrorKind::BrokenPipe => {
+                    return Ok(Outcome::Done);
+                }
+                Err(error) => return Err(CliError::Output(error)),
+            },
+            Err(error) if ClientError::is_final(&error) => return Err(error.into()),
+            Err(error) => {
+                tell(&format!("{error}; trying again"));
+                cluster.wait().restart(target.timeout(), Duration::ZERO);
+                // If no broker answers, the next query reports that.
+                let _ = cluster.reconnect();
+            }
+        }
+        sleep(interval);
+        cluster.wait().restart(target.timeout(), Duration::ZERO);
+        result = query(&mut cluster);
+    }
+}
+
+fn frame<T: Serialize + Display>(items: &[T], as_json: bool) -> String {
+    if as_json {
+        return serde_json::to_string(items).expect("command output has only string keys");
+    }
+    let clear = if io::stdout().is_terminal() {
+        CLEAR_SCREEN
+    } else {
+        ""
+    };
+    let texts: Vec<_> = items.iter().map(T::to_string).collect();
+    format!("{clear}{:.0}\n{}\n", Timestamp::now(), texts.join("\n\n"))
+}

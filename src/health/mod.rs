@@ -1,0 +1,17 @@
+//! Judges a cluster from its metadata: whether it is healthy, and whether a node can be stopped.
+//!
+//! Owns: the verdict, the kinds of problems, and the remedies that go with each.
+//! Must never know: where the metadata comes from, or how a report is shown. The command line fills a [`ClusterState`] from Kafka
+//! responses, and the admin listener fills one from the metadata image.
+//! Runs on: any thread. The code is pure functions over plain data.
+//! After a crash: nothing here survives, and nothing needs to.
+
+mod can_stop;
+mod problem;
+mod state;
+mod verdict;
+
+pub use can_stop::{StopReport, can_stop};
+pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
+pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
+pub use verdict::{HealthReport, Verdict, assess};

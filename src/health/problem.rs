@@ -1,0 +1,190 @@
+//! A problem, with what it affects and how to fix it. The field names and the kinds are a released interface, as JSON.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::state::{ClusterState, PartitionState};
+use crate::model::NodeId;
+
+/// A report for a human stays short however many brokers are down.
+const DRAIN_REMEDIES_MAX: usize = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ProblemKind {
+    NoController,
+    Offline,
+    UnderMinIsr,
+    UnderReplicated,
+    BrokersDown,
+    VotersDown,
+    // The following kinds describe what stopping a node would cause.
+    QuorumLoss,
+    SingleReplica,
+    LastInSyncReplica,
+    AtMinIsr,
+}
+
+impl ProblemKind {
+    /// Parses an effect of a stop that an operator may accept.
+    pub fn parse_allowed(name: &str) -> Result<Self, String> {
+        match name {
+            "quorum_loss" => Ok(Self::QuorumLoss),
+            "single_replica" => Ok(Self::SingleReplica),
+            "last_in_sync_replica" => Ok(Self::LastInSyncReplica),
+            "at_min_isr" => Ok(Self::AtMinIsr),
+            _ => Err(
+                "expected single_replica, last_in_sync_replica, at_min_isr or quorum_loss"
+                    .to_owned(),
+            ),
+        }
+    }
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Problem {
+    pub kind: ProblemKind,
+    pub summary: String,
+    /// The nodes that are down or out of sync.
+    pub nodes: Vec<i32>,
+    pub partitions: Vec<AffectedPartition>,
+    /// Alternatives, the safest first.
+    pub remedies: Vec<Remedy>,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct AffectedPartition {
+    pub topic: String,
+    pub partition: i32,
+    pub leader: Option<i32>,
+    pub replicas: Vec<i32>,
+    pub in_sync: Vec<i32>,
+    pub min_in_sync: usize,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct Remedy {
+    pub description: String,
+    pub command: String,
+}
+
+impl AffectedPartition {
+    pub(super) fn new(topic: &str, state: &PartitionState) -> Self {
+        Self {
+            topic: topic.to_owned(),
+            partition: state.index,
+            leader: state.leader.map(|node| node.0),
+            replicas: ids(&state.replicas),
+            in_sync: ids(&state.isr),
+            min_in_sync: state.min_isr,
+        }
+    }
+}
+
+impl Problem {
+    /// A problem of whole nodes. Its first remedy is to start them.
+    pub(super) fn of_nodes(kind: ProblemKind, summary: String, down: &[NodeId]) -> Self {
+        Self {
+            kind,
+            summary,
+            nodes: ids(down),
+            partitions: Vec::new(),
+            remedies: Remedy::start(down).into_iter().collect(),
+        }
+    }
+
+    /// A problem of partitions. Its first remedies bring their missing replicas back.
+    pub(super) fn of_partitions(
+        kind: ProblemKind,
+        summary: String,
+        partitions: Vec<AffectedPartition>,
+        cluster: &ClusterState,
+    ) -> Self {
+        let mut missing = BTreeSet::new();
+        let mut catching_up = BTreeSet::new();
+        for partition in &partitions {
+            for node in partition.replicas.iter().copied().map(NodeId) {
+                if !cluster.is_serving(node) {
+                    missing.insert(node);
+                } else if !partition.in_sync.contains(&node.0) && partition.leader.is_some() {
+                    catching_up.insert(node);
+                }
+            }
+        }
+        let mut remedies = Vec::new();
+        remedies.extend(Remedy::start(&Vec::from_iter(missing.iter().copied())));
+        if !catching_up.is_empty() {
+            let brokers = named("broker", &catching_up);
+            remedies.push(Remedy::new(
+                format!("wait for {brokers} to catch up; if nothing changes, read the log there"),
+                "corelog cluster health --wait",
+            ));
+        }
+        // A move copies from the leader, so it cannot help a partition without one.
+        if kind != ProblemKind::Offline {
+            remedies.extend(missing.iter().take(DRAIN_REMEDIES_MAX).map(|node| {
+                Remedy::new(
+                    format!("if broker {node} is lost, move its replicas to other brokers"),
+                    format!("corelog cluster drain {node} --yes"),
+                )
+            }));
+        }
+        Self {
+            kind,
+            summary,
+            nodes: ids(missing.union(&catching_up)),
+            partitions,
+            remedies,
+        }
+    }
+
+    pub(super) fn no_controller(cluster: &ClusterState) -> Self {
+        let voters = match cluster.voters.len() {
+            0 => String::new(),
+            _ => format!(" ({})", named("node", cluster.voters.keys())),
+        };
+        let summary = "no active controller is reachable, so leaders cannot change and the state of the partitions is unknown";
+        Self::of_nodes(ProblemKind::NoController, summary.to_owned(), &[]).with([Remedy::new(
+            format!("start or reconnect a majority of the voters{voters}"),
+            START_COMMAND,
+        )])
+    }
+
+    pub(super) fn with(mut self, remedies: impl IntoIterator<Item = Remedy>) -> Self {
+        self.remedies.extend(remedies);
+        self
+    }
+}
+
+const START_COMMAND: &str = "systemctl start corelog";
+
+impl Remedy {
+    pub(super) fn new(description: impl Into<String>, command: impl Into<String>) -> Self {
+        Self {
+            description: description.into(),
+            command: command.into(),
+        }
+    }
+
+    fn start(nodes: &[NodeId]) -> Option<Self> {
+        let place = match nodes.len() {
+            0 => return None,
+            1 => "its machine",
+            _ => "their machines",
+        };
+        let description = format!("start {} on {place}", named("node", nodes));
+        Some(Self::new(description, START_COMMAND))
+    }
+}
+
+fn ids<'a>(nodes: impl IntoIterator<Item = &'a NodeId>) -> Vec<i32> {
+    nodes.into_iter().map(|node| node.0).collect()
+}
+
+/// `broker 1`, or `brokers 1, 2`.
+pub(super) fn named<'a>(noun: &str, nodes: impl IntoIterator<Item = &'a NodeId>) -> String {
+    let ids: Vec<_> = nodes.into_iter().map(NodeId::to_string).collect();
+    let plural = if ids.len() == 1 { "" } else { "s" };
+    format!("{noun}{plural} {}", ids.join(", "))
+}

@@ -1,0 +1,252 @@
+//! Decides whether a cluster is healthy, degraded or unavailable.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::Serialize;
+
+use super::problem::{AffectedPartition, Problem, ProblemKind, Remedy, named};
+use super::state::{ClusterState, PartitionState};
+use crate::model::{NodeId, counted};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Verdict {
+    Healthy,
+    /// All requests can succeed, but with less redundancy than is configured.
+    Degraded,
+    /// Some requests fail.
+    Unavailable,
+}
+
+#[derive(Clone, Debug, Serialize)]
+pub struct HealthReport {
+    pub verdict: Verdict,
+    pub controller: Option<i32>,
+    pub broker_count: usize,
+    pub serving_broker_count: usize,
+    pub topic_count: usize,
+    pub partition_count: usize,
+    /// The most severe first. A partition appears only under its most severe problem.
+    pub problems: Vec<Problem>,
+}
+
+pub fn assess(cluster: &ClusterState) -> HealthReport {
+    let mut problems = Vec::new();
+    if cluster.controller.is_none() {
+        problems.push(Problem::no_controller(cluster));
+    }
+    let mut affected: BTreeMap<ProblemKind, Vec<AffectedPartition>> = BTreeMap::new();
+    for (topic, partition) in cluster.partitions() {
+        if let Some(kind) = problem_of(partition) {
+            let partitions = affected.entry(kind).or_default();
+            partitions.push(AffectedPartition::new(topic, partition));
+        }
+    }
+    for (kind, partitions) in affected {
+        problems.push(partition_problem(kind, partitions, cluster));
+    }
+    problems.extend(brokers_down(cluster));
+    problems.extend(voters_down(cluster));
+    let verdicts = problems.iter().map(|problem| match problem.kind {
+        ProblemKind::NoController | ProblemKind::Offline | ProblemKind::UnderMinIsr => {
+            Verdict::Unavailable
+        }
+        _ => Verdict::Degraded,
+    });
+    HealthReport {
+        verdict: verdicts.max().unwrap_or(Verdict::Healthy),
+        controller: cluster.controller.map(|node| node.0),
+        broker_count: cluster.brokers.len(),
+        serving_broker_count: cluster.brokers.values().filter(|is_up| **is_up).count(),
+        topic_count: cluster.topics.len(),
+        partition_count: cluster.partitions().count(),
+        problems,
+    }
+}
+
+fn problem_of(partition: &PartitionState) -> Option<ProblemKind> {
+    if partition.leader.is_none() {
+        Some(ProblemKind::Offline)
+    } else if partition.isr.len() < partition.min_isr {
+        Some(ProblemKind::UnderMinIsr)
+    } else if partition.isr.len() < partition.replicas.len() {
+        Some(ProblemKind::UnderReplicated)
+    } else {
+        None
+    }
+}
+
+fn partition_problem(
+    kind: ProblemKind,
+    partitions: Vec<AffectedPartition>,
+    cluster: &ClusterState,
+) -> Problem {
+    let (state, last_resort) = match kind {
+        ProblemKind::Offline => (
+            "without a leader: reads and writes fail",
+            unclean_election(&partitions, cluster),
+        ),
+        ProblemKind::UnderMinIsr => (
+            "below min.insync.replicas: writes with acks=all fail",
+            lower_min_isr(&partitions),
+        ),
+        _ => ("under-replicated", None),
+    };
+    let summary = format!("{} {state}", counted(partitions.len(), "partition"));
+    Problem::of_partitions(kind, summary, partitions, cluster).with(last_resort)
+}
+
+/// For the first partition that has a running replica to elect.
+fn unclean_election(offline: &[AffectedPartition], cluster: &ClusterState) -> Option<Remedy> {
+    let is_serving = |node: &i32| cluster.is_serving(NodeId(*node));
+    let first = offline
+        .iter()
+        .find(|partition| partition.replicas.iter().any(is_serving))?;
+    Some(Remedy::new(
+        "as a last resort, for each partition, elect an out-of-sync replica; the records that it lacks are lost",
+        format!(
+            "corelog cluster elect {} {} --unclean",
+            first.topic, first.partition
+        ),
+    ))
+}
+
+/// For the first topic.
+fn lower_min_isr(partitions: &[AffectedPartition]) -> Option<Remedy> {
+    let topic = &partitions.first()?.topic;
+    let of_topic = partitions.iter().filter(|other| other.topic == *topic);
+    let smallest_isr = of_topic.map(|other| other.in_sync.len()).min()?;
+    Some(Remedy::new(
+        "as a last resort, for each topic, accept writes on fewer replicas",
+        format!("corelog config alter --topic {topic} --set min.insync.replicas={smallest_isr}"),
+    ))
+}
+
+fn brokers_down(cluster: &ClusterState) -> Option<Problem> {
+    let fenced = cluster.brokers.keys().copied();
+    let fenced: Vec<_> = fenced.filter(|node| !cluster.is_serving(*node)).collect();
+    let first = fenced.first()?;
+    let summary = format!("{} down or still starting", named("broker", &fenced));
+    let unregister = Remedy::new(
+        format!("if broker {first} will not return, drain it and then remove it"),
+        format!("corelog cluster unregister {first} --yes"),
+    );
+    Some(Problem::of_nodes(ProblemKind::BrokersDown, summary, &fenced).with([unregister]))
+}
+
+fn voters_down(cluster: &ClusterState) -> Option<Problem> {
+    // Only the active controller knows which voters are up.
+    cluster.controller?;
+    let silent = cluster.silent_voters();
+    let first = silent.first()?;
+    let all = cluster.voters.len();
+    let summary = format!(
+        "{} down: {} of {all} voters are up, and the quorum needs {}",
+        named("voter", &silent),
+        all - silent.len(),
+        all / 2 + 1
+    );
+    let remove = Remedy::new(
+        format!("if node {first} will not return, remove it from the voters and add another"),
+        format!("corelog cluster voter remove {first}"),
+    );
+    Some(Problem::of_nodes(ProblemKind::VotersDown, summary, &silent).with([remove]))
+}
+
+impl fmt::Display for Verdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Healthy => "healthy",
+            Self::Degraded => "degraded",
+            Self::Unavailable => "unavailable",
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ProblemKind::*;
+    use super::*;
+
+    const ALL: &[i32] = &[1, 2, 3];
+
+    fn kinds(report: &HealthReport) -> Vec<ProblemKind> {
+        report.problems.iter().map(|problem| problem.kind).collect()
+    }
+
+    fn commands(problem: &Problem) -> Vec<&str> {
+        let remedies = problem.remedies.iter();
+        remedies.map(|remedy| remedy.command.as_str()).collect()
+    }
+
+    #[test]
+    fn a_cluster_with_all_replicas_in_sync_is_healthy_even_with_single_replicas() {
+        let report = assess(&ClusterState::example(
+            &[],
+            &[(ALL, ALL, 2), (&[1], &[1], 1)],
+        ));
+        assert_eq!((report.verdict, kinds(&report)), (Verdict::Healthy, vec![]));
+    }
+
+    #[test]
+    fn a_lagging_replica_degrades_the_cluster_and_the_remedy_is_to_wait() {
+        let report = assess(&ClusterState::example(&[], &[(ALL, &[1, 2], 2)]));
+        assert_eq!(report.verdict, Verdict::Degraded);
+        assert_eq!(report.problems[0].nodes, [3]);
+        assert_eq!(
+            commands(&report.problems[0]),
+            ["corelog cluster health --wait"]
+        );
+    }
+
+    #[test]
+    fn each_partition_is_listed_once_under_its_worst_problem() {
+        let partitions: [(&[i32], &[i32], usize); 4] = [
+            (ALL, &[1, 2], 2),
+            (ALL, &[1, 2], 3),
+            (&[3], &[], 1),
+            (&[3, 1], &[], 1),
+        ];
+        let report = assess(&ClusterState::example(&[3], &partitions));
+        assert_eq!(report.verdict, Verdict::Unavailable);
+        assert_eq!(
+            kinds(&report),
+            [
+                Offline,
+                UnderMinIsr,
+                UnderReplicated,
+                BrokersDown,
+                VotersDown
+            ]
+        );
+        let counts = report
+            .problems
+            .iter()
+            .map(|problem| problem.partitions.len());
+        assert_eq!(counts.collect::<Vec<_>>(), [2, 1, 1, 0, 0]);
+        assert_eq!(
+            commands(&report.problems[0]),
+            [
+                "systemctl start corelog",
+                "corelog cluster elect t 3 --unclean"
+            ]
+        );
+        assert_eq!(
+            commands(&report.problems[1])[1..],
+            [
+                "corelog cluster drain 3 --yes",
+                "corelog config alter --topic t --set min.insync.replicas=2"
+            ]
+        );
+    }
+
+    #[test]
+    fn metadata_without_a_controller_is_never_healthy() {
+        let mut cluster = ClusterState::example(&[], &[(ALL, ALL, 2)]);
+        cluster.controller = None;
+        let report = assess(&cluster);
+        assert_eq!(report.verdict, Verdict::Unavailable);
+        assert_eq!(kinds(&report), [NoController]);
+    }
+}

@@ -1,0 +1,166 @@
+"""Executes the procedures of docs/operations.md. That page names the other tests, which cover the remaining procedures."""
+
+import collections
+import json
+import os
+import pathlib
+import shutil
+from typing import Any
+
+from harness.command_line import CHECK_FAILED, CommandLine, kinds
+from harness.local_cluster import WAIT_S, LocalCluster, until
+from releases.load import Load
+
+NODES = (1, 2, 3)
+SETTINGS = [
+    f"cores={min(os.sched_getaffinity(0))}",
+    "log.journal.bytes=4194304",
+    "offsets.topic.num.partitions=2",
+    "group.initial.rebalance.delay.ms=0",
+    # A busy machine must not fence a broker.
+    "broker.session.timeout.ms=8000",
+]
+ORDERS = [str(number) for number in range(30)]
+
+
+def await_problems(cli: CommandLine, *expected: str, flags: str = "") -> Any:
+    def check() -> Any:
+        done = cli.run(f"cluster health --json {flags}", code=None)
+        return done.returncode == CHECK_FAILED and kinds(report := json.loads(done.stdout)) == set(expected) and report
+
+    return until(f"the problems are {expected}", check)
+
+
+def expect_recovered(cli: CommandLine) -> None:
+    assert cli.json("cluster health --wait")["verdict"] == "healthy"
+    assert cli.lines("consume orders -e") == ORDERS
+
+
+def rolling_restart(cli: CommandLine) -> None:
+    cli.run("topic create load -p 3 -r 3")
+    load = Load(cli.cluster.bootstrap, "load", 3, records_per_second=200)
+    try:
+        load.await_progress()
+        for node in NODES:
+            cli.run("cluster health --wait")
+            cli.run(f"cluster health --can-stop {node} --wait")
+            until(f"the route of node {node} agrees", lambda node=node: cli.can_stop(node) == (200, set()))
+            cli.cluster.script("restart", node)
+        cli.run("cluster health --wait")
+        load.await_progress()
+    finally:
+        load.stop()
+    assert not load.consumer_errors, load.consumer_errors
+    load.audit()
+    assert all(change["result"] == "elected" for change in cli.json("cluster elect", code=None))
+
+
+def hot_key(cli: CommandLine) -> None:
+    cli.run("topic create clicks -p 3 -r 3")
+    cli.run("produce clicks -k :", "".join(f"{'celebrity' if number % 4 else number}:x\n" for number in range(200)))
+    hot = max(cli.json("topic describe clicks")[0]["partitions"], key=lambda partition: partition["end_offset"])
+    keys = cli.lines(f"consume clicks --partition {hot['partition']} --from -10000 --until-end --format %k")
+    assert collections.Counter(keys).most_common(1) == [("celebrity", 150)]
+    replicas = hot["replicas"][1:] + hot["replicas"][:1]
+    cli.run(f"partition move clicks {hot['partition']} --to {','.join(map(str, replicas))} --yes --max-disk-usage 100")
+    until("another broker leads", lambda: cli.json("topic describe clicks")[0]["partitions"][hot["partition"]]["leader"] == replicas[0])
+
+
+def disk_filling(cli: CommandLine) -> None:
+    def clicks() -> Any:
+        return next(topic for topic in cli.json("topic list") if topic["name"] == "clicks")
+
+    until("all three replicas count", lambda: (topic := clicks())["replicated_bytes"] == 3 * topic["size_bytes"] > 0)
+    cli.run("config alter --topic clicks --set retention.bytes=1000000000")
+    cli.run("topic delete-records clicks --before-time 0s --yes")
+    assert cli.lines("consume clicks -e") == []
+
+
+def duplicates(cli: CommandLine) -> None:
+    """An application that sends a record again is a new producer, so the broker stores the record twice."""
+    cli.run("topic create payments -p 1 -r 3")
+    for _ in range(2):
+        cli.run("produce payments -k :", "order-17:paid\n")
+    assert cli.lines("consume payments --key order-17 --until-end --format %p:%o") == ["0:0", "0:1"]
+    cli.run("group reset-offsets billing --topic payments:0 --to-offset 1 --yes")
+    assert cli.lines("consume payments --group billing -e --format %o") == ["1"]
+
+
+def lost_rack(cli: CommandLine) -> None:
+    cli.run("topic create strict -p 1 -r 3 --set min.insync.replicas=3")
+    cli.run("topic create single -p 3 -r 1")
+    until("both topics prevent a stop", lambda: cli.can_stop(3) == (503, {"at_min_isr", "single_replica"}))
+    cli.cluster.script("kill", 3)
+    report = await_problems(cli, "offline", "under_min_isr", "under_replicated", "brokers_down", "voters_down")
+    offline, under_min_isr = report["problems"][:2]
+    assert report["verdict"] == "unavailable" and all(problem["nodes"] == [3] for problem in report["problems"]), report
+    assert [partition["topic"] for partition in offline["partitions"]] == ["single"]
+    assert {topic["name"]: topic["size_bytes"] for topic in cli.json("topic list")}["single"] is None
+    assert "strict-0" in cli.run("cluster health", code=CHECK_FAILED).stdout
+    cli.run(under_min_isr["remedies"][-1]["command"].removeprefix("corelog "))
+    cli.run("produce strict", "accepted\n")
+    cli.run("topic delete single")
+    assert await_problems(cli, "under_replicated", "brokers_down", "voters_down")["verdict"] == "degraded"
+    # On a busy machine, the last request itself can time out.
+    until("--wait gives up", lambda: cli.run("cluster health --wait --timeout 500ms", code=None).returncode == CHECK_FAILED)
+    await_problems(cli, "at_min_isr", "quorum_loss", flags="--can-stop 2")
+    until("the route agrees", lambda: cli.can_stop(2) == (503, {"at_min_isr", "quorum_loss"}))
+
+
+def lost_disk(cli: CommandLine) -> None:
+    """Node 3 is down."""
+    with cli.start("cluster health --wait") as waiting:
+        assert "waiting" in waiting.stderr.readline()
+        shutil.rmtree(cli.cluster.path(3, "data"))
+        cli.cluster.script("restart", 3)
+        assert waiting.communicate(timeout=2 * WAIT_S)[0].startswith("healthy: 3 of 3 brokers")
+    expect_recovered(cli)
+    until("node 3 votes again", lambda: all(node["voter"] for node in cli.cluster.describe()["nodes"]))
+
+
+def lost_quorum_and_power_cut(cli: CommandLine) -> None:
+    """A kill stands for the power cut. Only the simulation can drop unsynced writes."""
+    for node in (2, 3):
+        cli.cluster.script("kill", node)
+    until("the controller is missed", lambda: "no_controller" in kinds(cli.json("cluster health", code=None)))
+    assert cli.can_stop(1)[0] == 503
+    cli.cluster.script("kill", 1)
+    for node in NODES:
+        cli.cluster.script("restart", node)
+    expect_recovered(cli)
+
+
+def the_procedures_of_the_guide_work(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder, 3, SETTINGS, racks=3) as cluster:
+        cli = CommandLine(cluster)
+        cli.run("cluster health --wait")
+        cli.run("topic create orders -p 1 -r 3")
+        cli.run("produce orders", "\n".join(ORDERS))
+        for procedure in (rolling_restart, hot_key, disk_filling, duplicates, lost_rack, lost_disk, lost_quorum_and_power_cut):
+            procedure(cli)
+
+
+def change_voter(cli: CommandLine, node: int, is_voter: bool) -> None:
+    """Retries, because the controller refuses the change while another voter is slow."""
+    line = f"cluster voter {'add' if is_voter else 'remove'} {node} --json"
+    printed = until("the voters change", lambda: cli.run(line, code=None).stdout)
+    assert json.loads(printed) == {"node": node, "voter": is_voter}
+
+
+def an_observer_notices_lost_voters(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder, 1, SETTINGS, controllers=3) as cluster:
+        cli = CommandLine(cluster)
+        controller = cli.json("cluster health --wait")["controller"]
+        first, second = (node for node in (2, 3, 4) if node != controller)
+        change_voter(cli, first, is_voter=False)
+        until("two voters cannot spare one", lambda: cli.can_stop(second) == (503, {"quorum_loss"}))
+        change_voter(cli, first, is_voter=True)
+        cluster.script("kill", first)
+        assert await_problems(cli, "voters_down")["problems"][0]["nodes"] == [first]
+        for node in (second, controller):
+            cluster.script("kill", node)
+        assert await_problems(cli, "no_controller")["verdict"] == "unavailable"
+        assert cli.can_stop(1) == (503, {"no_controller"})
+
+
+CHECKS = [the_procedures_of_the_guide_work, an_observer_notices_lost_voters]

@@ -29,7 +29,8 @@ class CommandLine:
 
     @contextlib.contextmanager
     def start(self, line: str) -> Iterator[subprocess.Popen[str]]:
-        with subprocess.Popen(self.command(line), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+        pipe = subprocess.PIPE
+        with subprocess.Popen(self.command(line), stdin=pipe, stdout=pipe, stderr=pipe, text=True) as process:
             try:
                 yield process
             finally:

@@ -1,15 +1,17 @@
 """Executes the procedures of docs/operations.md. That page names the other tests, which cover the remaining procedures."""
 
 import collections
+import concurrent.futures
+import itertools
 import json
 import os
 import pathlib
 import shutil
+import threading
 from typing import Any
 
 from harness.command_line import CHECK_FAILED, CommandLine, kinds
 from harness.local_cluster import WAIT_S, LocalCluster, until
-from releases.load import Load
 
 NODES = (1, 2, 3)
 SETTINGS = [
@@ -37,21 +39,33 @@ def expect_recovered(cli: CommandLine) -> None:
 
 
 def rolling_restart(cli: CommandLine) -> None:
+    """One idempotent producer writes throughout."""
     cli.run("topic create load -p 3 -r 3")
-    load = Load(cli.cluster.bootstrap, "load", 3, records_per_second=200)
-    try:
-        load.await_progress()
-        for node in NODES:
+    is_over = threading.Event()
+    with cli.start("produce load") as producer, concurrent.futures.ThreadPoolExecutor() as pool:
+
+        def feed() -> int:
+            for count in itertools.count(1):
+                print(count, file=producer.stdin, flush=True)
+                if is_over.wait(0.05):
+                    break
+            return count
+
+        feeding = pool.submit(feed)
+        try:
+            until("the producer has begun", lambda: cli.lines("consume load -e -n 1"))
+            for node in NODES:
+                cli.run("cluster health --wait")
+                cli.run(f"cluster health --can-stop {node} --wait")
+                until(f"the route of node {node} agrees", lambda node=node: cli.can_stop(node) == (200, set()))
+                cli.cluster.script("restart", node)
             cli.run("cluster health --wait")
-            cli.run(f"cluster health --can-stop {node} --wait")
-            until(f"the route of node {node} agrees", lambda node=node: cli.can_stop(node) == (200, set()))
-            cli.cluster.script("restart", node)
-        cli.run("cluster health --wait")
-        load.await_progress()
-    finally:
-        load.stop()
-    assert not load.consumer_errors, load.consumer_errors
-    load.audit()
+        finally:
+            is_over.set()
+        sent_count = feeding.result()
+        printed = producer.communicate(timeout=WAIT_S)
+        assert producer.returncode == 0, printed
+    assert sorted(map(int, cli.lines("consume load -e"))) == list(range(1, sent_count + 1))
     assert all(change["result"] == "elected" for change in cli.json("cluster elect", code=None))
 
 

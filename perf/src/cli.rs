@@ -8,6 +8,7 @@ use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
 
 use crate::commands::commits::CommitsArgs;
+use crate::commands::local::LocalArgs;
 use crate::commands::rerun::RerunArgs;
 use crate::commands::series::VersusArgs;
 use crate::commands::sizing::SizeArgs;
@@ -35,6 +36,8 @@ pub struct Cli {
 pub enum Command {
     /// Run a workload against a cluster, measure it, and check that no record was lost
     Run(Box<RunArgs>),
+    /// Start temporary brokers on this machine, run a workload, size the reference estimate from the report, and clean up
+    Local(Box<LocalArgs>),
     /// Measure this machine's disk, loopback network and memory, without a broker
     Baseline(BaselineArgs),
     /// Calculate how many brokers a load needs and which resource limits it
@@ -61,6 +64,12 @@ pub enum Command {
     Completions {
         #[arg(value_enum)]
         shell: Shell,
+    },
+    /// Write a man page for each subcommand, for example: corelog-perf man-pages ~/.local/share/man/man1
+    ManPages {
+        /// Directory for the pages; it is created if needed
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
     },
 }
 

@@ -14,6 +14,7 @@ mod results;
 mod setup;
 
 use std::io::{ErrorKind, Write};
+use std::path::Path;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
@@ -22,8 +23,9 @@ use clap_complete::Shell;
 use crate::baseline::BaselinePlan;
 use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs, WorkerArgs};
 use crate::commands::commits::{self, CommitsArgs};
+use crate::commands::local::{self, LocalArgs, LocalError};
 use crate::commands::rerun::{self, RerunArgs};
-use crate::commands::run;
+use crate::commands::run::{self, Finished};
 use crate::commands::series::{self, Series, VersusArgs};
 use crate::commands::sizing::{self, SizeArgs};
 use crate::commands::unit_costs::{self, UnitCostsArgs};
@@ -49,6 +51,7 @@ fn main() -> ExitCode {
             arguments.argv = std::env::args().collect();
             run(&arguments)
         }
+        Command::Local(arguments) => local(*arguments, std::env::args().collect()),
         Command::Baseline(arguments) => baseline(&arguments),
         Command::Size(arguments) => size(&arguments),
         Command::UnitCosts(mut arguments) => {
@@ -70,6 +73,7 @@ fn main() -> ExitCode {
         Command::NullBroker(arguments) => null_broker(&arguments),
         Command::Worker(arguments) => worker(&arguments),
         Command::Completions { shell } => completions(shell),
+        Command::ManPages { directory } => man_pages(&directory),
     }
 }
 
@@ -82,6 +86,22 @@ fn completions(shell: Shell) -> ExitCode {
     match std::io::stdout().write_all(&script) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => fail(EXIT_FAILED, &error),
         _ => ExitCode::SUCCESS,
+    }
+}
+
+/// Made from the same definitions as `--help`.
+fn man_pages(directory: &Path) -> ExitCode {
+    let written = std::fs::create_dir_all(directory)
+        .and_then(|()| clap_mangen::generate_to(Cli::command(), directory));
+    match written {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            let directory = directory.display();
+            fail(
+                EXIT_FAILED,
+                &format!("cannot write man pages to {directory}: {error}"),
+            )
+        }
     }
 }
 
@@ -101,6 +121,11 @@ fn run(arguments: &RunArgs) -> ExitCode {
         Err(error) if error.is_usage() => return fail(EXIT_USAGE, &error),
         Err(error) => return fail(EXIT_FAILED, &error),
     };
+    print_run(&finished)
+}
+
+/// Prints the report, and returns the exit code of its run.
+fn print_run(finished: &Finished) -> ExitCode {
     print!("{}", report::text(&finished.report, Columns::of_stdout()));
     if let Some(directory) = &finished.directory {
         println!("Report: {}", directory.join("report.html").display());
@@ -110,6 +135,57 @@ fn run(arguments: &RunArgs) -> ExitCode {
         _ if finished.report.failure.is_some() => ExitCode::from(EXIT_FAILED),
         _ => ExitCode::SUCCESS,
     }
+}
+
+fn local(mut arguments: LocalArgs, argv: Vec<String>) -> ExitCode {
+    let interrupt = match Interrupt::install() {
+        Ok(interrupt) => interrupt,
+        Err(error) => return fail(EXIT_FAILED, &error),
+    };
+    if arguments.supervisor {
+        local::supervise(&arguments, &interrupt);
+        return ExitCode::SUCCESS;
+    }
+    arguments.run.argv = argv;
+    let failed = |error: LocalError| {
+        fail(
+            if error.is_usage() {
+                EXIT_USAGE
+            } else {
+                EXIT_FAILED
+            },
+            &error,
+        )
+    };
+    let run = match local::run(arguments, &interrupt) {
+        Ok(run) => run,
+        Err(error) => return failed(error),
+    };
+    let exit = match run.finished {
+        Ok(finished) => print_run_and_sizing(&finished).unwrap_or_else(failed),
+        Err(error) => failed(error),
+    };
+    for problem in &run.problems {
+        eprintln!("corelog-perf: {problem}");
+    }
+    if exit == ExitCode::SUCCESS && !run.problems.is_empty() {
+        return ExitCode::from(EXIT_FAILED);
+    }
+    exit
+}
+
+fn print_run_and_sizing(finished: &Finished) -> Result<ExitCode, LocalError> {
+    let exit = print_run(finished);
+    match &finished.directory {
+        Some(directory) if exit == ExitCode::SUCCESS && finished.report.complete => {
+            let (sizing, page) = local::write_sizing(directory)?;
+            print!("\n{}", sizing.text(Columns::of_stdout()));
+            println!("\nReport: {}", directory.join("report.html").display());
+            println!("Estimate: {}", page.display());
+        }
+        _ => eprintln!("corelog-perf: no estimate, because the run failed or was interrupted"),
+    }
+    Ok(exit)
 }
 
 fn versus(arguments: VersusArgs) -> ExitCode {
@@ -259,6 +335,17 @@ fn show(arguments: &ShowArgs) -> ExitCode {
 }
 
 fn rerun(arguments: &RerunArgs) -> ExitCode {
+    if let Ok((_, argv)) = rerun::command_line(arguments)
+        && argv.get(1).is_some_and(|name| name == local::SUBCOMMAND)
+    {
+        // A stored report must not choose a program to execute.
+        let argv = rerun::without(argv, &["--binary"]);
+        match Cli::try_parse_from(&argv).map(|cli| cli.command) {
+            Ok(Command::Local(again)) => return local(*again, argv),
+            Ok(_) => unreachable!("the subcommand is local"),
+            Err(error) => return fail(EXIT_USAGE, &error),
+        }
+    }
     match rerun::run_again(arguments) {
         Ok(again) => run(&again),
         Err(error) => fail(EXIT_USAGE, &error),
@@ -342,7 +429,7 @@ fn worker(arguments: &WorkerArgs) -> ExitCode {
     ExitCode::SUCCESS
 }
 
-fn fail(code: u8, error: &dyn std::error::Error) -> ExitCode {
+fn fail(code: u8, error: &dyn std::fmt::Display) -> ExitCode {
     eprintln!("corelog-perf: {error}");
     ExitCode::from(code)
 }

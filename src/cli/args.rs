@@ -83,6 +83,12 @@ pub(super) enum Command {
         #[arg(value_enum)]
         shell: Shell,
     },
+    /// Write a man page for each subcommand, for example: corelog man-pages ~/.local/share/man/man1
+    ManPages {
+        /// The directory for the pages; it is created if needed.
+        #[arg(value_name = "DIR")]
+        directory: PathBuf,
+    },
 }
 
 #[derive(Debug, Subcommand)]

@@ -21,6 +21,7 @@ mod log_files;
 mod log_journal;
 mod log_verify;
 mod logging;
+mod man_pages;
 pub mod preflight;
 mod produce;
 mod reassign;
@@ -81,6 +82,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Completions { shell } => completions::run(shell),
+        Command::ManPages { directory } => man_pages::run(&directory),
     }
 }
 

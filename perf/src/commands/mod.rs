@@ -1,6 +1,7 @@
 //! The subcommands that run load or read its reports.
 
 pub mod commits;
+pub mod local;
 pub mod rerun;
 pub mod run;
 pub mod series;

@@ -37,6 +37,12 @@ pub const SHORT_BOOTSTRAP: &str = "-b";
 
 /// The run that `arguments.report` tells of. It writes where it is told now, and nowhere if it is not.
 pub fn run_again(arguments: &RerunArgs) -> Result<RunArgs, RerunError> {
+    let (path, argv) = command_line(arguments)?;
+    RunArgs::from_argv(argv).map_err(|source| RerunError::CommandLine { path, source })
+}
+
+/// The report's path, and its command line with the new output directory and cluster.
+pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), RerunError> {
     let report = StoredReport::read(&arguments.report)?;
     let path = report.path().to_owned();
     let Some(argv) = argv_of(&report) else {
@@ -50,7 +56,7 @@ pub fn run_again(arguments: &RerunArgs) -> Result<RunArgs, RerunError> {
     if let Some(out) = &arguments.out {
         argv.extend(["--out".to_owned(), out.display().to_string()]);
     }
-    RunArgs::from_argv(argv).map_err(|source| RerunError::CommandLine { path, source })
+    Ok((path, argv))
 }
 
 /// `argv` without these flags and their values, in either of the forms that a flag has.

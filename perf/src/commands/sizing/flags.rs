@@ -11,6 +11,8 @@ use super::measured::{Measured, MeasuredError};
 use super::source::{Source, Sourced};
 use crate::input::quantity::{self, Bytes, Percent, QuantityError, Rate};
 
+pub const HEADROOM_DEFAULT: &str = "70%";
+
 #[derive(Args)]
 pub struct SizeArgs {
     /// Print the reference estimate (1 million 1 KB messages per second, retained for 7 days, replication factor 3) line by line.
@@ -27,7 +29,7 @@ pub struct SizeArgs {
     #[arg(long, value_name = "PATH", help_heading = "Broker")]
     pub from: Vec<PathBuf>,
     /// Highest acceptable utilization of each resource
-    #[arg(long, default_value = "70%", value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true)]
+    #[arg(long, default_value = HEADROOM_DEFAULT, value_name = "PERCENT", value_parser = quantity::percent, allow_hyphen_values = true)]
     pub headroom: Percent,
     /// Print JSON instead of text
     #[arg(long)]

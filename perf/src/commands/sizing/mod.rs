@@ -21,13 +21,16 @@ mod tests;
 mod unit_cost_report;
 mod walkthrough;
 
+use std::path::{Path, PathBuf};
+
 use serde::Serialize;
 
 pub use self::flags::{SizeArgs, SizeError};
 
 use self::estimate::Estimate;
-use self::flags::{BrokerArgs, check_copies};
+use self::flags::{BrokerArgs, HEADROOM_DEFAULT, check_copies};
 use self::walkthrough::Walkthrough;
+use crate::input::quantity::{self, Percent};
 use crate::output::columns::Columns;
 
 /// What `size` answers.
@@ -58,25 +61,7 @@ impl Sizing {
 /// Sizes what the flags describe.
 pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
     if arguments.walkthrough {
-        let measured = match arguments.from.as_slice() {
-            [] => None,
-            paths => Some(measured::read(
-                paths,
-                walkthrough::demand(1).sized_request_bytes(),
-                None,
-            )?),
-        };
-        let with_costs = measured.map(|measured| {
-            let costs = BrokerArgs::default().unit_costs(&measured);
-            (measured, costs)
-        });
-        let walkthrough = Walkthrough::of(
-            arguments.headroom,
-            with_costs
-                .as_ref()
-                .map(|(measured, costs)| (measured, costs)),
-        );
-        return Ok(Sizing::Walkthrough(Box::new(walkthrough)));
+        return reference(&arguments.from, arguments.headroom);
     }
     let demand = arguments.demand.demand()?;
     check_copies(&demand, arguments.broker.brokers)?;
@@ -98,4 +83,32 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
         arguments.broker.brokers,
         measured.remarks,
     ))))
+}
+
+/// What `size --reference --from REPORT` prints.
+pub fn reference_from(report: &Path) -> Result<Sizing, SizeError> {
+    let headroom = quantity::percent(HEADROOM_DEFAULT).expect("the default is a percentage");
+    reference(&[report.to_owned()], headroom)
+}
+
+fn reference(reports: &[PathBuf], headroom: Percent) -> Result<Sizing, SizeError> {
+    let measured = match reports {
+        [] => None,
+        paths => Some(measured::read(
+            paths,
+            walkthrough::demand(1).sized_request_bytes(),
+            None,
+        )?),
+    };
+    let with_costs = measured.map(|measured| {
+        let costs = BrokerArgs::default().unit_costs(&measured);
+        (measured, costs)
+    });
+    let walkthrough = Walkthrough::of(
+        headroom,
+        with_costs
+            .as_ref()
+            .map(|(measured, costs)| (measured, costs)),
+    );
+    Ok(Sizing::Walkthrough(Box::new(walkthrough)))
 }

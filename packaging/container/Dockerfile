@@ -1,0 +1,28 @@
+# Build from the root of the repository:
+#   docker build -f packaging/container/Dockerfile -t corelog .
+
+FROM rust:1-bookworm AS build
+WORKDIR /src
+COPY . .
+RUN cargo build --release --workspace --locked \
+    && install -D --strip --target-directory /out target/release/corelog target/release/corelog-perf
+
+FROM debian:bookworm-slim
+RUN groupadd --gid 10001 corelog \
+    && useradd --uid 10001 --gid corelog --home-dir /var/lib/corelog --no-create-home --shell /usr/sbin/nologin corelog \
+    && install -d -o corelog -g corelog -m 0750 /var/lib/corelog
+COPY --from=build /out/ /usr/local/bin/
+COPY LICENSE /usr/share/doc/corelog/LICENSE
+
+# A single broker for clients on the host, with port 9092 published.
+ENV KAFKA_LOG_DIRS=/var/lib/corelog
+ENV KAFKA_LISTENERS=PLAINTEXT://0.0.0.0:9092
+ENV KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://127.0.0.1:9092
+ENV KAFKA_ADMIN_LISTENER=0.0.0.0:9644
+
+USER 10001:10001
+WORKDIR /var/lib/corelog
+VOLUME /var/lib/corelog
+EXPOSE 9092 9644
+ENTRYPOINT ["corelog"]
+CMD ["broker", "--config-from-env"]

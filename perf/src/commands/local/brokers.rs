@@ -1,0 +1,247 @@
+//! The broker processes and their temporary directory. Only the supervisor uses this file.
+
+use std::fs::{self, DirBuilder, File};
+use std::io;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{self, Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::error::StartError;
+use super::flags::LocalArgs;
+use super::memory;
+
+const PROGRAM: &str = "corelog";
+/// `corelog` exits with this code if it refuses a config.
+const EXIT_USAGE: i32 = 2;
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
+const LOG_TAIL_LINES: usize = 10;
+
+/// What a run needs to know of the brokers.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Ready {
+    pub bootstrap: String,
+    pub pids: Vec<u32>,
+    pub directory: PathBuf,
+}
+
+#[derive(Clone, Copy)]
+struct Listeners {
+    client: SocketAddr,
+    peer: SocketAddr,
+    admin: SocketAddr,
+}
+
+struct Broker {
+    id: usize,
+    listeners: Listeners,
+    log: PathBuf,
+    process: Child,
+}
+
+/// `remove` must be called, whatever else fails.
+pub struct Brokers {
+    directory: PathBuf,
+    brokers: Vec<Broker>,
+}
+
+impl Brokers {
+    /// Creates an empty directory under `parent`, and no broker yet.
+    pub fn create_directory(parent: &Path) -> Result<Self, StartError> {
+        let name = format!("corelog-local-{:08x}", rand::random::<u32>());
+        let directory = path::absolute(parent.join(name))
+            .and_then(|path| DirBuilder::new().mode(0o700).create(&path).map(|()| path))
+            .map_err(|error| {
+                let parent = parent.display();
+                StartError::Usage(format!(
+                    "cannot create a directory in {parent}: {error}; choose another place with --dir"
+                ))
+            })?;
+        Ok(Self {
+            directory,
+            brokers: Vec::new(),
+        })
+    }
+
+    pub fn spawn(&mut self, arguments: &LocalArgs) -> Result<(), StartError> {
+        let program = arguments.binary.clone().unwrap_or_else(installed_program);
+        let all = free_listeners(arguments.brokers).map_err(|error| {
+            StartError::Failed(format!("cannot find free ports on loopback: {error}"))
+        })?;
+        for (id, listeners) in (1..).zip(all.iter().copied()) {
+            let log = self.directory.join(format!("node-{id}.log"));
+            let output = File::create(&log).map_err(|error| {
+                StartError::Failed(format!("cannot create {}: {error}", log.display()))
+            })?;
+            let own = arguments
+                .set
+                .iter()
+                .map(|(name, value)| format!("{name}={value}"));
+            let defaults = configs(id, &all).into_iter().filter(|config| {
+                let name = config.split('=').next();
+                arguments
+                    .set
+                    .iter()
+                    .all(|(own, _)| Some(own.trim()) != name)
+            });
+            let process = Command::new(&program)
+                .args(["broker", "--data"])
+                .arg(self.directory.join(format!("node-{id}")))
+                .args(defaults.chain(own).map(|config| format!("--set={config}")))
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(output)
+                .spawn()
+                .map_err(|error| {
+                    let program = program.display();
+                    StartError::Usage(format!(
+                        "cannot run {program}: {error}; install corelog next to corelog-perf or on PATH, or pass --binary"
+                    ))
+                })?;
+            self.brokers.push(Broker {
+                id,
+                listeners,
+                log,
+                process,
+            });
+        }
+        Ok(())
+    }
+
+    /// `Ok(None)` while a broker is still starting.
+    pub fn ready(&mut self) -> Result<Option<Ready>, StartError> {
+        if let Some(error) = self.brokers.iter_mut().find_map(Broker::early_exit) {
+            return Err(error);
+        }
+        if !self.brokers.iter().all(Broker::is_ready) {
+            return Ok(None);
+        }
+        let clients: Vec<String> = self
+            .brokers
+            .iter()
+            .map(|broker| broker.listeners.client.to_string())
+            .collect();
+        Ok(Some(Ready {
+            bootstrap: clients.join(","),
+            pids: self
+                .brokers
+                .iter()
+                .map(|broker| broker.process.id())
+                .collect(),
+            directory: self.directory.clone(),
+        }))
+    }
+
+    pub fn log_tails(&self) -> String {
+        let tails: Vec<String> = self.brokers.iter().map(Broker::log_tail).collect();
+        tails.join("\n")
+    }
+
+    /// One message for each broker that has exited by itself.
+    pub fn early_exits(&mut self) -> Vec<String> {
+        let exits = self.brokers.iter_mut().filter_map(Broker::early_exit);
+        exits.map(|error| error.to_string()).collect()
+    }
+
+    /// Kills the brokers, since a controlled shutdown would only sync data that is deleted next.
+    pub fn remove(mut self) -> Result<(), String> {
+        // Both calls fail only for a process that is already gone.
+        for broker in &mut self.brokers {
+            let _ = broker.process.kill();
+        }
+        for broker in &mut self.brokers {
+            let _ = broker.process.wait();
+        }
+        fs::remove_dir_all(&self.directory)
+            .map_err(|error| format!("cannot remove {}: {error}", self.directory.display()))
+    }
+}
+
+impl Broker {
+    fn is_ready(&self) -> bool {
+        let config = ureq::Agent::config_builder()
+            .timeout_global(Some(PROBE_TIMEOUT))
+            .proxy(None)
+            .build();
+        let url = format!("http://{}/readyz", self.listeners.admin);
+        ureq::Agent::new_with_config(config).get(url).call().is_ok()
+    }
+
+    fn early_exit(&mut self) -> Option<StartError> {
+        let status = self.process.try_wait().ok()??;
+        let message = format!("broker {} exited ({status})\n{}", self.id, self.log_tail());
+        Some(match status.code() {
+            Some(EXIT_USAGE) => StartError::Usage(message),
+            _ => StartError::Failed(message),
+        })
+    }
+
+    fn log_tail(&self) -> String {
+        let log = fs::read(&self.log).unwrap_or_default();
+        let log = String::from_utf8_lossy(&log);
+        let mut lines: Vec<&str> = log.lines().rev().take(LOG_TAIL_LINES).collect();
+        lines.reverse();
+        format!(
+            "last log lines of broker {}:\n  {}",
+            self.id,
+            lines.join("\n  ")
+        )
+    }
+}
+
+/// The program next to this one is of the same release, so it takes precedence over PATH.
+fn installed_program() -> PathBuf {
+    std::env::current_exe()
+        .map(|own| own.with_file_name(PROGRAM))
+        .ok()
+        .filter(|sibling| sibling.is_file())
+        .unwrap_or_else(|| PROGRAM.into())
+}
+
+fn free_listeners(broker_count: u16) -> io::Result<Vec<Listeners>> {
+    // All sockets stay open until the last is bound, so the ports differ.
+    let mut sockets = Vec::new();
+    let mut free = || {
+        let socket = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
+        let address = socket.local_addr();
+        sockets.push(socket);
+        address
+    };
+    (0..broker_count)
+        .map(|_| {
+            Ok(Listeners {
+                client: free()?,
+                peer: free()?,
+                admin: free()?,
+            })
+        })
+        .collect()
+}
+
+/// The configs of broker `id`, counted from 1. A single broker keeps all defaults except for its ports.
+fn configs(id: usize, all: &[Listeners]) -> Vec<String> {
+    let own = all[id - 1];
+    let mut configs = vec![
+        format!("node.id={id}"),
+        format!("listeners=PLAINTEXT://{}", own.client),
+        format!("peer.listener={}", own.peer),
+        format!("admin.listener={}", own.admin),
+    ];
+    if all.len() > 1 {
+        let voters: Vec<String> = (1..)
+            .zip(all)
+            .map(|(id, node)| format!("{id}@{}", node.peer))
+            .collect();
+        // By default, each broker would pin its shards to the same cores and take half of the memory.
+        let cache_bytes = memory::limit_bytes() / 2 / all.len() as u64;
+        configs.extend([
+            format!("controller.quorum.voters={}", voters.join(",")),
+            "cores.pinned=false".to_owned(),
+            format!("log.tail.cache.bytes={cache_bytes}"),
+        ]);
+    }
+    configs
+}

@@ -1,0 +1,72 @@
+//! The parent's handle on the supervisor, and through it on the brokers.
+
+use std::io::{self, BufRead, BufReader};
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, Stdio};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError};
+use std::thread;
+
+use super::brokers::Ready;
+use super::error::LocalError;
+use super::flags::SUBCOMMAND;
+use super::supervisor::{POLL_INTERVAL, Started};
+use crate::input::interrupt::Interrupt;
+
+/// Dropping it waits until the brokers and their data are gone.
+pub struct TemporaryCluster {
+    supervisor: Child,
+    lines: Receiver<String>,
+}
+
+impl TemporaryCluster {
+    /// Returns when all brokers serve clients. `argv` is the whole command line, `corelog-perf local ...`.
+    pub fn start(argv: &[String], interrupt: &Interrupt) -> Result<(Self, Ready), LocalError> {
+        let mut supervisor = Command::new(std::env::current_exe()?)
+            .args([SUBCOMMAND, "--supervisor"])
+            .args(argv.iter().skip(2))
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            // Ctrl-C must not reach the brokers: the interrupted run still reads its records back.
+            .process_group(0)
+            .spawn()?;
+        let stdout = supervisor.stdout.take().expect("stdout is piped");
+        let (sender, lines) = mpsc::channel();
+        thread::spawn(move || {
+            let mut lines = BufReader::new(stdout).lines().map_while(Result::ok);
+            lines.try_for_each(|line| sender.send(line))
+        });
+        let cluster = Self { supervisor, lines };
+        while !interrupt.is_asked() {
+            match cluster.lines.recv_timeout(POLL_INTERVAL) {
+                Ok(line) => {
+                    let started: Started = serde_json::from_str(&line).map_err(io::Error::from)?;
+                    return Ok((cluster, started?));
+                }
+                Err(RecvTimeoutError::Timeout) => {}
+                Err(RecvTimeoutError::Disconnected) => {
+                    return Err(io::Error::other("it exited early").into());
+                }
+            }
+        }
+        Err(LocalError::Interrupted)
+    }
+
+    /// Kills the brokers and deletes their data. Returns what went wrong since they were ready.
+    pub fn remove(mut self) -> Vec<String> {
+        drop(self.supervisor.stdin.take());
+        let line = self.lines.recv().unwrap_or_default();
+        serde_json::from_str(&line).unwrap_or_else(|_| {
+            let group = self.supervisor.id();
+            vec![format!(
+                "the supervisor exited early: stop the brokers with 'kill -- -{group}' and delete the corelog-local-* directory"
+            )]
+        })
+    }
+}
+
+impl Drop for TemporaryCluster {
+    fn drop(&mut self) {
+        // `wait` first closes the supervisor's stdin.
+        let _ = self.supervisor.wait();
+    }
+}

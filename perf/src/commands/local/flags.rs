@@ -1,0 +1,165 @@
+//! The flags of `corelog-perf local`: those of `run`, and a few for the brokers.
+
+use std::path::PathBuf;
+
+use clap::{Arg, Args, value_parser};
+
+use super::error::LocalError;
+use crate::commands::run::RunError;
+use crate::results::report::check_free;
+use crate::setup::run_flags::{AcksArg, RunArgs, name_and_value};
+
+pub const SUBCOMMAND: &str = "local";
+
+const BROKERS: &str = "Temporary brokers";
+
+/// With these configs, a broker could keep data outside the temporary directory, leave loopback or join another cluster.
+const RESERVED_CONFIGS: [&str; 13] = [
+    "admin.listener",
+    "advertised.listeners",
+    "advertised.peer.listener",
+    "broker.id",
+    "controller.listener.names",
+    "controller.quorum.bootstrap.servers",
+    "controller.quorum.voters",
+    "listeners",
+    "log.dir",
+    "log.dirs",
+    "node.id",
+    "peer.listener",
+    "process.roles",
+];
+
+#[derive(Args)]
+#[command(mut_args = adapt_run_flag)]
+pub struct LocalArgs {
+    /// Number of brokers. Several brokers share this machine's cores, memory and disk
+    #[arg(help_heading = BROKERS, long, default_value_t = 1, value_name = "COUNT", value_parser = value_parser!(u16).range(1..=5))]
+    pub brokers: u16,
+    /// Directory on the disk to measure; the brokers' data is in a temporary subdirectory
+    #[arg(help_heading = BROKERS, long, default_value = ".")]
+    pub dir: PathBuf,
+    /// Config of all brokers, such as log.flush.interval.messages=1; may be repeated
+    #[arg(help_heading = BROKERS, long, value_name = "NAME=VALUE", value_parser = name_and_value)]
+    pub set: Vec<(String, String)>,
+    /// The corelog program [default: next to corelog-perf, or else on PATH]
+    #[arg(help_heading = BROKERS, long, value_name = "FILE")]
+    pub binary: Option<PathBuf>,
+    /// Be the supervisor of the brokers; `local` starts itself with this flag
+    #[arg(long, hide = true)]
+    pub supervisor: bool,
+    #[command(flatten)]
+    pub run: RunArgs,
+}
+
+/// Hides the flags that `check` refuses, and corrects the help where `local` has other defaults.
+fn adapt_run_flag(flag: Arg) -> Arg {
+    match flag.get_id().as_str() {
+        "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "runs" | "json" => flag.hide(true),
+        "replication" => flag.help(
+            "Replication factor of the created topics [default: from the driver, or the number of brokers up to 3]",
+        ),
+        "acks" => flag.help("The producers' acks config [default: from the driver, or all with several brokers, or 1]"),
+        "out" => flag.help(
+            "Write the report and the estimate to this directory, which must be new or empty [default: results/DATE-WORKLOAD]",
+        ),
+        _ => flag,
+    }
+}
+
+impl LocalArgs {
+    /// A cluster is measured with replication, unless flags or a driver file say otherwise.
+    pub(super) fn apply_defaults(&mut self) {
+        if self.brokers > 1 && self.run.driver.is_none() {
+            self.run.replication.get_or_insert(self.brokers.min(3));
+            self.run.acks.get_or_insert(AcksArg::All);
+        }
+    }
+
+    /// Refuses an invalid command line before any broker starts.
+    pub(super) fn check(&self) -> Result<(), LocalError> {
+        let run = &self.run;
+        let only_for_run = [
+            ("bootstrap", run.bootstrap.is_some()),
+            ("broker-pid", !run.broker_pid.is_empty()),
+            ("broker-metrics", !run.broker_metrics.is_empty()),
+            ("workers", !run.workers.is_empty()),
+            ("runs", run.runs != 1),
+            ("json", run.json.is_some()),
+        ];
+        if let Some((flag, _)) = only_for_run.into_iter().find(|(_, is_set)| *is_set) {
+            return Err(LocalError::OnlyForRun(flag));
+        }
+        let mut names = self.set.iter().map(|(name, _)| name.trim());
+        if let Some(name) = names.find(|name| RESERVED_CONFIGS.contains(name)) {
+            return Err(LocalError::ReservedConfig(name.to_owned()));
+        }
+        let replication = run.plan().map_err(RunError::from)?.replication;
+        if replication > self.brokers {
+            return Err(LocalError::TooFewBrokers {
+                replication,
+                brokers: self.brokers,
+            });
+        }
+        if let Some(directory) = &run.out {
+            check_free(directory).map_err(RunError::from)?;
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use super::*;
+    use crate::cli::{Cli, Command};
+
+    fn parse(flags: &str) -> LocalArgs {
+        let words = ["corelog-perf", SUBCOMMAND].into_iter();
+        let Command::Local(mut arguments) =
+            Cli::parse_from(words.chain(flags.split_whitespace())).command
+        else {
+            panic!("{flags}")
+        };
+        arguments.apply_defaults();
+        *arguments
+    }
+
+    #[test]
+    fn several_brokers_are_measured_with_replication_unless_flags_say_otherwise() {
+        for (flags, replication, acks) in [
+            ("", None, None),
+            ("--brokers 3", Some(3), Some(AcksArg::All)),
+            ("--brokers 5", Some(3), Some(AcksArg::All)),
+            (
+                "--brokers 3 --replication-factor 1 --acks 1",
+                Some(1),
+                Some(AcksArg::Leader),
+            ),
+            ("--brokers 3 --driver kafka.yaml", None, None),
+        ] {
+            let run = parse(flags).run;
+            assert_eq!((run.replication, run.acks), (replication, acks), "{flags}");
+        }
+    }
+
+    #[test]
+    fn flags_that_do_not_fit_temporary_brokers_are_usage_errors() {
+        assert!(parse("--set num.partitions=3").check().is_ok());
+        for flags in [
+            "--bootstrap 127.0.0.1:1",
+            "--broker-pid 1",
+            "--runs 2",
+            "--json report.json",
+            "--set log.dirs=elsewhere",
+            "--replication-factor 2",
+            "no-such-workload",
+        ] {
+            assert!(
+                parse(flags).check().is_err_and(|error| error.is_usage()),
+                "{flags}"
+            );
+        }
+    }
+}

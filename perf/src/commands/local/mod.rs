@@ -1,0 +1,68 @@
+//! `corelog-perf local`: a run against temporary brokers on this machine, and the reference estimate from its report.
+//!
+//! Owns: the brokers' processes and their directory, through a supervisor process. Must never know: how a run measures, or a
+//! broker's internals; it starts the `corelog` program. Runs on: the main threads of this process and of the supervisor.
+//! After a crash: the supervisor sees its stdin close, kills the brokers and removes the directory.
+
+mod brokers;
+mod cluster;
+mod error;
+mod flags;
+mod memory;
+mod supervisor;
+
+use std::path::{Path, PathBuf};
+
+pub use self::error::LocalError;
+pub use self::flags::{LocalArgs, SUBCOMMAND};
+pub use self::supervisor::supervise;
+
+use self::cluster::TemporaryCluster;
+use crate::commands::run::{self, Finished};
+use crate::commands::sizing::{self, Sizing};
+use crate::input::interrupt::Interrupt;
+use crate::output::columns::Columns;
+use crate::output::plural::counted;
+use crate::results::report::write_text;
+
+/// A run whose brokers are gone again.
+pub struct LocalRun {
+    pub finished: Result<Finished, LocalError>,
+    /// Brokers that exited during the run, and files that could not be removed.
+    pub problems: Vec<String>,
+}
+
+/// Starts the brokers, runs the workload, writes the report and removes the brokers.
+pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, LocalError> {
+    arguments.apply_defaults();
+    arguments.check()?;
+    eprintln!(
+        "starting {} in {}",
+        counted(arguments.brokers, "temporary broker"),
+        arguments.dir.display()
+    );
+    let (cluster, ready) = TemporaryCluster::start(&arguments.run.argv, interrupt)?;
+    let mut run = arguments.run;
+    run.bootstrap = Some(ready.bootstrap);
+    run.broker_pid = ready.pids;
+    run.baseline_dir.get_or_insert(ready.directory);
+    let finished = run::run_and_write(&run, interrupt).map_err(LocalError::Run);
+    Ok(LocalRun {
+        finished,
+        problems: cluster.remove(),
+    })
+}
+
+/// Sizes the reference estimate from the report in `directory`, and writes it there. Returns the estimate and the path of its page.
+///
+/// There is no JSON file, because `size --from` and `compare` take the JSON files of a directory for reports.
+pub fn write_sizing(directory: &Path) -> Result<(Sizing, PathBuf), LocalError> {
+    let sizing = sizing::reference_from(&directory.join("report.json"))?;
+    let page = directory.join("sizing.html");
+    write_text(&sizing.html(), &page)?;
+    write_text(
+        &sizing.text(Columns::OF_A_FILE),
+        &directory.join("sizing.txt"),
+    )?;
+    Ok((sizing, page))
+}

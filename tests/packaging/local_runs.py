@@ -1,0 +1,84 @@
+"""`corelog-perf local` from the tarball: its results, and its clean-up after every kind of ending."""
+
+import contextlib
+import json
+import os
+import signal
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+from installation import SHORT_RUN, SMALL_JOURNAL, WAIT_S, Installation, background, run, until
+
+
+def local(installed: Installation, *flags: str) -> list[str]:
+    return [str(installed.prefix / "bin/corelog-perf"), "local", "--set", SMALL_JOURNAL, *flags]
+
+
+def is_clean(installed: Installation, home: Path) -> bool:
+    return not installed.processes() and not list(home.glob("corelog-local-*"))
+
+
+@contextlib.contextmanager
+def long_run(installed: Installation, home: Path) -> Iterator[subprocess.Popen[str]]:
+    """Yields once the run has created its topic."""
+    command = local(installed, *"--rate 100msg/s --duration 10m --warmup 0s --baseline-seconds 0s --out report".split())
+    with background(command, home / "output", **installed.as_user(home)) as perf:
+        until("the topic exists", lambda: perf.poll() is not None or list(home.glob("corelog-local-*/node-1/corelog-perf-*")))
+        assert perf.poll() is None
+        yield perf
+
+
+def one_command_reports_sizes_and_cleans_up(installed: Installation) -> None:
+    home = installed.new_home()
+    user = installed.as_user(home, PATH="")
+
+    def check(folder: str, said: str, broker_count: int) -> None:
+        report = json.loads((home / folder / "report.json").read_text())
+        assert report["audit"]["outcome"] == "passed" and len(report["provenance"]["broker"]["processes"]) == broker_count
+        assert report["workload"]["replicationFactor"] == broker_count
+        assert f"Estimate: {folder}/sizing.html" in said and (home / folder / "sizing.html").is_file()
+        sized = run(installed.prefix / "bin/corelog-perf", "size", "--reference", "--from", f"{folder}/report.json", **user)
+        assert "".join((home / folder / "sizing.txt").read_text().split()) == "".join(sized.split())
+        assert is_clean(installed, home)
+
+    check("one", run(*local(installed, *SHORT_RUN, "--out", "one"), **user), 1)
+    check("again", run(installed.prefix / "bin/corelog-perf", "rerun", "one/report.json", "--out", "again", **user), 1)
+    check("three", run(*local(installed, *SHORT_RUN, "--brokers", "3", "--out", "three"), **user), 3)
+
+
+def ctrl_c_leaves_only_a_partial_report(installed: Installation) -> None:
+    home = installed.new_home()
+    with long_run(installed, home) as perf:
+        os.killpg(perf.pid, signal.SIGINT)
+        assert perf.wait(WAIT_S) == 0 and is_clean(installed, home)
+        report = json.loads((home / "report/report.json").read_text())
+        assert not report["complete"] and "failure" not in report and not (home / "report/sizing.html").exists()
+
+
+def the_brokers_are_removed_even_after_kill_9(installed: Installation) -> None:
+    home = installed.new_home()
+    with long_run(installed, home) as perf:
+        perf.kill()
+        until("the brokers and their data are gone", lambda: is_clean(installed, home))
+
+
+def a_failed_start_is_explained_and_leaves_nothing(installed: Installation) -> None:
+    home = installed.new_home()
+    for flags, code, words in (
+        ("--brokers 3 --set num.partitions=none", 2, "num.partitions"),
+        ("--binary ./missing", 2, "cannot run ./missing"),
+        ("--binary /bin/false", 1, "broker 1 exited"),
+        ("--dir missing", 2, "--dir"),
+        ("--payload-file missing", 2, "missing"),
+    ):
+        assert words in run(*local(installed, *flags.split()), code=code, **installed.as_user(home))
+        assert is_clean(installed, home) and not list(home.iterdir()), flags
+
+
+CHECKS = [
+    one_command_reports_sizes_and_cleans_up,
+    ctrl_c_leaves_only_a_partial_report,
+    the_brokers_are_removed_even_after_kill_9,
+    a_failed_start_is_explained_and_leaves_nothing,
+]

@@ -9,7 +9,18 @@ from typing import Any
 
 import seccomp_filter
 import yaml
-from installation import CHECKOUT, SHORT_RUN, SMALL_JOURNAL, Installation, await_ready, background, free_ports, run, stop_cleanly
+from installation import (
+    CHECKOUT,
+    NO_BASELINE,
+    SHORT_RUN,
+    SMALL_JOURNAL,
+    Installation,
+    await_ready,
+    background,
+    free_ports,
+    run,
+    stop_cleanly,
+)
 
 FOLDER = CHECKOUT / "packaging/container"
 DOCKERFILE = (FOLDER / "Dockerfile").read_text()
@@ -78,7 +89,7 @@ def the_compose_files_brokers_form_a_cluster_under_the_seccomp_profile(installed
             assert network.address(name, "9092") in health_check
             # The check's own time limit is too short for a busy test machine.
             run(*health_check[: health_check.index("--timeout")], **user)
-        replicated = ["--replication-factor", "3", "--acks", "all", "--partitions", "3"]
+        replicated = ["--replication-factor", "3", "--acks", "all", "--partitions", "3", NO_BASELINE]
         run("corelog-perf", "run", "--bootstrap", network.published("19092"), *replicated, *SHORT_RUN, "--out", "report", **user)
         stop_cleanly(brokers["corelog-1"])
 

@@ -17,7 +17,8 @@ CHECKOUT = Path(__file__).resolve().parents[2]
 WAIT_S = 180
 # Preallocating the default journals would take most of the test's time.
 SMALL_JOURNAL = "log.journal.bytes=8388608"
-SHORT_RUN = "--rate max --duration 300ms --warmup 0s --read-duration 100ms --recent-bytes 1MB --batch-bytes 64KiB --baseline-seconds 0s".split()
+SHORT_RUN = "--rate max --duration 300ms --warmup 0s --read-duration 100ms --recent-bytes 1MB --batch-bytes 64KiB".split()
+NO_BASELINE = "--baseline-seconds=0s"
 
 
 def run(*command: str | Path, code: int = 0, **options: Any) -> str:

@@ -29,22 +29,24 @@ def long_run(installed: Installation, home: Path) -> Iterator[subprocess.Popen[s
         yield perf
 
 
-def one_command_reports_sizes_and_cleans_up(installed: Installation) -> None:
+def one_command_runs_three_brokers_reports_sizes_and_cleans_up(installed: Installation) -> None:
+    # The disk baseline gives the estimate an input even if a busy machine moves no record in so short a run.
+    flags = [*SHORT_RUN, *"--baseline-seconds 10ms --baseline-bytes 8MiB --out report".split()]
     home = installed.new_home()
     user = installed.as_user(home, PATH="")
+    said = run(*local(installed, *flags, "--brokers=3"), **user)
+    assert is_clean(installed, home)
+    report = json.loads((home / "report/report.json").read_text())
+    assert report["audit"]["outcome"] == "passed" and len(report["provenance"]["broker"]["processes"]) == 3
+    assert report["workload"]["replicationFactor"] == 3
+    assert "Estimate: report/sizing.html" in said and (home / "report/sizing.html").is_file()
+    sized = run(installed.prefix / "bin/corelog-perf", "size", "--reference", "--from", "report/report.json", **user)
+    assert "".join((home / "report/sizing.txt").read_text().split()) == "".join(sized.split())
 
-    def check(folder: str, said: str, broker_count: int) -> None:
-        report = json.loads((home / folder / "report.json").read_text())
-        assert report["audit"]["outcome"] == "passed" and len(report["provenance"]["broker"]["processes"]) == broker_count
-        assert report["workload"]["replicationFactor"] == broker_count
-        assert f"Estimate: {folder}/sizing.html" in said and (home / folder / "sizing.html").is_file()
-        sized = run(installed.prefix / "bin/corelog-perf", "size", "--reference", "--from", f"{folder}/report.json", **user)
-        assert "".join((home / folder / "sizing.txt").read_text().split()) == "".join(sized.split())
-        assert is_clean(installed, home)
-
-    check("one", run(*local(installed, *SHORT_RUN, "--out", "one"), **user), 1)
-    check("again", run(installed.prefix / "bin/corelog-perf", "rerun", "one/report.json", "--out", "again", **user), 1)
-    check("three", run(*local(installed, *SHORT_RUN, "--brokers", "3", "--out", "three"), **user), 3)
+    # A rerun starts brokers again, but never the program that a report names. Only a real broker refuses this config.
+    report["provenance"]["argv"] = "corelog-perf local --binary /bin/false --set num.partitions=none".split()
+    (home / "edited.json").write_text(json.dumps(report))
+    assert "num.partitions" in run(installed.prefix / "bin/corelog-perf", "rerun", "edited.json", code=2, **user)
 
 
 def ctrl_c_leaves_only_a_partial_report(installed: Installation) -> None:
@@ -77,7 +79,7 @@ def a_failed_start_is_explained_and_leaves_nothing(installed: Installation) -> N
 
 
 CHECKS = [
-    one_command_reports_sizes_and_cleans_up,
+    one_command_runs_three_brokers_reports_sizes_and_cleans_up,
     ctrl_c_leaves_only_a_partial_report,
     the_brokers_are_removed_even_after_kill_9,
     a_failed_start_is_explained_and_leaves_nothing,

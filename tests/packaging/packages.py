@@ -7,7 +7,7 @@ import shlex
 import tarfile
 from pathlib import Path
 
-from installation import SHORT_RUN, SMALL_JOURNAL, Installation, await_ready, background, free_ports, run, stop_cleanly
+from installation import NO_BASELINE, SHORT_RUN, SMALL_JOURNAL, Installation, await_ready, background, free_ports, run, stop_cleanly
 
 UNIT = "lib/systemd/system/corelog.service"
 
@@ -75,7 +75,7 @@ def the_units_command_runs_a_broker_and_a_benchmark_without_root(installed: Inst
     with background(command, home / "broker.log", **user) as broker:
         await_ready(broker, admin)
         assert Path(f"/proc/{broker.pid}").stat().st_uid != 0
-        run("corelog-perf", "run", "--bootstrap", client, *SHORT_RUN, "--out", "report", **user)
+        run("corelog-perf", "run", "--bootstrap", client, *SHORT_RUN, NO_BASELINE, "--out", "report", **user)
         report = json.loads((home / "report/report.json").read_text())
         assert report["complete"] and report["audit"]["outcome"] == "passed", report["audit"]
         stop_cleanly(broker)

@@ -235,13 +235,40 @@ fn configs(id: usize, all: &[Listeners]) -> Vec<String> {
             .zip(all)
             .map(|(id, node)| format!("{id}@{}", node.peer))
             .collect();
-        // By default, each broker would pin its shards to the same cores and take half of the memory.
+        // By default, each broker would pin a shard to every core and take half of the memory.
         let cache_bytes = memory::limit_bytes() / 2 / all.len() as u64;
         configs.extend([
             format!("controller.quorum.voters={}", voters.join(",")),
+            format!("cores={}", core_share(id, all.len(), &usable_cores())),
             "cores.pinned=false".to_owned(),
             format!("log.tail.cache.bytes={cache_bytes}"),
         ]);
     }
     configs
+}
+
+/// The cores of this process, or as many of them as its CPU quota covers.
+fn usable_cores() -> Vec<usize> {
+    let count = std::thread::available_parallelism().map_or(1, usize::from);
+    let cores = core_affinity::get_core_ids().unwrap_or_default();
+    cores.iter().take(count).map(|core| core.id).collect()
+}
+
+/// The `cores` config of broker `id`: an equal share of `cores`, and at least one.
+fn core_share(id: usize, broker_count: usize, cores: &[usize]) -> String {
+    let count = (cores.len() / broker_count).max(1);
+    let share = cores.iter().cycle().skip((id - 1) * count).take(count);
+    share.map(usize::to_string).collect::<Vec<_>>().join(",")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn brokers_get_equal_shares_of_the_cores_and_at_least_one() {
+        let shares = |cores: &[usize]| [1, 2, 3].map(|id| core_share(id, 3, cores));
+        assert_eq!(shares(&[0, 1, 2, 3, 8, 9, 10]), ["0,1", "2,3", "8,9"]);
+        assert_eq!(shares(&[4, 5]), ["4", "5", "4"]);
+    }
 }

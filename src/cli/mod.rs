@@ -22,6 +22,7 @@ mod log_files;
 mod log_journal;
 mod log_verify;
 mod logging;
+mod man_pages;
 mod partition_choice;
 pub mod preflight;
 mod produce;
@@ -84,6 +85,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Completions { shell } => completions::run(shell),
+        Command::ManPages { directory } => man_pages::run(&directory),
     }
 }
 

@@ -15,12 +15,15 @@ mod config;
 mod consume;
 mod exit;
 mod group;
+mod health;
 mod list_settings;
 mod log_dump;
 mod log_files;
 mod log_journal;
 mod log_verify;
 mod logging;
+mod man_pages;
+mod partition_choice;
 pub mod preflight;
 mod produce;
 mod reassign;
@@ -30,6 +33,7 @@ mod signals;
 mod table;
 mod time;
 mod topic;
+mod watch;
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -81,6 +85,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Completions { shell } => completions::run(shell),
+        Command::ManPages { directory } => man_pages::run(&directory),
     }
 }
 

@@ -1,12 +1,18 @@
 //! Collects the metadata that the health checks read.
 
 use std::collections::BTreeMap;
+use std::thread::sleep;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::messages::DescribeQuorumResponse;
 
 use super::cluster::{Cluster, Topics};
-use super::configs::Resource;
+use super::configs::{ConfigSource, Resource};
 use super::error::ClientError;
 use super::metadata::{TopicMetadata, TopicPartition};
+use super::nodes::{DescribedCluster, HEARD_AT_JITTER_MS_MAX};
 use super::reassignments::Reassignment;
+use crate::config::TopicConfig;
 use crate::health::{ClusterState, PartitionState, TopicState};
 use crate::model::NodeId;
 
@@ -14,26 +20,17 @@ use crate::model::NodeId;
 /// response keeps the client's clock out of it.
 const VOTER_SILENCE_MAX_MS: i64 = 2000;
 
+/// After this long, every voter has either been heard or been silent for too long, unless the broker's clock has gone back.
+const VOTER_WAIT_MAX: Duration = Duration::from_secs(3);
+const VOTER_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
 const MIN_ISR: &str = "min.insync.replicas";
 
 impl Cluster {
     /// The cluster as the broker that answers sees it.
     pub fn cluster_state(&mut self) -> Result<ClusterState, ClientError> {
-        let quorum = self.quorum()?;
-        let described = self.describe_with(&quorum)?;
+        let (described, voters) = self.describe_with_voters()?;
         let controller = described.controller.map(NodeId);
-        let logs = || quorum.topics.iter().flat_map(|topic| &topic.partitions);
-        let members = logs().flat_map(|log| log.current_voters.iter().chain(&log.observers));
-        let latest_ms = members.map(|member| member.last_fetch_timestamp).max();
-        let heard_since_ms = latest_ms.unwrap_or(0).saturating_sub(VOTER_SILENCE_MAX_MS);
-        let voters = logs().flat_map(|log| &log.current_voters).map(|voter| {
-            let node = NodeId(voter.replica_id.0);
-            let is_heard = voter.last_fetch_timestamp >= heard_since_ms.max(0);
-            (
-                node,
-                controller == Some(node) || is_heard && voter.log_end_offset > 0,
-            )
-        });
         let brokers = described.nodes.iter().filter(|node| node.client.is_some());
         let topics = self.metadata(Topics::All)?.topics;
         let moves = match controller.map(|_| self.list_reassignments()) {
@@ -52,21 +49,79 @@ impl Cluster {
                 Resource::Broker(_) => None,
             })
             .collect();
+        let topics = topics.into_iter().map(|topic| {
+            let min_isr = min_isrs.get(&topic.name).copied().unwrap_or(1);
+            topic_state(topic, min_isr, &moves)
+        });
+        let mut topics: Vec<_> = topics.collect();
+        for topic in &mut topics {
+            self.correct_default_min_isr(topic)?;
+        }
         Ok(ClusterState {
             controller,
             brokers: brokers
                 .map(|node| (NodeId(node.id), !node.fenced))
                 .collect(),
-            voters: voters.collect(),
-            topics: topics
-                .into_iter()
-                .map(|topic| {
-                    let min_isr = min_isrs.get(&topic.name).copied().unwrap_or(1);
-                    topic_state(topic, min_isr, &moves)
-                })
-                .collect(),
+            voters,
+            topics,
         })
     }
+
+    /// Also returns whether each voter is up. A broker that exits is fenced at once, but a node that is only a controller leaves no such
+    /// trace. Such a voter must be heard after this call began, or a rolling restart would take a node that has just exited for running.
+    fn describe_with_voters(
+        &mut self,
+    ) -> Result<(DescribedCluster, BTreeMap<NodeId, bool>), ClientError> {
+        let deadline = Instant::now() + VOTER_WAIT_MAX;
+        let mut quorum = self.quorum()?;
+        let fresh_ms = latest_fetch_ms(&quorum).saturating_add(HEARD_AT_JITTER_MS_MAX);
+        loop {
+            let described = self.describe_with(&quorum)?;
+            let recent_ms = latest_fetch_ms(&quorum).saturating_sub(VOTER_SILENCE_MAX_MS);
+            let logs = quorum.topics.iter().flat_map(|topic| &topic.partitions);
+            let (mut voters, mut is_undecided) = (BTreeMap::new(), false);
+            for voter in logs.flat_map(|log| &log.current_voters) {
+                let (id, heard_ms) = (voter.replica_id.0, voter.last_fetch_timestamp);
+                let is_controller = described.controller == Some(id);
+                let is_recent = heard_ms >= recent_ms.max(0) && voter.log_end_offset > 0;
+                let mut nodes = described.nodes.iter();
+                let is_broker = nodes.any(|node| node.id == id && node.client.is_some());
+                is_undecided |= is_recent && heard_ms < fresh_ms && !is_controller && !is_broker;
+                voters.insert(NodeId(id), is_controller || is_recent);
+            }
+            if !is_undecided || described.controller.is_none() || Instant::now() >= deadline {
+                return Ok((described, voters));
+            }
+            sleep(VOTER_POLL_INTERVAL);
+            quorum = self.quorum()?;
+        }
+    }
+
+    /// The default `min.insync.replicas` depends on each partition's replication factor, but DescribeConfigs has only that of partition 0.
+    fn correct_default_min_isr(&mut self, topic: &mut TopicState) -> Result<(), ClientError> {
+        let mut pairs = topic.partitions.windows(2);
+        if pairs.all(|pair| pair[0].replicas.len() == pair[1].replicas.len()) {
+            return Ok(());
+        }
+        let resource = Resource::Topic(topic.name.clone());
+        let is_set = |source| source != ConfigSource::Default;
+        let found = self.selected_configs(&[resource], &[MIN_ISR], is_set)?;
+        if found.iter().all(|(_, configs)| configs.is_empty()) {
+            let defaults = TopicConfig::default();
+            for partition in &mut topic.partitions {
+                partition.min_isr = defaults.min_in_sync_count(partition.replicas.len());
+            }
+        }
+        Ok(())
+    }
+}
+
+/// When the controller last heard from any node, itself included. This is the current time on the broker that answers.
+fn latest_fetch_ms(quorum: &DescribeQuorumResponse) -> i64 {
+    let logs = quorum.topics.iter().flat_map(|topic| &topic.partitions);
+    let members = logs.flat_map(|log| log.current_voters.iter().chain(&log.observers));
+    let times = members.map(|member| member.last_fetch_timestamp);
+    times.max().unwrap_or(0)
 }
 
 fn topic_state(

@@ -18,6 +18,9 @@ use crate::metadata::DirectoryId;
 use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use crate::model::{NodeId, TimestampMs};
 
+/// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
+pub(crate) const HEARD_AT_JITTER_MS_MAX: i64 = 700;
+
 /// As the broker that was asked knows it.
 #[derive(Debug, Default, Serialize)]
 pub struct DescribedCluster {

@@ -19,6 +19,7 @@ use crate::cli::{print, tell, to_json};
 use crate::client::cluster::{Cluster, Topics};
 use crate::client::configs::{ConfigChange, Resource};
 use crate::client::error::ErrorCode;
+use crate::client::nodes::HEARD_AT_JITTER_MS_MAX;
 use crate::config::CORDONED_LOG_DIRS;
 use crate::model::{NodeId, counted};
 
@@ -28,9 +29,6 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// A node that is only a controller counts as stopped if it sends no heartbeat for this long.
 const HEARTBEAT_WAIT_MAX: Duration = Duration::from_secs(4);
-
-/// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
-const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 
 #[derive(Args, Debug)]
 pub(in crate::cli) struct NodeArguments {

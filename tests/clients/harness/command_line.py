@@ -7,7 +7,7 @@ import urllib.error
 from collections.abc import Iterator
 from typing import Any
 
-from .local_cluster import WAIT_S, LocalCluster
+from .local_cluster import WAIT_S, LocalCluster, until
 
 REFUSED, USAGE, CHECK_FAILED = 1, 2, 3
 
@@ -45,6 +45,13 @@ class CommandLine:
     def fails(self, line: str, code: int, message: str, stdin: str = "") -> None:
         stderr = self.run(line, stdin, code).stderr
         assert message in stderr, f"corelog {line}: {stderr}"
+
+    def create_topic(self, name: str, flags: str) -> None:
+        """Returns when every broker knows the topic. `topic create` waits only for the broker that takes the request."""
+        self.run(f"topic create {name} {flags}")
+        for address in self.cluster.clients.values():
+            command = [self.cluster.binary, "config", "describe", "--topic", name, "-b", address]
+            until(f"{address} knows {name}", lambda command=command: subprocess.run(command, capture_output=True).returncode == 0)
 
     def can_stop(self, node: int, query: str = "") -> tuple[int, set[str]]:
         """The status of the node's /can-stop, and the kinds of its problems."""

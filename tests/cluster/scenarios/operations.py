@@ -25,10 +25,18 @@ SETTINGS = [
 ORDERS = [str(number) for number in range(30)]
 
 
-def await_problems(cli: CommandLine, *expected: str, flags: str = "") -> Any:
+def failed_check(cli: CommandLine, flags: str = "") -> Any:
+    """Empty if the check passes, or if a request fails while the cluster changes."""
+    done = cli.run(f"cluster health --json {flags}", code=None)
+    return json.loads(done.stdout) if done.returncode == CHECK_FAILED else {}
+
+
+def await_problems(cli: CommandLine, *expected: str, flags: str = "", down: int | None = None) -> Any:
+    """Waits until the problems name only the node `down`. Just after an election, a running voter can count as down too."""
+
     def check() -> Any:
-        done = cli.run(f"cluster health --json {flags}", code=None)
-        return done.returncode == CHECK_FAILED and kinds(report := json.loads(done.stdout)) == set(expected) and report
+        report = failed_check(cli, flags)
+        return kinds(report) == set(expected) and all(down is None or found["nodes"] == [down] for found in report["problems"]) and report
 
     return until(f"the problems are {expected}", check)
 
@@ -40,7 +48,7 @@ def expect_recovered(cli: CommandLine) -> None:
 
 def rolling_restart(cli: CommandLine) -> None:
     """One idempotent producer writes throughout."""
-    cli.run("topic create load -p 3 -r 3")
+    cli.create_topic("load", "-p 3 -r 3")
     is_over = threading.Event()
     with cli.start("produce load") as producer, concurrent.futures.ThreadPoolExecutor() as pool:
 
@@ -70,7 +78,7 @@ def rolling_restart(cli: CommandLine) -> None:
 
 
 def hot_key(cli: CommandLine) -> None:
-    cli.run("topic create clicks -p 3 -r 3")
+    cli.create_topic("clicks", "-p 3 -r 3")
     cli.run("produce clicks -k :", "".join(f"{'celebrity' if number % 4 else number}:x\n" for number in range(200)))
     hot = max(cli.json("topic describe clicks")[0]["partitions"], key=lambda partition: partition["end_offset"])
     keys = cli.lines(f"consume clicks --partition {hot['partition']} --from -10000 --until-end --format %k")
@@ -92,7 +100,7 @@ def disk_filling(cli: CommandLine) -> None:
 
 def duplicates(cli: CommandLine) -> None:
     """An application that sends a record again is a new producer, so the broker stores the record twice."""
-    cli.run("topic create payments -p 1 -r 3")
+    cli.create_topic("payments", "-p 1 -r 3")
     for _ in range(2):
         cli.run("produce payments -k :", "order-17:paid\n")
     assert cli.lines("consume payments --key order-17 --until-end --format %p:%o") == ["0:0", "0:1"]
@@ -101,13 +109,15 @@ def duplicates(cli: CommandLine) -> None:
 
 
 def lost_rack(cli: CommandLine) -> None:
-    cli.run("topic create strict -p 1 -r 3 --set min.insync.replicas=3")
-    cli.run("topic create single -p 3 -r 1")
+    cli.create_topic("strict", "-p 1 -r 3 --set min.insync.replicas=3")
+    cli.create_topic("single", "-p 3 -r 1")
+    cli.create_topic("uneven", "-p 2 -r 3")
+    cli.run("partition move uneven 0 --to 1,2 --yes --max-disk-usage 100")
     until("both topics prevent a stop", lambda: cli.can_stop(3) == (503, {"at_min_isr", "single_replica"}))
     cli.cluster.script("kill", 3)
-    report = await_problems(cli, "offline", "under_min_isr", "under_replicated", "brokers_down", "voters_down")
+    report = await_problems(cli, "offline", "under_min_isr", "under_replicated", "brokers_down", "voters_down", down=3)
     offline, under_min_isr = report["problems"][:2]
-    assert report["verdict"] == "unavailable" and all(problem["nodes"] == [3] for problem in report["problems"]), report
+    assert report["verdict"] == "unavailable", report
     assert [partition["topic"] for partition in offline["partitions"]] == ["single"]
     assert {topic["name"]: topic["size_bytes"] for topic in cli.json("topic list")}["single"] is None
     assert "strict-0" in cli.run("cluster health", code=CHECK_FAILED).stdout
@@ -117,7 +127,9 @@ def lost_rack(cli: CommandLine) -> None:
     assert await_problems(cli, "under_replicated", "brokers_down", "voters_down")["verdict"] == "degraded"
     # On a busy machine, the last request itself can time out.
     until("--wait gives up", lambda: cli.run("cluster health --wait --timeout 500ms", code=None).returncode == CHECK_FAILED)
-    await_problems(cli, "at_min_isr", "quorum_loss", flags="--can-stop 2")
+    at_min_isr = await_problems(cli, "at_min_isr", "quorum_loss", flags="--can-stop 2", down=3)["problems"][1]
+    # The default min.insync.replicas is 1 for two replicas and 2 for three, also within one topic.
+    assert [partition["partition"] for partition in at_min_isr["partitions"] if partition["topic"] == "uneven"] == [1]
     until("the route agrees", lambda: cli.can_stop(2) == (503, {"at_min_isr", "quorum_loss"}))
 
 
@@ -136,7 +148,7 @@ def lost_quorum_and_power_cut(cli: CommandLine) -> None:
     """A kill stands for the power cut. Only the simulation can drop unsynced writes."""
     for node in (2, 3):
         cli.cluster.script("kill", node)
-    until("the controller is missed", lambda: "no_controller" in kinds(cli.json("cluster health", code=None)))
+    until("the controller is missed", lambda: "no_controller" in kinds(failed_check(cli)))
     assert cli.can_stop(1)[0] == 503
     cli.cluster.script("kill", 1)
     for node in NODES:
@@ -148,7 +160,7 @@ def the_procedures_of_the_guide_work(binary: str, folder: pathlib.Path) -> None:
     with LocalCluster(binary, folder, 3, SETTINGS, racks=3) as cluster:
         cli = CommandLine(cluster)
         cli.run("cluster health --wait")
-        cli.run("topic create orders -p 1 -r 3")
+        cli.create_topic("orders", "-p 1 -r 3")
         cli.run("produce orders", "\n".join(ORDERS))
         for procedure in (rolling_restart, hot_key, disk_filling, duplicates, lost_rack, lost_disk, lost_quorum_and_power_cut):
             procedure(cli)
@@ -169,8 +181,16 @@ def an_observer_notices_lost_voters(binary: str, folder: pathlib.Path) -> None:
         change_voter(cli, first, is_voter=False)
         until("two voters cannot spare one", lambda: cli.can_stop(second) == (503, {"quorum_loss"}))
         change_voter(cli, first, is_voter=True)
-        cluster.script("kill", first)
-        assert await_problems(cli, "voters_down")["problems"][0]["nodes"] == [first]
+
+        def is_missed_at_once() -> bool:
+            cluster.script("restart", first)
+            cli.run("cluster health --wait")
+            cluster.script("kill", first)
+            return "quorum_loss" in kinds(failed_check(cli, f"--can-stop {second}"))
+
+        # A broker that stalls can still answer from a report that predates the kill, so the test may need another round.
+        until("the first check after an exit refuses a second stop", is_missed_at_once)
+        await_problems(cli, "voters_down", down=first)
         for node in (second, controller):
             cluster.script("kill", node)
         assert await_problems(cli, "no_controller")["verdict"] == "unavailable"

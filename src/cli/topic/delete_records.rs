@@ -9,7 +9,7 @@ use crate::cli::cluster_arguments::ClusterArguments;
 use crate::cli::exit::{CliError, Outcome};
 use crate::cli::partition_choice::PartitionChoice;
 use crate::cli::table::{Align, Table};
-use crate::cli::time::parse_time;
+use crate::cli::time::{now, parse_time};
 use crate::cli::{print, to_json};
 use crate::client::cluster::Cluster;
 use crate::client::configs::Resource;
@@ -65,6 +65,12 @@ enum State {
 }
 
 pub(super) fn run(arguments: &DeleteRecordsArguments) -> Result<Outcome, CliError> {
+    // Microseconds, a wrong year or a local time without its zone would delete everything.
+    if arguments.before_time.is_some_and(|time| time > now()) {
+        return Err(CliError::Usage(
+            "--before-time is in the future (a time without a zone is UTC); to delete all records, use --all".to_owned(),
+        ));
+    }
     let mut cluster = arguments.cluster.connect()?;
     let partitions = PartitionChoice::resolve(&arguments.topics, &mut cluster)?;
     for topic in BTreeSet::from_iter(partitions.iter().map(|name| &name.topic)) {

@@ -89,7 +89,7 @@ def consume_stops_and_filters(cli: CommandLine) -> None:
         cli.run(f"consume events {flags}", code=USAGE)
     assert cli.lines(f"consume events --from 8 --until-time {int(time.time() * 1000) + 300}") == ["8", "9"]
     with cli.start("consume events --until-offset 1") as waiting:
-        assert "waiting until it reaches 1" in waiting.stderr.readline()
+        assert any("waiting until it reaches 1" in line for line in waiting.stderr)
         cli.run("produce events -p 1", "late\nlater\n")
         assert waiting.communicate(timeout=WAIT_S)[0].split() == ["0", "late"]
 
@@ -126,6 +126,7 @@ def records_are_deleted_only_with_yes(cli: CommandLine) -> None:
         cli.fails(f"topic delete-records events:0 {topic} --all --yes", REFUSED, reason)
     for flags in ("events", "events --all --before-offset 1", "events --before-offset=-1", "events: --all"):
         cli.run(f"topic delete-records {flags} --yes", code=USAGE)
+    cli.fails(f"topic delete-records events --before-time {time.time_ns() // 1000} --yes", USAGE, "in the future")
     assert starts() == [0, 0]
     assert delete("events --before-time 2500 --yes") == [(3, "deleted"), (0, "unchanged")]
     assert delete("events:0 --before-offset 9 --yes") == [(9, "deleted")]

@@ -455,26 +455,23 @@ impl Scenario {
         if let Some(at) = self.broken.take() {
             self.stage.lose_power(at);
         }
-        let load = &self.load;
-        self.stage
-            .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
-                stage.start_all();
-                let has_all = |topic, node: &NodeId| {
-                    disks::compare(&stage.world, load, topic, *node, None).is_ok()
-                };
-                load.image()
-                    .topics()
-                    .flat_map(|it| &it.partitions)
-                    .all(|it| it.isr.len() == it.replicas.len() && !it.is_reassigning())
-                    && load.moves.in_flight_count.get() == 0
-                    && stage.is_whole()
-                    && WHOLE_TOPICS.into_iter().all(|topic| {
-                        load.state(topic)
-                            .replicas
-                            .iter()
-                            .all(|node| has_all(topic, node))
-                    })
-            })?;
+        // A new replica copies a whole log that keeps growing. The wait starts again as long as each one leaves less to copy.
+        let (load, mut missing_count) = (&self.load, usize::MAX);
+        let mut is_done = false;
+        while !is_done {
+            let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
+            self.stage
+                .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
+                    stage.start_all();
+                    is_done = is_healthy(stage, load);
+                    if is_done || stage.world.now() < until {
+                        return is_done;
+                    }
+                    let before = missing_count;
+                    missing_count = batches_missing_on_new_replicas(stage, load);
+                    (1..before).contains(&missing_count)
+                })?;
+        }
         if !self.harmed.take().is_empty() {
             self.disks.borrow_mut().forget();
         }
@@ -497,4 +494,30 @@ impl Scenario {
             clients.iter().all(Running::is_finished)
         })
     }
+}
+
+fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
+    load.image()
+        .topics()
+        .flat_map(|it| &it.partitions)
+        .all(|it| it.isr.len() == it.replicas.len() && !it.is_reassigning())
+        && load.moves.in_flight_count.get() == 0
+        && stage.is_whole()
+        && WHOLE_TOPICS.into_iter().all(|topic| {
+            let has_all =
+                |node: &NodeId| disks::compare(&stage.world, load, topic, *node, None).is_ok();
+            load.state(topic).replicas.iter().all(has_all)
+        })
+}
+
+fn batches_missing_on_new_replicas(stage: &Stage, load: &Load) -> usize {
+    let mut count = 0;
+    for topic in WHOLE_TOPICS {
+        for &node in &load.state(topic).adding {
+            if let Err(offset) = disks::compare(&stage.world, load, topic, node, None) {
+                count += load.history(topic).borrow().from(offset).count();
+            }
+        }
+    }
+    count
 }

@@ -9,8 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::error::ErrorCode;
 use super::wire::{Cursor, Truncated};
 
-/// The version whose answer `FetchedPartitions` reads: the last before compact encodings.
-pub const FETCH_VERSION: i16 = 11;
+/// The last version that only leaders serve. Followers serve later ones, so a consumer that sends no leader epoch would stay on a former
+/// leader, and the load on each broker would not follow the leadership.
+pub const FETCH_VERSION: i16 = 10;
 
 /// How a consumer asks.
 #[derive(Clone, Copy, Debug, Serialize, Deserialize)]
@@ -83,7 +84,6 @@ pub fn partitions<'a>(
             for _aborted in 0..cursor.i32()?.max(0) {
                 cursor.take(16)?;
             }
-            cursor.i32()?; // preferred read replica
             each(FetchedPartition {
                 partition,
                 error,

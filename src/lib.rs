@@ -24,4 +24,5 @@ pub mod record;
 pub mod replication;
 pub mod server;
 pub mod shard;
+pub mod skew;
 pub mod storage;

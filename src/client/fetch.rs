@@ -60,10 +60,34 @@ impl Cluster {
         in_turn: &[TopicPartition],
         wait: Duration,
     ) -> Result<(Vec<Fetched>, Option<ClientError>), ClientError> {
+        self.fetch_limited(positions, in_turn, wait, PARTITION_BYTES)
+    }
+
+    /// Fetches up to `max_bytes` of one partition, or one larger batch, without waiting. `None`: the partition's leader is changing.
+    pub fn fetch_at_most(
+        &mut self,
+        partition: &TopicPartition,
+        from: Offset,
+        max_bytes: i32,
+    ) -> Result<Option<Fetched>, ClientError> {
+        let positions = BTreeMap::from([(partition.clone(), from)]);
+        let partitions = std::slice::from_ref(partition);
+        let (mut fetched, _) =
+            self.fetch_limited(&positions, partitions, Duration::ZERO, max_bytes)?;
+        Ok(fetched.pop())
+    }
+
+    fn fetch_limited(
+        &mut self,
+        positions: &BTreeMap<TopicPartition, Offset>,
+        in_turn: &[TopicPartition],
+        wait: Duration,
+        partition_bytes: i32,
+    ) -> Result<(Vec<Fetched>, Option<ClientError>), ClientError> {
         let leaders = self.until_ready(|cluster| cluster.by_leader(in_turn))?;
         let mut sent = Vec::new();
         for (leader, partitions) in &leaders {
-            let request = request(positions, partitions, wait);
+            let request = request(positions, partitions, wait, partition_bytes);
             match self.ask(leader, |broker| broker.send(&request)) {
                 Ok(request) => sent.push((leader, request)),
                 Err(error) => {
@@ -130,6 +154,10 @@ impl Fetched {
     pub fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
+
+    pub fn size_bytes(&self) -> usize {
+        self.records.len()
+    }
 }
 
 /// Whether the offset that was asked for is not there any more, or not yet.
@@ -141,13 +169,14 @@ fn request(
     positions: &BTreeMap<TopicPartition, Offset>,
     partitions: &[&TopicPartition],
     wait: Duration,
+    partition_bytes: i32,
 ) -> FetchRequest {
     let part = |(partition, from): (i32, Offset)| {
         FetchPartition::default()
             .with_partition(partition)
             .with_current_leader_epoch(-1)
             .with_fetch_offset(from.0)
-            .with_partition_max_bytes(PARTITION_BYTES)
+            .with_partition_max_bytes(partition_bytes)
     };
     // A topic stands once for each of its partitions where those of another come in between.
     let topics = partitions
@@ -286,7 +315,7 @@ mod tests {
             .map(|(topic, partition)| TopicPartition::new(topic, partition));
         let positions = in_turn.iter().map(|at| (at.clone(), Offset(7))).collect();
         let partitions: Vec<&TopicPartition> = in_turn.iter().collect();
-        let request = request(&positions, &partitions, Duration::ZERO);
+        let request = request(&positions, &partitions, Duration::ZERO, PARTITION_BYTES);
         let asked = request.topics.iter().flat_map(|topic| {
             let parts = topic.partitions.iter();
             parts.map(|part| TopicPartition::new(&topic.topic, part.partition))

@@ -1,9 +1,9 @@
 //! The definitions of all broker configs. `docs/config-reference.md` is generated from them.
 
-use super::check::{Check, parse_double, parse_long};
+use super::check::{Check, check_directory, check_idle_time, check_rate};
 use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;
-use super::cores;
+use super::cores::{self, SHARD_COUNT};
 use super::listener;
 use super::replication::parse_selector;
 use super::setting::{Setting, Synonym, Unit};
@@ -143,6 +143,10 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .ms()
         .online()
         .doc("Minimum session timeout that a group member may request."),
+    Setting::boolean("hot.keys.visible", "false").online().doc(
+        "Whether the console and corelog topic hot show the most frequent keys of a topic. If one of the topic's leaders has false, they \
+         show only the shares. Kafka has no such config.",
+    ),
     Setting::string("inter.broker.listener.name", "").unset().doc(
         "On a broker without a controller listener, the peer listener binds to the host of this \
          listener. Replication always uses the peer listener. If unset, the listener named \
@@ -516,6 +520,8 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .doc("Whether the active controller replaces the replicas of lost brokers and moves replicas to new brokers. Kafka has no such config."),
     Setting::int("self.healing.moves.max", "10").at_least(1).online()
         .doc("Maximum number of partitions that self-healing moves at a time. Kafka has no such config."),
+    Setting::int(SHARD_COUNT, "").unset().check(Check::Form(cores::refuse_shard_count))
+        .doc("The number of shards that the broker runs, as DescribeConfigs reports it. It cannot be set; see cores. Kafka has no such config."),
     Setting::int("socket.request.max.bytes", "104857600")
         .high()
         .at_least(1)
@@ -536,28 +542,6 @@ pub const BROKER_SETTINGS: &[Setting] = &[
 pub fn broker_setting(name: &str) -> Option<&'static Setting> {
     let found = BROKER_SETTINGS.binary_search_by(|setting| setting.name.cmp(name));
     found.ok().map(|index| &BROKER_SETTINGS[index])
-}
-
-fn check_rate(raw: &str) -> Result<(), String> {
-    match parse_double(raw)? {
-        rate if rate < 1.0 => Err("must be at least 1".into()),
-        _ => Ok(()),
-    }
-}
-
-fn check_idle_time(raw: &str) -> Result<(), String> {
-    match parse_long(raw)? {
-        0 => Err("must be at least 1, or -1 for no limit".into()),
-        _ => Ok(()),
-    }
-}
-
-fn check_directory(raw: &str) -> Result<(), String> {
-    match raw {
-        "" => Err("must not be empty".into()),
-        _ if raw.contains(',') => Err("only one directory is supported".into()),
-        _ => Ok(()),
-    }
 }
 
 #[cfg(test)]

@@ -125,6 +125,28 @@ fn check_elements(allowed: &[&str], raw: &str) -> Result<(), String> {
     Ok(())
 }
 
+pub(super) fn check_rate(raw: &str) -> Result<(), String> {
+    match parse_double(raw)? {
+        rate if rate < 1.0 => Err("must be at least 1".into()),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn check_idle_time(raw: &str) -> Result<(), String> {
+    match parse_long(raw)? {
+        0 => Err("must be at least 1, or -1 for no limit".into()),
+        _ => Ok(()),
+    }
+}
+
+pub(super) fn check_directory(raw: &str) -> Result<(), String> {
+    match raw {
+        "" => Err("must not be empty".into()),
+        _ if raw.contains(',') => Err("only one directory is supported".into()),
+        _ => Ok(()),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -5,6 +5,9 @@ use super::check::parse_list;
 /// One more than the highest core number that the setting `cores` may name (the kernel's own bound of a CPU set).
 const CORES_MAX: usize = 1024;
 
+/// The read-only config that tells clients how many shards a broker runs.
+pub const SHARD_COUNT: &str = "shard.count";
+
 /// Which cores run shards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Cores {
@@ -43,6 +46,10 @@ impl Cores {
 
 pub(super) fn check_cores(raw: &str) -> Result<(), String> {
     Cores::parse(raw).map(drop)
+}
+
+pub(super) fn refuse_shard_count(_raw: &str) -> Result<(), String> {
+    Err("cannot be set; the broker runs one shard for each entry of cores".into())
 }
 
 fn parse_core(raw: &str) -> Result<usize, String> {

@@ -36,7 +36,7 @@ pub use alter::{AlterOperation, AlterScope, Alteration, alter, check_topic_overr
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
 pub use broker_settings::BROKER_SETTINGS;
 pub use cluster::{ClusterConfig, ProcessRoles};
-pub use cores::Cores;
+pub use cores::{Cores, SHARD_COUNT};
 pub use describe::DescribedSetting;
 pub use disk_rates::DiskRates;
 pub use environment::{ConfigVariable, config_variables};

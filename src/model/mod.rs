@@ -12,6 +12,7 @@ mod id;
 pub mod internal_topic;
 pub mod limits;
 mod offset;
+pub mod placement;
 mod producer;
 mod timestamp;
 

@@ -31,7 +31,6 @@ pub mod memory_share;
 pub mod open_ring;
 mod paid_until;
 mod parts;
-pub mod placement;
 mod read;
 mod replication;
 mod reply_group;
@@ -46,3 +45,5 @@ mod slots;
 mod test_shard;
 pub mod upkeep;
 mod write;
+
+pub use crate::model::placement;

@@ -39,6 +39,7 @@ const OUTSIDE_THE_WORLD: &[&str] = &[
     "src/admin/",
     "src/cli/",
     "src/client/",
+    "src/skew/",
     "src/main.rs",
 ];
 

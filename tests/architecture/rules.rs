@@ -13,7 +13,7 @@ const LAYERS: &[(u8, &[&str])] = &[
     (7, &["server", "admin"]),
     (6, &["api"]),
     (5, &["shard"]),
-    (4, &["replication", "group", "controller"]),
+    (4, &["replication", "group", "controller", "skew"]),
     (3, &["partition", "peer", "client"]),
     (2, &["storage", "protocol", "metadata", "balance", "health"]),
     (1, &["io", "record", "metrics", "config"]),

@@ -1,10 +1,11 @@
-//! `corelog topic`: creates, lists, describes, alters and deletes topics, and deletes their oldest records.
+//! `corelog topic`: creates, lists, describes, alters and deletes topics, deletes their oldest records, and finds hot keys.
 
 mod alter;
 mod create;
 mod delete;
 mod delete_records;
 mod describe;
+mod hot;
 mod list;
 mod sizes;
 
@@ -15,6 +16,7 @@ use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
 use super::reassign::{MOVE_HELP, MoveOptions};
 use delete_records::DeleteRecordsArguments;
+use hot::HotArguments;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum TopicCommand {
@@ -31,6 +33,8 @@ pub(super) enum TopicCommand {
     Delete(DeleteArguments),
     /// Delete the oldest records of partitions. This is a dry run unless --yes is given.
     DeleteRecords(DeleteRecordsArguments),
+    /// Show the hottest partitions, shards and keys of a topic.
+    Hot(HotArguments),
 }
 
 #[derive(Args, Debug)]
@@ -121,5 +125,6 @@ pub(super) fn run(command: TopicCommand) -> Result<Outcome, CliError> {
         TopicCommand::Alter(arguments) => alter::run(&arguments),
         TopicCommand::Delete(arguments) => delete::run(&arguments),
         TopicCommand::DeleteRecords(arguments) => delete_records::run(&arguments),
+        TopicCommand::Hot(arguments) => hot::run(&arguments),
     }
 }

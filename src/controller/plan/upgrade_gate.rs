@@ -18,6 +18,7 @@ const GATED: &[(&str, Option<&str>)] = &[
         Some("9223372036854775807"),
     ),
     ("follower.replication.throttled.replicas", Some("")),
+    ("hot.keys.visible", None),
     (
         "leader.replication.throttled.rate",
         Some("9223372036854775807"),

@@ -1,6 +1,5 @@
 """Executes the procedures of docs/operations.md. That page names the other tests, which cover the remaining procedures."""
 
-import collections
 import concurrent.futures
 import itertools
 import json
@@ -80,9 +79,12 @@ def rolling_restart(cli: CommandLine) -> None:
 def hot_key(cli: CommandLine) -> None:
     cli.create_topic("clicks", "-p 3 -r 3")
     cli.run("produce clicks -k :", "".join(f"{'celebrity' if number % 4 else number}:x\n" for number in range(200)))
-    hot = max(cli.json("topic describe clicks")[0]["partitions"], key=lambda partition: partition["end_offset"])
-    keys = cli.lines(f"consume clicks --partition {hot['partition']} --from -10000 --until-end --format %k")
-    assert collections.Counter(keys).most_common(1) == [("celebrity", 150)]
+    assert "celebrity" not in cli.run("topic hot clicks --last 1h").stdout
+    for node in NODES:
+        cli.run(f"config alter --broker {node} --set hot.keys.visible=true")
+    key = until("the keys are visible", lambda: (skew := cli.json("topic hot clicks --last 1h"))["keys_visible"] and skew)["keys"][0]
+    assert (key["key"], round(key["topic_share"], 3)) == ("celebrity", 0.75), key
+    hot = cli.json("topic describe clicks")[0]["partitions"][key["partition"]]
     replicas = hot["replicas"][1:] + hot["replicas"][:1]
     cli.run(f"partition move clicks {hot['partition']} --to {','.join(map(str, replicas))} --yes --max-disk-usage 100")
     until("another broker leads", lambda: cli.json("topic describe clicks")[0]["partitions"][hot["partition"]]["leader"] == replicas[0])

@@ -1,6 +1,6 @@
 //! Maps a partition to the shard that owns it. The mapping is a pure function of the ids and the shard count, so it is never stored.
 
-use crate::model::{ShardId, TopicPartition};
+use super::{ShardId, TopicPartition};
 
 /// `(hash(topic id) + partition) % shards`: the partitions of one topic go round the shards, and topics start at different ones.
 pub fn owner_of(partition: TopicPartition, shard_count: u16) -> ShardId {
@@ -17,7 +17,7 @@ mod tests {
 
     #[test]
     fn the_partitions_of_a_topic_spread_evenly() {
-        let topic = TopicId(uuid::Uuid::from_u64_pair(1, crate::io::random::test_seed()));
+        let topic = TopicId(uuid::Uuid::from_u64_pair(1, 0x5eed));
         let mut counts = [0; 3];
         for partition in 0..99 {
             let partition = TopicPartition {

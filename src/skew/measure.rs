@@ -1,0 +1,258 @@
+//! Asks a cluster for the offsets, sizes and batches that show a topic's skew.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
+use jiff::Timestamp;
+
+use crate::client::cluster::Cluster;
+use crate::client::configs::Resource;
+use crate::client::error::ClientError;
+use crate::client::metadata::{Broker, TopicMetadata, TopicPartition};
+use crate::client::offsets::OffsetAt;
+use crate::config::SHARD_COUNT;
+use crate::model::{self, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, placement};
+
+use super::report::{HotKey, Load, PartitionLoad, ShardLoad, Skew, key_text};
+use super::sample::{Budget, KeySample};
+
+pub const KEYS_VISIBLE_CONFIG: &str = "hot.keys.visible";
+
+/// Only this many of the hottest partitions are sampled for keys.
+const SAMPLED_PARTITIONS_MAX: usize = 16;
+
+/// Which records are measured.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Period {
+    /// From the first record whose timestamp is at most this old.
+    Last(Duration),
+    /// Those that arrive within this time, whatever their timestamps.
+    Next(Duration),
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Options {
+    pub period: Period,
+    /// Sample only this partition's keys.
+    pub partition: Option<i32>,
+    /// The number of keys to report for each partition, and for the topic.
+    pub key_count: usize,
+    /// The sampled partitions share both limits in proportion to their records.
+    pub sample_bytes: u64,
+    pub sample_time: Duration,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self {
+            period: Period::Last(Duration::from_secs(60)),
+            partition: None,
+            key_count: 5,
+            sample_bytes: 64 * 1024 * 1024,
+            sample_time: Duration::from_secs(10),
+        }
+    }
+}
+
+/// What one leader reports about itself.
+struct Leader {
+    shard_count: Option<u16>,
+    shows_keys: bool,
+    replica_sizes: BTreeMap<TopicPartition, u64>,
+}
+
+impl Leader {
+    fn ask(cluster: &mut Cluster, broker: &Broker) -> Result<Self, ClientError> {
+        let configs = cluster.describe_configs(&Resource::Broker(broker.node))?;
+        let value = |name: &str| {
+            configs
+                .iter()
+                .find(|entry| entry.name == name)?
+                .value
+                .as_deref()
+        };
+        let shard_count = value(SHARD_COUNT).and_then(|count| count.parse().ok());
+        Ok(Self {
+            shard_count: shard_count.filter(|&count| count > 0),
+            shows_keys: value(KEYS_VISIBLE_CONFIG)
+                .is_some_and(|value| value.trim().eq_ignore_ascii_case("true")),
+            replica_sizes: cluster.describe_log_dirs(broker)?.replica_sizes,
+        })
+    }
+}
+
+/// The offsets of one partition.
+struct Extent {
+    log_start: Offset,
+    /// Ends at the high watermark.
+    in_period: Range<Offset>,
+}
+
+pub fn measure(cluster: &mut Cluster, topic: &str, options: &Options) -> Result<Skew, ClientError> {
+    let topic = cluster.topic(topic)?;
+    let (mut led, mut offline_partitions) = (BTreeMap::new(), Vec::new());
+    let brokers = cluster.brokers()?;
+    for partition in &topic.partitions {
+        match brokers
+            .iter()
+            .find(|broker| Some(broker.node) == partition.leader)
+        {
+            Some(broker) => drop(led.insert(
+                TopicPartition::new(&topic.name, partition.index),
+                broker.node,
+            )),
+            None => offline_partitions.push(partition.index),
+        }
+    }
+    let names: Vec<TopicPartition> = led.keys().cloned().collect();
+    let (extents, period) = extents(cluster, &names, options.period)?;
+    let mut leaders = BTreeMap::new();
+    for broker in brokers
+        .iter()
+        .filter(|broker| led.values().any(|&node| node == broker.node))
+    {
+        leaders.insert(broker.node, Leader::ask(cluster, broker)?);
+    }
+
+    let records = extents
+        .values()
+        .map(|extent| length(&extent.in_period))
+        .sum();
+    let partitions = loads(&topic, &led, &leaders, &extents, records, period);
+    let mut skew = Skew {
+        topic: topic.name,
+        period_ms: period.as_millis() as u64,
+        records,
+        keys_visible: leaders.values().all(|leader| leader.shows_keys),
+        offline_partitions,
+        shards: ShardLoad::sum(&partitions),
+        partitions,
+        keys: Vec::new(),
+    };
+    add_keys(cluster, &mut skew, &extents, options)?;
+    Ok(skew)
+}
+
+/// Also returns the real length of the period.
+fn extents(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+    period: Period,
+) -> Result<(BTreeMap<TopicPartition, Extent>, Duration), ClientError> {
+    let (starts, period) = match period {
+        Period::Last(period) => {
+            let period_ms = i64::try_from(period.as_millis()).unwrap_or(i64::MAX);
+            let since = TimestampMs(Timestamp::now().as_millisecond().saturating_sub(period_ms));
+            (cluster.offsets(partitions, OffsetAt::Time(since))?, period)
+        }
+        Period::Next(period) => {
+            let started = Instant::now();
+            let starts = cluster.offsets(partitions, OffsetAt::Latest)?;
+            std::thread::sleep(period);
+            (starts, started.elapsed())
+        }
+    };
+    let ends = cluster.offsets(partitions, OffsetAt::Latest)?;
+    let log_starts = cluster.offsets(partitions, OffsetAt::Earliest)?;
+    let extent = |partition: &TopicPartition| {
+        let end = ends[partition].unwrap_or(Offset::ZERO);
+        let extent = Extent {
+            log_start: log_starts[partition].unwrap_or(end).min(end),
+            in_period: starts[partition].unwrap_or(end).min(end)..end,
+        };
+        (partition.clone(), extent)
+    };
+    Ok((partitions.iter().map(extent).collect(), period))
+}
+
+fn length(offsets: &Range<Offset>) -> u64 {
+    (offsets.end.0 - offsets.start.0) as u64
+}
+
+/// The hottest partition first, without keys.
+fn loads(
+    topic: &TopicMetadata,
+    led: &BTreeMap<TopicPartition, NodeId>,
+    leaders: &BTreeMap<NodeId, Leader>,
+    extents: &BTreeMap<TopicPartition, Extent>,
+    topic_records: u64,
+    period: Duration,
+) -> Vec<PartitionLoad> {
+    let load = |(name, node): (&TopicPartition, &NodeId)| {
+        let (leader, extent) = (&leaders[node], &extents[name]);
+        let records = length(&extent.in_period);
+        let records_per_s = records as f64 / period.as_secs_f64();
+        let log_records = length(&(extent.log_start..extent.in_period.end)).max(1);
+        let size_bytes = leader.replica_sizes.get(name);
+        let id = model::TopicPartition {
+            topic: TopicId(topic.id),
+            partition: PartitionIndex(name.partition),
+        };
+        PartitionLoad {
+            partition: name.partition,
+            broker: node.0,
+            shard: leader
+                .shard_count
+                .map(|count| placement::owner_of(id, count).0),
+            load: Load {
+                records,
+                share: records as f64 / topic_records.max(1) as f64,
+                records_per_s,
+                bytes_per_s: size_bytes
+                    .map(|&bytes| records_per_s * bytes as f64 / log_records as f64),
+            },
+            sampled_records: 0,
+            keyless_share: None,
+            keys: Vec::new(),
+        }
+    };
+    let mut loads: Vec<PartitionLoad> = led.iter().map(load).collect();
+    loads.sort_by_key(|partition| Reverse(partition.load.records));
+    loads
+}
+
+fn add_keys(
+    cluster: &mut Cluster,
+    skew: &mut Skew,
+    extents: &BTreeMap<TopicPartition, Extent>,
+    options: &Options,
+) -> Result<(), ClientError> {
+    let is_wanted = |partition: &&mut PartitionLoad| {
+        partition.load.records > 0
+            && options
+                .partition
+                .is_none_or(|only| only == partition.partition)
+    };
+    let sampled = skew.partitions.iter_mut().filter(is_wanted);
+    let sampled: Vec<_> = sampled.take(SAMPLED_PARTITIONS_MAX).collect();
+    let records: u64 = sampled.iter().map(|partition| partition.load.records).sum();
+    let mut deadline = Instant::now();
+    for partition in sampled {
+        let part = partition.load.records as f64 / records as f64;
+        deadline += options.sample_time.mul_f64(part);
+        let bytes = (options.sample_bytes as f64 * part) as u64;
+        let name = TopicPartition::new(&skew.topic, partition.partition);
+        let offsets = &extents[&name].in_period;
+        let sample = KeySample::read(cluster, &name, offsets, Budget { bytes, deadline })?;
+        partition.sampled_records = sample.record_count;
+        partition.keyless_share = sample.keyless_share();
+        let keys = sample
+            .into_top(options.key_count)
+            .map(|(key, share)| HotKey {
+                key: skew.keys_visible.then(|| key_text(&key)),
+                key_bytes: key.size_bytes,
+                partition: partition.partition,
+                partition_share: share,
+                topic_share: share * partition.load.share,
+                records_per_s: share * partition.load.records_per_s,
+            });
+        partition.keys = keys.collect();
+        skew.keys.extend_from_slice(&partition.keys);
+    }
+    skew.keys
+        .sort_by(|a, b| b.topic_share.total_cmp(&a.topic_share));
+    skew.keys.truncate(options.key_count);
+    Ok(())
+}

@@ -1,0 +1,16 @@
+//! Finds the hottest partitions, shards and keys of a topic, for `corelog topic hot` and the console.
+//!
+//! Record counts come from offsets and are exact. Keys come from batches that are fetched on demand, so producers pay nothing for this.
+//!
+//! Owns: the choice of the sampled batches, the sketch that counts their keys, and the rule that hides keys.
+//! Must never know: the server side of this process, terminals or HTML.
+//! Runs on: the calling thread, which it blocks. It never runs on a shard's core.
+//! After a crash: nothing here survives.
+
+mod measure;
+mod report;
+mod sample;
+mod sketch;
+
+pub use measure::{KEYS_VISIBLE_CONFIG, Options, Period, measure};
+pub use report::{HotKey, Load, PartitionLoad, ShardLoad, Skew};

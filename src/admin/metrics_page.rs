@@ -25,6 +25,30 @@ use crate::metrics::{
 const OCTAVE_FIRST: u32 = 14;
 const OCTAVE_LAST: u32 = 36;
 
+/// The gauges in milliseconds, each with the name and help text of its twin in seconds.
+const GAUGES_IN_SECONDS: [(Gauge, &str, &str); 4] = [
+    (
+        Gauge::ClockHeldMs,
+        "corelog_clock_held_seconds",
+        "The part of a forward clock jump that time-based retention is currently ignoring",
+    ),
+    (
+        Gauge::FollowerLagMsMax,
+        "corelog_follower_lag_max_seconds",
+        "Longest time since a follower of this shard was fully caught up",
+    ),
+    (
+        Gauge::FollowerLastFetchMsMax,
+        "corelog_follower_last_fetch_max_seconds",
+        "Longest time since this shard heard from one of its followers",
+    ),
+    (
+        Gauge::MetadataLagMs,
+        "corelog_metadata_lag_seconds",
+        "Age of the oldest metadata update that this shard has not yet applied",
+    ),
+];
+
 /// Turns the figures of all shards into Prometheus' families on each scrape; it keeps none itself.
 #[derive(Debug)]
 pub(super) struct Figures {
@@ -40,6 +64,7 @@ impl Collector for Figures {
         self.encode_budgets(&mut encoder)?;
         self.encode_directory(&mut encoder)?;
         self.encode_shards(&mut encoder)?;
+        self.encode_twins_in_seconds(&mut encoder)?;
         self.encode_apis(&mut encoder)
     }
 }
@@ -250,6 +275,25 @@ impl Figures {
         Ok(())
     }
 
+    /// Prometheus expects base units. The metrics in milliseconds stay, because their names are released.
+    fn encode_twins_in_seconds(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        for (gauge, name, help) in GAUGES_IN_SECONDS {
+            let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+            for shard in self.metrics.shards() {
+                ConstGauge::new(shard.gauge(gauge) as f64 / 1e3)
+                    .encode(family.encode_family(&shard_label(shard))?)?;
+            }
+        }
+        let name = "corelog_cleaner_seconds";
+        let help = "Time spent in compaction, including waits";
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for shard in self.metrics.shards() {
+            ConstCounter::new(shard.counter(Counter::CleanerMs) as f64 / 1e3)
+                .encode(family.encode_family(&shard_label(shard))?)?;
+        }
+        Ok(())
+    }
+
     fn encode_apis(&self, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
         type Read = fn(&ApiFigures) -> u64;
         let counters: [(&str, &str, Read); 3] = [
@@ -451,6 +495,34 @@ mod tests {
             !page.contains("stage=\"disk\""),
             "a stage that never happened takes no room"
         );
+    }
+
+    #[test]
+    fn every_metric_in_milliseconds_has_a_twin_in_seconds() {
+        let registry = MetricsRegistry::new(1);
+        let metrics = registry.shard(ShardId(0));
+        for &gauge in Gauge::ALL {
+            metrics.set_gauge(gauge, 1500);
+        }
+        for &counter in Counter::ALL {
+            metrics.count(counter, 1500);
+        }
+        let page = page(&registry);
+        let names = page
+            .lines()
+            .filter_map(|line| line.strip_suffix("{shard=\"0\"} 1500"));
+        let twins: Vec<String> = names
+            .filter(|name| name.split('_').any(|word| word == "ms"))
+            .map(|name| {
+                name.replace("_ms_max", "_max_ms")
+                    .replace("_ms", "_seconds")
+            })
+            .collect();
+        assert_eq!(twins.len(), 5);
+        for twin in twins {
+            let line = format!("{twin}{{shard=\"0\"}} 1.5\n");
+            assert!(page.contains(&line), "{twin}");
+        }
     }
 
     #[test]

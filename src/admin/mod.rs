@@ -13,6 +13,7 @@ mod liveness;
 mod metrics_page;
 mod process;
 mod readiness;
+mod series;
 mod server;
 mod status_page;
 mod throughput;

@@ -25,6 +25,7 @@ use super::liveness::{Liveness, SAMPLE_INTERVAL};
 use super::metrics_page::Figures;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
+use super::series::Series;
 use super::status_page::{self, Rates};
 use super::throughput::Throughput;
 use crate::config::{BrokerConfig, HostPort};
@@ -58,6 +59,7 @@ struct Pages {
     /// The static config of this node.
     config: BrokerConfig,
     registry: Registry,
+    series: Series,
     samples: Mutex<Samples>,
     growth: Arc<Mutex<DiskGrowth>>,
     started: Instant,
@@ -174,12 +176,15 @@ impl Pages {
             growth: Arc::clone(&growth),
         }));
         registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
+        let series = Series::new(&metrics, &cluster, &config);
+        registry.register_collector(series.collector());
         Self {
             metrics,
             readiness,
             cluster,
             config,
             registry,
+            series,
             samples: Mutex::default(),
             growth,
             started: Instant::now(),
@@ -215,6 +220,7 @@ async fn status(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
 }
 
 async fn metrics(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
+    pages.series.refresh().await;
     let mut page = String::new();
     match prometheus_text::encode(&mut page, &pages.registry) {
         Ok(()) => (

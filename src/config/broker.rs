@@ -13,7 +13,7 @@ use super::disk_rates::DiskRates;
 use super::error::ConfigError;
 use super::healing::{HealingConfig, check_not_cordoned};
 use super::layers::Layers;
-use super::listener::{HostName, HostPort, Listener, ListenerConfigs};
+use super::listener::{HostName, HostPort, Listener, ListenerConfigs, inter_broker_listener};
 use super::overrides::Overrides;
 use super::peer_listener::PeerConfigs;
 use super::replication::{ReplicationConfig, parse_selector};
@@ -64,6 +64,8 @@ pub struct BrokerConfig {
     pub fetch_sessions_max: usize,
     pub groups: GroupConfig,
     pub healing: HealingConfig,
+    /// The name of the listener on which this broker sends Kafka requests to other brokers. Empty on a node that is only a controller.
+    pub inter_broker_listener: String,
     /// For clients: at least one on a broker, none on a node that is only a controller.
     pub listeners: Vec<Listener>,
     pub log_dir: PathBuf,
@@ -76,6 +78,7 @@ pub struct BrokerConfig {
     /// `None`: a sixteenth of the machine's memory.
     pub log_tail_cache_bytes: Option<u64>,
     pub metadata_snapshot_interval_bytes: u64,
+    pub metrics_series_max: usize,
     pub node_id: NodeId,
     pub num_partitions: i32,
     pub producer_id_expiration_ms: u64,
@@ -176,7 +179,11 @@ impl BrokerConfig {
         let cluster = cluster_config(&values, node_id, roles, &listener_configs, &listeners)?;
         let disk_high_watermark = values.parsed("log.dirs.high.watermark", parse_double)?;
         let disk_reserve_watermark = values.parsed("log.dirs.reserve.watermark", parse_double)?;
+        let inter_broker = inter_broker_listener(&listeners, &listener_configs.inter_broker_name);
+        let inter_broker_listener =
+            inter_broker.map_or_else(String::new, |listener| listener.name.clone());
         Ok(Self {
+            inter_broker_listener,
             admin_listener: values.parsed("admin.listener", HostPort::parse)?,
             auto_create_topics: values.parsed("auto.create.topics.enable", parse_boolean)?,
             cleaner_backoff_ms: values.number("log.cleaner.backoff.ms")?,
@@ -254,6 +261,7 @@ impl BrokerConfig {
             log_tail_cache_bytes: values.optional_number("log.tail.cache.bytes")?,
             metadata_snapshot_interval_bytes: values
                 .number("metadata.log.max.record.bytes.between.snapshots")?,
+            metrics_series_max: values.number("metrics.series.max")?,
             node_id,
             num_partitions: values.number("num.partitions")?,
             producer_id_expiration_ms: values.number("producer.id.expiration.ms")?,

@@ -417,6 +417,11 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .at_least(1)
         .bytes()
         .doc("Size to which the metadata log grows before a snapshot replaces it."),
+    Setting::int("metrics.series.max", "10000")
+        .at_least(0)
+        .online()
+        .doc("Maximum number of series by topic on /metrics, and also of series by consumer group. \
+             corelog_series_omitted counts the series beyond it. Kafka has no such config."),
     Setting::int("min.insync.replicas", "")
         .unset()
         .high()

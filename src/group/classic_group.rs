@@ -18,7 +18,8 @@ use super::state::GroupState;
 use super::timers::Alarm;
 use super::turn::Turn;
 use super::write::GroupRecord;
-use crate::model::{PartitionIndex, TimestampMs, TopicId, TopicName};
+use crate::metrics::GroupSample;
+use crate::model::{PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
 
 /// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
 pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
@@ -58,6 +59,18 @@ impl<T> ClassicGroup<T> {
     }
 
     /// A group that is being deleted stays empty until its tombstones are committed.
+    pub fn sample(&self) -> GroupSample {
+        let offsets = self.offsets.iter().filter_map(|(_, partition, stored)| {
+            let (topic, offset) = (stored?.topic_id, stored?.offset);
+            Some((TopicPartition { topic, partition }, offset))
+        });
+        GroupSample {
+            id: self.id().shared(),
+            member_count: self.membership.member_count(),
+            offsets: offsets.collect(),
+        }
+    }
+
     pub fn state(&self) -> GroupState {
         self.membership.state()
     }

@@ -18,6 +18,7 @@ use super::turn::Turn;
 use super::write::{Effects, GroupWriteId, WriteRefused};
 use crate::io::clock::Monotonic;
 use crate::io::random::KeyedMap;
+use crate::metrics::GroupSample;
 use crate::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
 use crate::model::{TimestampMs, TopicId, TopicName};
 
@@ -150,6 +151,10 @@ impl<T> Coordinator<T> {
             .sum();
         self.sweep
             .put_off(now + self.rules.offsets_retention_check_interval);
+    }
+
+    pub fn sample(&self, id: &GroupId) -> Option<GroupSample> {
+        self.groups.get(id).map(ClassicGroup::sample)
     }
 
     pub fn group_ids(&self) -> Vec<GroupId> {

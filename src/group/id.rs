@@ -57,7 +57,12 @@ name_type!(
     InstanceId
 );
 
-impl GroupId {}
+impl GroupId {
+    /// The id without a copy of its text.
+    pub fn shared(&self) -> Arc<str> {
+        self.0.clone()
+    }
+}
 
 impl MemberId {
     /// The member does not have its id yet, or, in a commit, is no member.

@@ -157,8 +157,8 @@ catalogue! {
     Stage {
         Queue => ("queue", "From the last byte of the request until the partition's shard starts to process it"),
         Execute => ("execute", "Decoding, validating, appending or looking up"),
-        Disk => ("disk", "Waiting for a segment write or read"),
-        Wait => ("wait", "Waiting for min_bytes or for other replicas"),
+        Disk => ("disk", "A fetch waits for a disk read; a produce waits for its write and, with acks=all, for the other replicas"),
+        Wait => ("wait", "A fetch waits for min_bytes"),
         Total => ("total", "From the last byte of the request until the last byte of the response is passed to \
              the socket"),
     }

@@ -1,5 +1,6 @@
 //! The metrics of one shard, with separate handles for writing and reading.
 
+use std::future::poll_fn;
 use std::marker::PhantomData;
 use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
@@ -9,6 +10,7 @@ use super::api::ApiFigures;
 use super::catalogue::{Counter, Deletion, Gauge, Latency, Stage};
 use super::directory::{DirectoryFigures, DirectorySpace};
 use super::histogram::LatencyHistogram;
+use super::sample::{SampleReply, SampleRequests, ShardSample};
 use super::single_writer::SingleWriterU64;
 use crate::model::ShardId;
 
@@ -27,6 +29,7 @@ pub struct ShardFigures {
     latencies: [LatencyHistogram; Latency::COUNT],
     /// By API key; the last slot also takes every key beyond it.
     apis: [OnceLock<Box<ApiFigures>>; API_KEYS_COUNTED_MAX],
+    sample_requests: SampleRequests,
 }
 
 impl ShardFigures {
@@ -40,6 +43,7 @@ impl ShardFigures {
             deleted_bytes: Default::default(),
             latencies: Default::default(),
             apis: std::array::from_fn(|_| OnceLock::new()),
+            sample_requests: SampleRequests::default(),
         }
     }
 
@@ -70,6 +74,12 @@ impl ShardFigures {
 
     pub fn latency(&self, latency: Latency) -> &LatencyHistogram {
         &self.latencies[latency.index()]
+    }
+
+    /// Wakes the shard, which collects a sample between its other work and passes it to `reply` on its own thread. `reply` is dropped without
+    /// a call if the shard has not started or has too many requests waiting. A stuck shard never replies, so the caller needs a timeout.
+    pub fn request_sample(&self, reply: impl FnOnce(Arc<ShardSample>) + Send + 'static) {
+        self.sample_requests.push(Box::new(reply));
     }
 
     /// The APIs that were asked for at least once, each with its key.
@@ -176,6 +186,11 @@ impl ShardMetrics {
     #[inline]
     pub fn lower_gauge(&self, gauge: Gauge, amount: u64) {
         self.figures.gauges[gauge.index()].subtract(amount);
+    }
+
+    /// Completes with the waiting requests for a sample, once there is at least one.
+    pub async fn sample_requests(&self) -> Vec<SampleReply> {
+        poll_fn(|context| self.figures.sample_requests.poll_take(context)).await
     }
 
     /// What was written so far.

@@ -25,6 +25,7 @@ use crate::shard::open_ring::OpenRing;
 use crate::shard::retention_clock::{ClockStep, RetentionClock};
 use crate::shard::router::Router;
 use crate::shard::send_turns::SendTurns;
+use crate::shard::topic_traffic::TrafficTable;
 use crate::storage::cache::{Cache, CacheBudget};
 use crate::storage::producers::producer_state::Expiry;
 use crate::storage::reading::open_files::OpenFiles;
@@ -71,6 +72,7 @@ pub struct ShardContext {
     disk: DiskScheduler,
     send_turns: SendTurns,
     follower_reads: FollowerReads,
+    traffic: TrafficTable,
     is_stopping: Cell<bool>,
 }
 
@@ -97,6 +99,7 @@ impl ShardContext {
             retention_clock: RefCell::default(),
             send_turns: SendTurns::new(clock.clone()),
             follower_reads: FollowerReads::default(),
+            traffic: TrafficTable::default(),
             disk: DiskScheduler::new(
                 clock.clone(),
                 setup.log_dir.clone(),
@@ -284,6 +287,10 @@ impl ShardContext {
 
     pub fn send_turns(&self) -> &SendTurns {
         &self.send_turns
+    }
+
+    pub(super) fn traffic(&self) -> &TrafficTable {
+        &self.traffic
     }
 
     pub(super) fn follower_reads(&self) -> &FollowerReads {

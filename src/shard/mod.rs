@@ -37,12 +37,14 @@ mod reply_group;
 mod retention_clock;
 pub mod router;
 pub mod runtime;
+mod sampler;
 pub mod send_turns;
 pub mod session_watch;
 pub mod shared_high_watermarks;
 mod slots;
 #[cfg(test)]
 mod test_shard;
+mod topic_traffic;
 pub mod upkeep;
 mod write;
 

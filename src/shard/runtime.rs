@@ -26,6 +26,7 @@ use crate::shard::parts::Parts;
 use crate::shard::read::lookups::Lookups;
 use crate::shard::replication::repair::scrubber::Scrubber;
 use crate::shard::router::Router;
+use crate::shard::sampler::serve_samples;
 use crate::shard::send_turns::SendTurns;
 use crate::shard::upkeep::disk_watch::DiskWatch;
 use crate::shard::write::high_watermark_saver::HighWatermarkSaver;
@@ -76,6 +77,8 @@ impl Shard {
         executor::spawn_background(Scrubber::new(&parts.context, &parts.table).run()).detach();
         executor::spawn_local(parts.preallocation.clone().run()).detach();
         executor::spawn_local(HighWatermarkSaver::new(&parts.context, &parts.table).run()).detach();
+        let metrics = parts.context.metrics().clone();
+        executor::spawn_local(serve_samples(metrics, Rc::downgrade(&parts))).detach();
         let shard = Rc::new(Self {
             parts: parts.clone(),
             is_ended: Cell::new(false),

@@ -181,6 +181,10 @@ fn the_metric_reference_matches_the_metrics_page() {
             // These two have no series until something fails.
             "corelog_peer_refusals_total" => "`reason`".to_owned(),
             "corelog_request_errors_total" => "`shard`, `api`, `code`, `error`".to_owned(),
+            // These have no series until there are topics and groups.
+            "corelog_consumer_group_members" => "`group`".to_owned(),
+            "corelog_consumer_group_lag_records" => "`group`, `topic`".to_owned(),
+            _ if name.starts_with("corelog_topic_") => "`topic`".to_owned(),
             _ => label_names(next_line()).join(", "),
         };
         let row = format!("| `{name}` | {kind} | {labels} | {} |\n", cell(help));

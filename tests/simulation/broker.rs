@@ -26,6 +26,7 @@ use rand::rngs::StdRng;
 
 use crate::ledger::Place;
 use crate::memory_pressure::MemoryPressure;
+use crate::topic_traffic::TrafficWatch;
 
 pub const PORT: u16 = 9092;
 pub const PEER_PORT: u16 = 9093;
@@ -114,6 +115,7 @@ pub struct Broker {
     cluster: ClusterWatch,
     tail_cache_bytes: usize,
     pressure: Option<MemoryPressure>,
+    traffic: TrafficWatch,
 }
 
 enum Stage {
@@ -150,6 +152,7 @@ impl Broker {
             metrics: MetricsRegistry::new(0),
             tail_cache_bytes: 0,
             pressure: None,
+            traffic: TrafficWatch::default(),
         }
     }
 
@@ -159,6 +162,11 @@ impl Broker {
         pressure
             .apply(now, &self.metrics)
             .or_else(|| self.memory_excess())
+    }
+
+    /// Returns how the traffic counters of a topic went backwards.
+    pub fn check_traffic(&mut self, now: Duration) -> Option<String> {
+        self.traffic.check(now, &self.metrics)
     }
 
     fn memory_excess(&self) -> Option<String> {
@@ -234,6 +242,7 @@ impl Broker {
         self.tail_cache_bytes = setup.tail_cache_bytes;
         let parts = parts(setup, self.address());
         self.pressure = Some(MemoryPressure::on(parts.cache.clone()));
+        self.traffic = TrafficWatch::default();
         (self.metrics, self.cluster) = (parts.metrics.clone(), parts.cluster.clone());
         self.enter(world, || {
             dir::create_dir_all(Path::new(DATA))?;

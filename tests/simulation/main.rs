@@ -27,6 +27,7 @@ mod replication_timing;
 mod runner;
 mod scenario;
 mod struck;
+mod topic_traffic;
 mod wire;
 
 use std::process::ExitCode;

@@ -489,6 +489,11 @@ impl Scenario {
             {
                 self.world.fail(format!("too much memory: {excess}"));
             }
+            if self.world.is_alive(self.node)
+                && let Some(violation) = self.broker.check_traffic(self.world.now())
+            {
+                self.world.fail(violation);
+            }
         }
     }
 }

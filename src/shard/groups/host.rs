@@ -11,7 +11,7 @@ use crate::group::{GroupError, GroupRules};
 use crate::io::executor;
 use crate::io::turns::Turns;
 use crate::metadata::MetadataDelta;
-use crate::metrics::Gauge;
+use crate::metrics::{Gauge, GroupSample};
 use crate::model::TopicPartition;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::shard::call::ReplyTo;
@@ -138,6 +138,22 @@ impl GroupHost {
             let bytes_max = groups.coordinator().bytes() + left_bytes / all.len();
             groups.coordinator().set_bytes_max(bytes_max);
         }
+    }
+
+    /// The groups whose coordinator accepts requests now.
+    pub async fn sample(&self) -> Vec<GroupSample> {
+        let mut samples = Vec::new();
+        for groups in self.all() {
+            let ids = groups.coordinator().group_ids();
+            for id in ids {
+                if !groups.is_coordinating() {
+                    break;
+                }
+                samples.extend(groups.coordinator().sample(&id));
+                executor::yield_if_needed().await;
+            }
+        }
+        samples
     }
 
     /// Completes when everything that the coordinators had to write is written and everybody who waits has been told to look for another

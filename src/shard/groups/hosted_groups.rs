@@ -128,6 +128,10 @@ impl HostedGroups {
         self.phase.get() == Phase::Loading
     }
 
+    pub fn is_coordinating(&self) -> bool {
+        self.phase.get() == Phase::Serving && self.partition.may_coordinate(&self.context)
+    }
+
     /// For figures and settings, which have no effects to pass on.
     pub fn coordinator(&self) -> RefMut<'_, HostedCoordinator> {
         self.coordinator.borrow_mut()

@@ -62,12 +62,17 @@ impl HostedPartition {
         }
     }
 
-    /// Completes when no successor can have extended the log before this call. Without any controller there is no election to fear.
+    /// Whether no successor can have extended the log. Without any controller there is no election to fear.
+    pub fn knows_end(&self, context: &ShardContext) -> bool {
+        !self.may_be_replaced(context) || context.is_unrivalled() && !self.is_transferring()
+    }
+
+    /// Completes when no successor can have extended the log before this call.
     pub async fn check_knows_end(
         self: &Rc<Self>,
         context: &ShardContext,
     ) -> Result<(), PartitionError> {
-        if !self.may_be_replaced(context) || context.is_unrivalled() && !self.is_transferring() {
+        if self.knows_end(context) {
             return Ok(());
         }
         self.begin_leader_check()?.outcome().await

@@ -1,6 +1,7 @@
 //! A partition as its shard hosts it: the replica, and the state that the parts working on the partition share.
 
 use std::cell::{Cell, OnceCell, RefCell};
+use std::rc::Rc;
 
 use crate::config::TopicConfig;
 use crate::io::event::Event;
@@ -25,6 +26,7 @@ use crate::shard::hosted::unsynced_names::UnsyncedNames;
 use crate::shard::hosted::write_state::WriteState;
 use crate::shard::log_dir::LogDir;
 use crate::shard::long_poll::DataWaiter;
+use crate::shard::topic_traffic::TopicTraffic;
 use crate::storage::log::{LogId, SegmentKey};
 
 /// The replica, with the broker's tokens for pending acks and waiting fetches.
@@ -48,6 +50,7 @@ pub struct HostedPartition {
     pub writes: WriteState,
     pub new_names: UnsyncedNames,
     pub checkpoints: Checkpoints,
+    pub traffic: Rc<TopicTraffic>,
     /// Fires when the log or the role changes, when a segment is replaced, and when a task that works on the partition ends.
     pub changes: Event,
     /// The error for requests that arrive after the partition was closed.
@@ -63,7 +66,7 @@ impl HostedPartition {
         config: TopicConfig,
         replica: HostedReplica,
         checkpointed: Checkpointed,
-        log_dir: LogDir,
+        context: &ShardContext,
     ) -> Self {
         Self {
             partition,
@@ -83,7 +86,8 @@ impl HostedPartition {
             changes: Event::new(),
             why_gone: OnceCell::new(),
             log_id: replica.log().id(),
-            log_dir,
+            log_dir: context.log_dir().clone(),
+            traffic: context.traffic().of(partition.topic),
             replica: RefCell::new(replica),
         }
     }

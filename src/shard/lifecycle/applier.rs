@@ -144,6 +144,9 @@ impl MetadataApplier {
             "metadata updates are applied in order"
         );
         self.deleter.delete_replicas(&delta).await;
+        for topic in delta.deleted_topics() {
+            self.context.traffic().remove(topic.id);
+        }
         self.take_configs(&image, &delta).await;
         let unopened = self.hosting.open(self.created_by(&delta)).await;
         if let Some(first) = unopened.first() {

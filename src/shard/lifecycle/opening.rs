@@ -362,7 +362,7 @@ impl RecoveredPartition {
             config,
             replica,
             checkpointed,
-            context.log_dir().clone(),
+            context,
         )
     }
 }

@@ -16,6 +16,7 @@ pub fn nothing() -> ByteRun {
 pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
     let replica = partition.replica.borrow();
     Reached::ReadFromFollower.count_if(!run.is_empty() && replica.follower().is_some());
+    partition.traffic.count_read(run.len());
     ReadDone {
         high_watermark: replica.high_watermark(),
         log_start: replica.log().start(),

@@ -220,6 +220,7 @@ impl Intake {
         mut token: AppendToken,
     ) -> bool {
         let (now, wall) = (self.context.clock().monotonic(), self.context.append_time());
+        let end_before = partition.replica.borrow().log().end().offset;
         let outcome = if partition.preparation.is_rolling() {
             Outcome::NotNow(Admission::AfterRoll)
         } else {
@@ -267,6 +268,14 @@ impl Intake {
                 let metrics = self.context.metrics();
                 metrics.count(Counter::BatchesAppended, 1);
                 metrics.count(Counter::RecordsAppended, batch.header().record_count as u64);
+                // A duplicate has the offset of its original.
+                if base_offset >= end_before {
+                    let header = batch.header();
+                    let record_count = header.record_count as u64;
+                    partition
+                        .traffic
+                        .count_append(header.size_bytes(), record_count);
+                }
                 let done = AppendDone {
                     base_offset,
                     log_append_time,

@@ -1,0 +1,157 @@
+//! The names and help texts of the series by topic and by group, and their encoding.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
+use prometheus_client::metrics::MetricType;
+use prometheus_client::metrics::counter::ConstCounter;
+use prometheus_client::metrics::gauge::ConstGauge;
+
+use super::groups::GroupSeries;
+use super::topics::{HOSTED_SERIES, TopicSeries, TopicTotals};
+
+/// A name, its help text, and how its value is read.
+type TopicFamily = (&'static str, &'static str, fn(&TopicTotals) -> u64);
+
+const TOPIC_COUNTERS: &[TopicFamily] = &[
+    (
+        "corelog_topic_bytes_in",
+        "Bytes of record batches that this broker appended to the topic as a leader",
+        |topic| topic.traffic.bytes_in,
+    ),
+    (
+        "corelog_topic_records_in",
+        "Records that this broker appended to the topic as a leader",
+        |topic| topic.traffic.records_in,
+    ),
+    (
+        "corelog_topic_bytes_out",
+        "Bytes of record batches that this broker read from the topic for consumers",
+        |topic| topic.traffic.bytes_out,
+    ),
+];
+
+const TOPIC_GAUGES: &[TopicFamily] = &[
+    (
+        "corelog_topic_size_bytes",
+        "Size of the topic's partitions that this broker leads",
+        |topic| topic.led_bytes,
+    ),
+    (
+        "corelog_topic_disk_bytes",
+        "Size of all of the topic's replicas on this broker",
+        |topic| topic.disk_bytes,
+    ),
+    (
+        "corelog_topic_partitions",
+        "Partitions of the topic that this broker leads",
+        |topic| topic.led_count,
+    ),
+    (
+        "corelog_topic_under_replicated_partitions",
+        "Partitions of the topic that this broker leads and whose ISR is smaller than the replication factor",
+        |topic| topic.under_replicated_count,
+    ),
+    (
+        "corelog_topic_under_min_isr_partitions",
+        "Partitions of the topic that this broker leads and whose ISR is smaller than min.insync.replicas",
+        |topic| topic.under_min_isr_count,
+    ),
+];
+
+const _: () = assert!(TOPIC_COUNTERS.len() + TOPIC_GAUGES.len() == HOSTED_SERIES);
+
+/// The result of the latest collection. Clones share it.
+#[derive(Clone, Debug, Default)]
+pub(in crate::admin) struct Families(Arc<Mutex<(TopicSeries, GroupSeries)>>);
+
+impl Families {
+    pub(super) fn set(&self, topics: TopicSeries, groups: GroupSeries) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = (topics, groups);
+    }
+}
+
+impl Collector for Families {
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        let (topics, groups) = &*self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        encode_topics(&mut encoder, topics)?;
+        encode_groups(&mut encoder, groups)?;
+        encode_gauges(
+            &mut encoder,
+            "corelog_series_omitted",
+            "Series by topic or by group that this node leaves out because of metrics.series.max",
+            [
+                ([("kind", "topic")], topics.omitted_count as u64),
+                ([("kind", "group")], groups.omitted_count as u64),
+            ],
+        )
+    }
+}
+
+fn encode_topics(encoder: &mut DescriptorEncoder<'_>, series: &TopicSeries) -> fmt::Result {
+    let values = |read: fn(&TopicTotals) -> u64| {
+        let topics = series.hosted.iter();
+        topics.map(move |(topic, totals)| ([("topic", topic.as_str())], read(totals)))
+    };
+    for &(name, help, read) in TOPIC_COUNTERS {
+        let mut family = encoder.encode_descriptor(name, help, None, MetricType::Counter)?;
+        for (labels, value) in values(read) {
+            ConstCounter::new(value).encode(family.encode_family(&labels)?)?;
+        }
+    }
+    for &(name, help, read) in TOPIC_GAUGES {
+        encode_gauges(encoder, name, help, values(read))?;
+    }
+    encode_gauges(
+        encoder,
+        "corelog_topic_offline_partitions",
+        "Partitions of the topic that have no leader; only on the active controller, and absent if there are none",
+        (series.offline.iter()).map(|(topic, count)| ([("topic", topic.as_str())], *count)),
+    )
+}
+
+fn encode_groups(encoder: &mut DescriptorEncoder<'_>, series: &GroupSeries) -> fmt::Result {
+    let groups = || series.groups.iter();
+    encode_gauges(
+        encoder,
+        "corelog_consumer_group_members",
+        "Members of the group; only on the group's coordinator",
+        groups().map(|group| ([("group", group.label.as_str())], group.member_count as u64)),
+    )?;
+    let known_lags = groups().flat_map(|group| {
+        group.lags.iter().filter_map(|(topic, lag)| {
+            let labels = [("group", group.label.as_str()), ("topic", topic.as_str())];
+            Some((labels, (*lag)?))
+        })
+    });
+    encode_gauges(
+        encoder,
+        "corelog_consumer_group_lag_records",
+        "High watermark minus committed offset, summed over the topic's partitions for which the group has committed; only on \
+         the group's coordinator, and absent if a high watermark is unknown",
+        known_lags,
+    )?;
+    let lags = groups().flat_map(|group| &group.lags);
+    let unknown_count = lags.filter(|(_, lag)| lag.is_none()).count();
+    ConstGauge::new(unknown_count as u64).encode(encoder.encode_descriptor(
+        "corelog_consumer_group_lags_unknown",
+        "Series of corelog_consumer_group_lag_records that are absent because a partition has no leader or its leader did not respond",
+        None,
+        MetricType::Gauge,
+    )?)
+}
+
+fn encode_gauges<'a, const LABELS: usize>(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    series: impl IntoIterator<Item = ([(&'a str, &'a str); LABELS], u64)>,
+) -> fmt::Result {
+    let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+    for (labels, value) in series {
+        ConstGauge::new(value).encode(family.encode_family(&labels)?)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,131 @@
+//! Chooses the groups to export, within the limit on the number of series, and computes their lag.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use super::end_offsets::EndOffsets;
+use crate::metadata::MetadataImage;
+use crate::metrics::{GroupSample, ShardSample};
+use crate::model::{Offset, TopicName, TopicPartition};
+use crate::record::crc::crc32c;
+
+/// A longer group id is shortened in labels.
+const GROUP_LABEL_BYTES_MAX: usize = 255;
+
+#[derive(Debug, Default)]
+pub(super) struct GroupSeries {
+    pub(super) groups: Vec<Group>,
+    pub(super) omitted_count: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Group {
+    pub(super) label: String,
+    pub(super) member_count: usize,
+    /// `None`: the end offset of at least one partition is unknown.
+    pub(super) lags: Vec<(TopicName, Option<u64>)>,
+}
+
+/// The groups that fit within the limit, before their lag is known.
+pub(super) struct GroupSelection {
+    groups: Vec<Selected>,
+    omitted_count: usize,
+}
+
+struct Selected {
+    label: String,
+    member_count: usize,
+    commits: Commits,
+}
+
+type Commits = BTreeMap<TopicName, Vec<(TopicPartition, Offset)>>;
+
+impl GroupSelection {
+    /// Takes groups in id order, each with all of its series or with none. A group that does not fit is skipped, so that it cannot hide
+    /// the smaller groups after it.
+    pub(super) fn new(
+        image: &MetadataImage,
+        samples: &[Arc<ShardSample>],
+        series_max: usize,
+    ) -> Self {
+        let mut sampled: Vec<_> = samples.iter().flat_map(|sample| &sample.groups).collect();
+        sampled.sort_unstable_by(|left, right| left.id.cmp(&right.id));
+        let mut labels = BTreeSet::new();
+        let (mut groups, mut left_count, mut omitted_count) = (Vec::new(), series_max, 0);
+        for group in sampled {
+            let commits = commits_by_topic(image, group);
+            let series_count = 1 + commits.len();
+            // Two shortened ids can collide, and Prometheus rejects duplicate series.
+            let label = (series_count <= left_count)
+                .then(|| group_label(&group.id))
+                .filter(|label| labels.insert(label.clone()));
+            let Some(label) = label else {
+                omitted_count += series_count;
+                continue;
+            };
+            left_count -= series_count;
+            groups.push(Selected {
+                label,
+                member_count: group.member_count,
+                commits,
+            });
+        }
+        Self {
+            groups,
+            omitted_count,
+        }
+    }
+
+    /// The partitions whose end offsets are needed, with repetitions.
+    pub(super) fn partitions(&self) -> impl Iterator<Item = TopicPartition> {
+        let commits = self.groups.iter().flat_map(|group| group.commits.values());
+        commits.flatten().map(|(partition, _)| *partition)
+    }
+
+    pub(super) fn into_series(self, ends: &EndOffsets) -> GroupSeries {
+        let with_lags = |group: Selected| Group {
+            label: group.label,
+            member_count: group.member_count,
+            lags: (group.commits.into_iter())
+                .map(|(topic, commits)| (topic, lag(&commits, ends)))
+                .collect(),
+        };
+        GroupSeries {
+            groups: self.groups.into_iter().map(with_lags).collect(),
+            omitted_count: self.omitted_count,
+        }
+    }
+}
+
+/// Leaves out the offsets of deleted topics, and negative offsets, which mean "no offset" to a consumer.
+fn commits_by_topic(image: &MetadataImage, group: &GroupSample) -> Commits {
+    let mut commits = Commits::new();
+    for run in group.offsets.chunk_by(|a, b| a.0.topic == b.0.topic) {
+        let mut valid = run.iter().filter(|(_, offset)| offset.0 >= 0).peekable();
+        if let Some(topic) = image.topic_by_id(run[0].0.topic)
+            && valid.peek().is_some()
+        {
+            commits.entry(topic.name.clone()).or_default().extend(valid);
+        }
+    }
+    commits
+}
+
+/// A commit beyond the end of its partition counts as no lag.
+fn lag(commits: &[(TopicPartition, Offset)], ends: &EndOffsets) -> Option<u64> {
+    commits
+        .iter()
+        .try_fold(0u64, |sum, (partition, committed)| {
+            let behind = ends.get(partition)?.0.saturating_sub(committed.0);
+            Some(sum.saturating_add(behind.max(0) as u64))
+        })
+}
+
+/// A shortened label is longer than the limit, so it never equals an id that is used unchanged. The encoder does the escaping.
+fn group_label(id: &str) -> String {
+    if id.len() <= GROUP_LABEL_BYTES_MAX {
+        return id.to_owned();
+    }
+    let head = &id[..id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)];
+    format!("{head}~{:08x}", crc32c(id.as_bytes()))
+}

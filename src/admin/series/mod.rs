@@ -1,0 +1,141 @@
+//! The series by topic and by consumer group on `/metrics`.
+//!
+//! Owns: which topics and groups are exported, the computation of lag, and the cache between scrapes.
+//! Must never know: how a shard stores its partitions and groups. It reads only samples and the metadata image.
+//! Runs on: the admin thread, and only during a scrape. Requests to other brokers run on short-lived threads.
+//! After a crash: nothing survives. The counters restart at 0.
+
+mod end_offsets;
+mod families;
+mod groups;
+#[cfg(test)]
+mod tests;
+mod topics;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::sync::{Mutex, oneshot};
+use tokio::time::{Instant, timeout_at};
+
+use crate::config::BrokerConfig;
+use crate::controller::ClusterWatch;
+use crate::metrics::{MetricsRegistry, ShardSample};
+use end_offsets::Leaders;
+use families::Families;
+use groups::GroupSelection;
+use topics::TopicSeries;
+
+/// Scrapes within this time share one collection, which bounds the work that scrapers can cause on shards and other brokers.
+const CACHE_TIME: Duration = Duration::from_secs(2);
+
+/// How long a collection waits for the shards. A shard that is later contributes its previous topic values, and no groups.
+const SHARDS_TIMEOUT: Duration = Duration::from_millis(300);
+
+/// How long a collection waits in all. A lag that needs a later response is omitted.
+const COLLECTION_TIMEOUT: Duration = Duration::from_millis(900);
+
+pub(super) struct Series {
+    collection: Arc<Mutex<Collection>>,
+    families: Families,
+}
+
+struct Collection {
+    metrics: MetricsRegistry,
+    cluster: ClusterWatch,
+    static_config: BrokerConfig,
+    leaders: Leaders,
+    /// The latest sample of each shard, so that a late shard does not make a counter go backwards.
+    samples: Vec<Arc<ShardSample>>,
+    finished_at: Option<Instant>,
+}
+
+impl Series {
+    pub(super) fn new(
+        metrics: &MetricsRegistry,
+        cluster: &ClusterWatch,
+        static_config: &BrokerConfig,
+    ) -> Self {
+        let collection = Collection {
+            metrics: metrics.clone(),
+            cluster: cluster.clone(),
+            static_config: static_config.clone(),
+            leaders: Leaders::new(&static_config.inter_broker_listener),
+            samples: metrics.shards().iter().map(|_| Arc::default()).collect(),
+            finished_at: None,
+        };
+        Self {
+            collection: Arc::new(Mutex::new(collection)),
+            families: Families::default(),
+        }
+    }
+
+    /// Encodes the result of the latest `refresh`.
+    pub(super) fn collector(&self) -> Box<Families> {
+        Box::new(self.families.clone())
+    }
+
+    /// Completes when the series are at most `CACHE_TIME` old. Concurrent callers wait for the same collection.
+    pub(super) async fn refresh(&self) {
+        let mut collection = self.collection.clone().lock_owned().await;
+        if collection
+            .finished_at
+            .is_some_and(|at| at.elapsed() < CACHE_TIME)
+        {
+            return;
+        }
+        let families = self.families.clone();
+        // A task of its own finishes and fills the cache even if the scraper disconnects.
+        let task = tokio::spawn(async move { collection.collect(&families).await });
+        if let Err(error) = task.await {
+            tracing::error!(%error, "cannot collect the metrics by topic and group");
+        }
+    }
+}
+
+impl Collection {
+    async fn collect(&mut self, families: &Families) {
+        let started = Instant::now();
+        let Some(view) = self.cluster.view() else {
+            return;
+        };
+        let image = &view.image;
+        let series_max = image
+            .config_of(&self.static_config)
+            .map_or(self.static_config.metrics_series_max, |config| {
+                config.metrics_series_max
+            });
+        let current = self.sample_shards(started + SHARDS_TIMEOUT).await;
+        let is_controller = view.leader == Some(view.node);
+        let topics = TopicSeries::new(image, &self.samples, is_controller, series_max);
+        let groups = GroupSelection::new(image, &current, series_max);
+        let mut ends = end_offsets::local(&current);
+        let wanted = groups.partitions().filter(|id| !ends.contains_key(id));
+        let deadline = started + COLLECTION_TIMEOUT;
+        let remote = self
+            .leaders
+            .ask(image, view.node, wanted.collect(), deadline);
+        ends.extend(remote.await);
+        families.set(topics, groups.into_series(&ends));
+        self.finished_at = Some(Instant::now());
+    }
+
+    /// Returns the samples that arrive before the deadline.
+    async fn sample_shards(&mut self, deadline: Instant) -> Vec<Arc<ShardSample>> {
+        let mut pending = Vec::new();
+        for shard in self.metrics.shards() {
+            let (sender, receiver) = oneshot::channel();
+            // The send fails if the deadline has passed.
+            shard.request_sample(move |sample| drop(sender.send(sample)));
+            pending.push(receiver);
+        }
+        let mut current = Vec::new();
+        for (latest, receiver) in self.samples.iter_mut().zip(pending) {
+            if let Ok(Ok(sample)) = timeout_at(deadline, receiver).await {
+                latest.clone_from(&sample);
+                current.push(sample);
+            }
+        }
+        current
+    }
+}

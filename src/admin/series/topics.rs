@@ -1,0 +1,87 @@
+//! Adds up the shards' samples by topic, within the limit on the number of series.
+
+use std::sync::Arc;
+
+use rustc_hash::FxHashMap;
+
+use crate::metadata::MetadataImage;
+use crate::metrics::{ShardSample, Traffic};
+use crate::model::{TopicId, TopicName};
+
+/// The series of a topic on a broker that hosts, or has hosted, one of its replicas.
+pub(super) const HOSTED_SERIES: usize = 8;
+
+/// Includes the series of offline partitions, so that an outage does not push other topics over the limit.
+const SERIES_PER_TOPIC: usize = HOSTED_SERIES + 1;
+
+#[derive(Debug, Default)]
+pub(super) struct TopicSeries {
+    pub(super) hosted: Vec<(TopicName, TopicTotals)>,
+    /// The number of partitions without a leader, for the topics that have any.
+    pub(super) offline: Vec<(TopicName, u64)>,
+    pub(super) omitted_count: usize,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct TopicTotals {
+    pub(super) traffic: Traffic,
+    pub(super) disk_bytes: u64,
+    pub(super) led_bytes: u64,
+    pub(super) led_count: u64,
+    pub(super) under_replicated_count: u64,
+    pub(super) under_min_isr_count: u64,
+}
+
+impl TopicSeries {
+    /// Keeps the first topics of the whole cluster in name order. Brokers with the same limit therefore keep the same topics, and a sum
+    /// over the cluster is either complete or absent.
+    pub(super) fn new(
+        image: &MetadataImage,
+        samples: &[Arc<ShardSample>],
+        is_controller: bool,
+        series_max: usize,
+    ) -> Self {
+        let mut totals = add_up(samples);
+        let reports_offline = is_controller && image.leaderless_count() > 0;
+        let mut series = Self::default();
+        for (rank, topic) in image.topics().enumerate() {
+            let hosted = totals.remove(&topic.id);
+            let offline = reports_offline
+                .then(|| {
+                    let partitions = topic.partitions.iter();
+                    partitions.filter(|state| state.leader.is_none()).count() as u64
+                })
+                .filter(|count| *count > 0);
+            if rank < series_max / SERIES_PER_TOPIC {
+                let name = || topic.name.clone();
+                series.hosted.extend(hosted.map(|totals| (name(), totals)));
+                series.offline.extend(offline.map(|count| (name(), count)));
+            } else {
+                series.omitted_count +=
+                    hosted.map_or(0, |_| HOSTED_SERIES) + usize::from(offline.is_some());
+            }
+        }
+        series
+    }
+}
+
+fn add_up(samples: &[Arc<ShardSample>]) -> FxHashMap<TopicId, TopicTotals> {
+    let mut topics = FxHashMap::<TopicId, TopicTotals>::default();
+    for (topic, traffic) in samples.iter().flat_map(|sample| &sample.traffic) {
+        let sum = &mut topics.entry(*topic).or_default().traffic;
+        sum.bytes_in += traffic.bytes_in;
+        sum.records_in += traffic.records_in;
+        sum.bytes_out += traffic.bytes_out;
+    }
+    for replica in samples.iter().flat_map(|sample| &sample.replicas) {
+        let totals = topics.entry(replica.partition.topic).or_default();
+        totals.disk_bytes += replica.size_bytes;
+        if let Some(leader) = replica.leader {
+            totals.led_bytes += replica.size_bytes;
+            totals.led_count += 1;
+            totals.under_replicated_count += u64::from(leader.is_under_replicated);
+            totals.under_min_isr_count += u64::from(leader.is_under_min_isr);
+        }
+    }
+    topics
+}

@@ -1,0 +1,124 @@
+//! Samples: the state of a shard's topics, replicas and groups, which the shard collects only when another thread asks for it.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use crate::model::{Offset, TopicId, TopicPartition};
+
+/// Requests that may wait for one shard. Further requests are refused, so a stuck shard accumulates nothing.
+const REQUESTS_MAX: usize = 8;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ShardSample {
+    /// Every existing topic of which the shard has hosted a replica since the process started.
+    pub traffic: Vec<(TopicId, Traffic)>,
+    /// The open replicas.
+    pub replicas: Vec<ReplicaSample>,
+    /// The groups that the shard coordinates.
+    pub groups: Vec<GroupSample>,
+}
+
+/// Counts since the process started. Replication is not included.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Traffic {
+    pub bytes_in: u64,
+    pub records_in: u64,
+    pub bytes_out: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaSample {
+    pub partition: TopicPartition,
+    pub size_bytes: u64,
+    /// `None` unless this replica is the leader.
+    pub leader: Option<LeaderSample>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LeaderSample {
+    /// `None` while the previous or the next leader may have a higher one.
+    pub high_watermark: Option<Offset>,
+    pub is_under_replicated: bool,
+    pub is_under_min_isr: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct GroupSample {
+    pub id: Arc<str>,
+    pub member_count: usize,
+    /// The committed offsets.
+    pub offsets: Vec<(TopicPartition, Offset)>,
+}
+
+/// Receives a sample. It runs on the shard's thread, so it must only pass the sample on.
+pub type SampleReply = Box<dyn FnOnce(Arc<ShardSample>) + Send>;
+
+/// The requests that wait for a shard's next sample.
+#[derive(Default)]
+pub(super) struct SampleRequests(Mutex<Queue>);
+
+#[derive(Default)]
+struct Queue {
+    replies: Vec<SampleReply>,
+    /// The shard has polled at least once. Until then it is still recovering its logs.
+    is_served: bool,
+    shard: Option<Waker>,
+}
+
+impl SampleRequests {
+    pub(super) fn push(&self, reply: SampleReply) {
+        let mut queue = self.lock();
+        if !queue.is_served || queue.replies.len() >= REQUESTS_MAX {
+            return;
+        }
+        queue.replies.push(reply);
+        let shard = queue.shard.take();
+        drop(queue);
+        if let Some(shard) = shard {
+            shard.wake();
+        }
+    }
+
+    pub(super) fn poll_take(&self, context: &Context<'_>) -> Poll<Vec<SampleReply>> {
+        let mut queue = self.lock();
+        queue.is_served = true;
+        if queue.replies.is_empty() {
+            queue.shard = Some(context.waker().clone());
+            return Poll::Pending;
+        }
+        Poll::Ready(std::mem::take(&mut queue.replies))
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Queue> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl fmt::Debug for SampleRequests {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("SampleRequests").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn take_count(requests: &SampleRequests) -> Poll<usize> {
+        let taken = requests.poll_take(&Context::from_waker(Waker::noop()));
+        taken.map(|replies| replies.len())
+    }
+
+    #[test]
+    fn requests_are_refused_before_the_shard_runs_and_beyond_the_limit() {
+        let requests = SampleRequests::default();
+        requests.push(Box::new(drop));
+        assert_eq!(take_count(&requests), Poll::Pending);
+        for _ in 0..2 * REQUESTS_MAX {
+            requests.push(Box::new(drop));
+        }
+        assert_eq!(take_count(&requests), Poll::Ready(REQUESTS_MAX));
+        assert_eq!(take_count(&requests), Poll::Pending);
+    }
+}

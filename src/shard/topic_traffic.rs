@@ -1,0 +1,57 @@
+//! The traffic counters of each topic on one shard. They belong to the topic and not to a replica, so that they survive leader changes,
+//! truncations and moves.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+
+use rustc_hash::FxHashMap;
+
+use crate::metrics::Traffic;
+use crate::model::TopicId;
+
+/// Shared by the shard's replicas of one topic.
+#[derive(Default)]
+pub struct TopicTraffic {
+    bytes_in: Cell<u64>,
+    records_in: Cell<u64>,
+    bytes_out: Cell<u64>,
+}
+
+impl TopicTraffic {
+    pub fn count_append(&self, size_bytes: usize, record_count: u64) {
+        self.bytes_in.update(|sum| sum + size_bytes as u64);
+        self.records_in.update(|sum| sum + record_count);
+    }
+
+    pub fn count_read(&self, size_bytes: usize) {
+        self.bytes_out.update(|sum| sum + size_bytes as u64);
+    }
+
+    fn get(&self) -> Traffic {
+        Traffic {
+            bytes_in: self.bytes_in.get(),
+            records_in: self.records_in.get(),
+            bytes_out: self.bytes_out.get(),
+        }
+    }
+}
+
+/// At most one entry for each topic of the cluster.
+#[derive(Default)]
+pub struct TrafficTable(RefCell<FxHashMap<TopicId, Rc<TopicTraffic>>>);
+
+impl TrafficTable {
+    /// Called when a replica is opened, never for a request.
+    pub fn of(&self, topic: TopicId) -> Rc<TopicTraffic> {
+        self.0.borrow_mut().entry(topic).or_default().clone()
+    }
+
+    pub fn remove(&self, deleted: TopicId) {
+        self.0.borrow_mut().remove(&deleted);
+    }
+
+    pub fn sample(&self) -> Vec<(TopicId, Traffic)> {
+        let topics = self.0.borrow();
+        topics.iter().map(|(id, sums)| (*id, sums.get())).collect()
+    }
+}

@@ -10,6 +10,7 @@ from pathlib import Path
 from installation import NO_BASELINE, SHORT_RUN, SMALL_JOURNAL, Installation, await_ready, background, free_ports, run, stop_cleanly
 
 UNIT = "lib/systemd/system/corelog.service"
+MONITORING = Path(__file__).resolve().parents[2] / "packaging/monitoring"
 
 
 def unit_values(path: Path) -> dict[str, str]:
@@ -31,6 +32,11 @@ def both_packages_have_stripped_programs_completions_and_a_man_page_per_command(
                 assert f".TH {page} 1".encode() in gzip.decompress((share / f"man/man1/{page}.1.gz").read_bytes())
     assert unit_values(installed.prefix / UNIT)["ExecStart"].startswith("/usr/local/bin/corelog ")
     assert (installed.prefix / "share/corelog/server.properties").is_file()
+
+
+def both_packages_have_the_files_for_prometheus_and_grafana(installed: Installation) -> None:
+    for prefix in (installed.root / "usr", installed.prefix):
+        run("diff", "--recursive", MONITORING, prefix / "share/corelog/monitoring")
 
 
 def packaged_files_belong_to_root_and_only_root_can_write_them(installed: Installation) -> None:
@@ -83,6 +89,7 @@ def the_units_command_runs_a_broker_and_a_benchmark_without_root(installed: Inst
 
 CHECKS = [
     both_packages_have_stripped_programs_completions_and_a_man_page_per_command,
+    both_packages_have_the_files_for_prometheus_and_grafana,
     packaged_files_belong_to_root_and_only_root_can_write_them,
     installing_creates_the_user_and_neither_starts_nor_stops_a_broker,
     the_units_command_runs_a_broker_and_a_benchmark_without_root,

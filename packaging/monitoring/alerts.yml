@@ -1,0 +1,248 @@
+# Prometheus alert rules for Corelog. docs/alerts.md describes them.
+#
+# Each cluster is one scrape job whose name starts with "corelog".
+# critical: requests fail now. warning: redundancy is reduced, or requests are slow or will fail later.
+#
+# Every node reports the cluster-wide gauges from its own metadata, which is out of date on an isolated node. The rules read them from one
+# node only: `and on (job, instance) topk by (job) (1, corelog_image_version)` selects the node with the newest metadata.
+
+groups:
+  - name: corelog-cluster
+    rules:
+      - alert: CorelogPartitionsOffline
+        expr: max by (job) (corelog_offline_partitions and on (job, instance) topk by (job) (1, corelog_image_version)) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} partitions have no leader, so their reads and writes fail"
+          runbook: docs/operations.md#check-the-cluster
+
+      - alert: CorelogPartitionsUnderMinIsr
+        expr: sum by (job) (corelog_under_min_isr_partitions) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} partitions are below min.insync.replicas and refuse acks=all"
+          runbook: docs/operations.md#check-the-cluster
+
+      - alert: CorelogNoController
+        expr: max by (job) (corelog_controller_id) < 0 or min by (job) (corelog_image_age_seconds) > 30
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: there is no active controller, so no leader or ISR can change"
+          runbook: docs/operations.md#lost-quorum
+
+      - alert: CorelogAllNodesDown
+        expr: max by (job) (up{job=~"corelog.*"}) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }}: no node answers scrapes"
+          runbook: docs/operations.md#power-cut
+
+      - alert: CorelogNotScraped
+        expr: absent(up{job=~"corelog.*"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Prometheus has no target in a job whose name starts with corelog
+          runbook: docs/operations.md#missing-metrics
+
+      - alert: CorelogNodeDown
+        expr: up{job=~"corelog.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes"
+          runbook: docs/operations.md#check-the-cluster
+
+      - alert: CorelogBrokerFenced
+        expr: max by (job, node) (corelog_broker_fenced and on (job, instance) topk by (job) (1, corelog_image_version)) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: broker {{ $labels.node }} is fenced"
+          runbook: docs/operations.md#check-the-cluster
+
+      - alert: CorelogPartitionsUnderReplicated
+        expr: sum by (job) (corelog_under_replicated_partitions) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: {{ $value }} partitions are under-replicated"
+          runbook: docs/operations.md#check-the-cluster
+
+      - alert: CorelogIsrUnstable
+        expr: sum by (job) (rate(corelog_isr_shrinks_total[5m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: followers keep dropping out of the ISR"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+      - alert: CorelogControllerUnstable
+        expr: max by (job) (changes(corelog_controller_term[15m])) > 5
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: at least {{ $value }} controller elections in 15 minutes"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+      - alert: CorelogNodeIsolated
+        expr: corelog_image_age_seconds > 30 and on (job) min by (job) (corelog_image_age_seconds) <= 30
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has not heard from the controller for {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+      - alert: CorelogSelfHealingStopped
+        expr: max by (job, state) (corelog_self_healing_state{state=~"stopped_.*"}) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: self-healing cannot replace lost replicas ({{ $labels.state }})"
+          runbook: docs/operations.md#lost-disk
+
+  - name: corelog-disks
+    rules:
+      - alert: CorelogDiskFull
+        expr: corelog_disk_guard_level > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses produce requests because its disk is full"
+          runbook: docs/operations.md#disk-filling
+
+      - alert: CorelogLogDirectoryOffline
+        expr: max by (job, instance) (corelog_log_directories_offline) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} took its data directory offline after an I/O error"
+          runbook: docs/operations.md#lost-disk
+
+      - alert: CorelogPartitionsNotOpen
+        expr: sum by (job, instance) (corelog_partitions_not_open) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot open {{ $value }} partitions"
+          runbook: docs/operations.md#disk-filling
+
+      - alert: CorelogDiskFillingUp
+        expr: corelog_seconds_until_full < 4 * 3600 and corelog_disk_guard_level == 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} will refuse produce requests in {{ $value | humanizeDuration }} at the current growth rate"
+          runbook: docs/operations.md#disk-filling
+
+      - alert: CorelogDiskUsageHigh
+        expr: corelog_log_directory_used_ratio > 0.85
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} uses {{ $value | humanizePercentage }} of its disk"
+          runbook: docs/operations.md#disk-filling
+
+      - alert: CorelogDiskErrors
+        expr: sum by (job, instance) (increase(corelog_disk_errors_total[15m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had failed disk operations in the last 15 minutes"
+          runbook: docs/operations.md#disk-errors-and-damage
+
+      - alert: CorelogReplicaDamaged
+        expr: sum by (job, instance) (increase(corelog_damaged_copies_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} found a damaged replica in the last hour"
+          runbook: docs/operations.md#disk-errors-and-damage
+
+      - alert: CorelogCompactionFailed
+        expr: sum by (job, instance) (increase(corelog_cleaner_failures_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} failed to compact a log in the last hour"
+          runbook: docs/operations.md#disk-errors-and-damage
+
+      - alert: CorelogJournalFull
+        expr: sum by (job, instance) (rate(corelog_journal_full_total[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} delays acknowledgements because its journal keeps filling up"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+  - name: corelog-brokers
+    rules:
+      # A shard that has never ticked is still starting.
+      - alert: CorelogShardStuck
+        expr: rate(corelog_ticks_total[3m]) == 0 and corelog_ticks_total > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: shard {{ $labels.shard }} is stuck"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+      - alert: CorelogNodeRestarting
+        expr: changes(process_start_time_seconds{job=~"corelog.*"}[30m]) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} restarted {{ $value }} times in 30 minutes"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+      - alert: CorelogProduceSlow
+        expr: >-
+          histogram_quantile(0.99, sum by (job, instance, le) (rate(corelog_request_duration_seconds_bucket{api="Produce", stage="total"}[5m])))
+          > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: the 99th percentile of produce latency is {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#slow-or-unstable-broker
+
+      # NOT_LEADER_OR_FOLLOWER is the normal answer after a leader change.
+      - alert: CorelogProduceErrors
+        expr: sum by (job, error) (rate(corelog_request_errors_total{api="Produce", error!="NOT_LEADER_OR_FOLLOWER"}[5m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: produce requests keep failing with {{ $labels.error }}"
+          runbook: docs/operations.md#refused-clients
+
+      - alert: CorelogConnectionsRefused
+        expr: sum by (job, instance) (rate(corelog_connections_refused_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} refuses clients at a connection limit"
+          runbook: docs/operations.md#refused-clients
+
+      - alert: CorelogClockJumped
+        expr: max by (job, instance) (corelog_clock_held_seconds) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: retention ignores a forward clock jump of {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#wrong-clock
+
+      - alert: CorelogSeriesOmitted
+        expr: corelog_series_omitted > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} omits {{ $value }} {{ $labels.kind }} series because of metrics.series.max"
+          runbook: docs/operations.md#missing-metrics
+
+  - name: corelog-consumers
+    rules:
+      # max, because two brokers can report a group for a moment while its coordinator moves.
+      # last_over_time, because the series is absent while a partition has no leader, and a gap would restart the 15 minutes.
+      - alert: CorelogConsumerLagGrowing
+        expr: >-
+          max by (job, group, topic) (last_over_time(corelog_consumer_group_lag_records[3m])) > 10000
+          and max by (job, group, topic) (deriv(corelog_consumer_group_lag_records[10m])) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: group {{ $labels.group }} is {{ $value | humanize }} records behind on {{ $labels.topic }}, and the lag grows"
+          runbook: docs/operations.md#consumer-lag

@@ -2,12 +2,10 @@
 
 use axum::http::StatusCode;
 
-use crate::config::{BrokerConfig, ConfigError};
+use super::cluster_state::cluster_state;
+use crate::config::BrokerConfig;
 use crate::controller::ClusterView;
-use crate::health::{
-    self, ClusterState, METADATA_AGE_MAX, PartitionState, ProblemKind, TopicState,
-};
-use crate::metadata::Topic;
+use crate::health::{self, ProblemKind};
 
 /// Returns the status and the JSON body. `view` is `None` until the node has joined its cluster.
 pub(super) fn respond(
@@ -47,45 +45,6 @@ fn allowed_kinds(query: &str) -> Result<Vec<ProblemKind>, String> {
         }
     }
     Ok(allowed)
-}
-
-/// The input of the health checks, from this node's metadata. `config` is the node's static config.
-fn cluster_state(view: &ClusterView, config: &BrokerConfig) -> Result<ClusterState, ConfigError> {
-    let (nodes, config) = (view.image.nodes(), view.image.config_of(config)?);
-    let topic_state = |topic: &Topic| {
-        let topic_config = config.topic_config(&topic.overrides)?;
-        let partitions = (0..).zip(topic.partitions.iter());
-        let partitions = partitions.map(|(index, partition)| PartitionState {
-            index,
-            leader: partition.leader.filter(|leader| nodes.serves(*leader)),
-            replicas: partition.original_replicas().to_vec(),
-            isr: partition.isr.clone(),
-            min_isr: topic_config.min_in_sync_count(partition.replication_factor()),
-        });
-        Ok(TopicState {
-            name: topic.name.to_string(),
-            partitions: partitions.collect(),
-        })
-    };
-    let is_following = |node| {
-        view.leader == Some(node) || view.progress(node).is_some_and(|voter| voter.is_following)
-    };
-    Ok(ClusterState {
-        controller: view.leader.filter(|_| view.image_age <= METADATA_AGE_MAX),
-        brokers: nodes
-            .brokers()
-            .map(|broker| (broker.node, !broker.is_fenced))
-            .collect(),
-        voters: nodes
-            .voters()
-            .map(|voter| (voter.node, is_following(voter.node)))
-            .collect(),
-        topics: view
-            .image
-            .topics()
-            .map(|topic| topic_state(topic))
-            .collect::<Result<_, ConfigError>>()?,
-    })
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, the check before a stop, and the status page.
+//! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, the check before a stop, and the console.
 //!
 //! Owns: the admin listener and its thread, the readiness state of the process, and the output format of metrics.
 //! Must never know: clients or the log. It only reads metrics, the cluster's metadata and the readiness state.
@@ -7,7 +7,9 @@
 
 mod can_stop;
 mod cluster_figures;
+mod cluster_state;
 mod connection_limit;
+mod console;
 mod disk_growth;
 mod liveness;
 mod metrics_page;
@@ -15,8 +17,6 @@ mod process;
 mod readiness;
 mod series;
 mod server;
-mod status_page;
-mod throughput;
 
 pub use readiness::{Phase, Readiness};
 pub use server::{AdminError, AdminServer};

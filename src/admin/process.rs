@@ -65,7 +65,11 @@ fn read_stat(file: &File) -> io::Result<String> {
 
 /// Reads `/proc/PID/stat` (proc(5)): fields are counted behind the command's closing parenthesis, because the command may
 /// hold spaces and parentheses itself.
-fn parse_stat(stat: &str, ticks_per_second: u64, page_bytes: u64) -> Option<ProcessFigures> {
+pub(super) fn parse_stat(
+    stat: &str,
+    ticks_per_second: u64,
+    page_bytes: u64,
+) -> Option<ProcessFigures> {
     const UTIME: usize = 14;
     const STIME: usize = 15;
     const RSS_PAGES: usize = 24;

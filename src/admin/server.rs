@@ -9,7 +9,7 @@ use std::time::{Instant, SystemTime};
 use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
-use axum::response::{Html, IntoResponse};
+use axum::response::IntoResponse;
 use axum::routing::get;
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
@@ -20,14 +20,13 @@ use tokio::time::MissedTickBehavior;
 use super::can_stop;
 use super::cluster_figures::ClusterFigures;
 use super::connection_limit::{LimitedListener, Limits};
+use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
 use super::metrics_page::Figures;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
 use super::series::Series;
-use super::status_page::{self, Rates};
-use super::throughput::Throughput;
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::ClusterWatch;
 use crate::metrics::{Gauge, MetricsRegistry};
@@ -60,16 +59,9 @@ struct Pages {
     config: BrokerConfig,
     registry: Registry,
     series: Series,
-    samples: Mutex<Samples>,
+    liveness: Mutex<Liveness>,
     growth: Arc<Mutex<DiskGrowth>>,
     started: Instant,
-}
-
-/// What is seen by looking at the figures again and again.
-#[derive(Default)]
-struct Samples {
-    throughput: Throughput,
-    liveness: Liveness,
 }
 
 impl AdminServer {
@@ -117,17 +109,22 @@ impl AdminServer {
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
         let pages = Arc::new(Pages::new(metrics, readiness, cluster, config));
+        let console = Console::start(pages.node()).map_err(AdminError::Thread)?;
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
             let listener = LimitedListener::new(TcpListener::from_std(listener)?, limits);
             tokio::spawn(sample_figures(pages.clone()));
+            tokio::spawn(console.clone().record_history());
             let stopped = async {
                 // An error means that the handle is gone, which is what it is for.
                 let _ = stopped.await;
                 Ok(())
             };
-            futures_lite::future::or(axum::serve(listener, routes(pages)).into_future(), stopped)
-                .await
+            futures_lite::future::or(
+                axum::serve(listener, routes(pages, console)).into_future(),
+                stopped,
+            )
+            .await
         };
         let thread = thread::Builder::new()
             .name("admin".to_owned())
@@ -185,38 +182,32 @@ impl Pages {
             config,
             registry,
             series,
-            samples: Mutex::default(),
+            liveness: Mutex::default(),
             growth,
             started: Instant::now(),
         }
     }
+
+    fn node(&self) -> Node {
+        Node {
+            metrics: self.metrics.clone(),
+            readiness: self.readiness.clone(),
+            cluster: self.cluster.clone(),
+            config: self.config.clone(),
+            growth: self.growth.clone(),
+            started: self.started,
+        }
+    }
 }
 
-fn routes(pages: Arc<Pages>) -> Router {
+fn routes(pages: Arc<Pages>, console: Arc<Console>) -> Router {
     Router::new()
-        .route("/", get(status))
         .route("/metrics", get(metrics))
         .route("/healthz", get(healthz))
         .route("/readyz", get(readyz))
         .route("/can-stop", get(can_stop))
         .with_state(pages)
-}
-
-async fn status(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
-    let (bytes_in, bytes_out) = lock(&pages.samples).throughput.bytes_per_second();
-    let rates = Rates {
-        bytes_in,
-        bytes_out,
-        growth: lock(&pages.growth).bytes_per_second(),
-    };
-    let page = status_page::render(
-        &pages.metrics,
-        pages.cluster.view().as_deref(),
-        pages.readiness.phase(),
-        pages.started.elapsed(),
-        rates,
-    );
-    ([(header::CACHE_CONTROL, "no-store")], Html(page))
+        .merge(console::routes(console))
 }
 
 async fn metrics(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
@@ -242,7 +233,7 @@ async fn metrics(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
 
 /// A panic in any shard ends the process, so what is left to find out is whether one is stuck.
 async fn healthz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
-    match lock(&pages.samples).liveness.stuck_shard() {
+    match lock(&pages.liveness).stuck_shard() {
         None => (StatusCode::OK, "ok\n".to_owned()),
         Some(shard) => {
             let message = format!("shard {shard} is stuck\n");
@@ -282,12 +273,7 @@ async fn sample_figures(pages: Arc<Pages>) {
     ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
     loop {
         ticks.tick().await;
-        let mut samples = lock(&pages.samples);
-        samples
-            .throughput
-            .sample(pages.started.elapsed(), &pages.metrics);
-        samples.liveness.sample(&pages.metrics);
-        drop(samples);
+        lock(&pages.liveness).sample(&pages.metrics);
         lock(&pages.growth).sample(pages.started.elapsed(), &pages.metrics);
     }
 }
@@ -365,9 +351,29 @@ mod tests {
             metrics.contains("corelog_build_info{version=\""),
             "{metrics}"
         );
-        assert!(request(&server, "GET /").contains("<!doctype html>"));
+        assert!(request(&server, "GET /").contains("<!DOCTYPE html>"));
         assert!(request(&server, "GET /nowhere").starts_with("HTTP/1.1 404 "));
         assert!(request(&server, "POST /metrics").starts_with("HTTP/1.1 405 "));
+    }
+
+    #[test]
+    fn the_console_of_a_node_without_a_cluster_shows_what_it_can() {
+        let (server, _) = start();
+        for (path, status, part) in [
+            ("/", 200, "content-security-policy: default-src 'none'"),
+            ("/api/overview", 200, r#""verdict":"unavailable""#),
+            ("/node?shard=0", 200, "time until full"),
+            ("/api/node?shard=1", 404, "no such shard"),
+            ("/topics", 503, "has not joined"),
+            ("/console.css", 200, "text/css"),
+        ] {
+            let reply = request(&server, &format!("GET {path}"));
+            assert!(
+                reply.starts_with(&format!("HTTP/1.1 {status} ")) && reply.contains(part),
+                "{path}: {reply}"
+            );
+        }
+        assert!(request(&server, "POST /topics").starts_with("HTTP/1.1 405 "));
     }
 
     #[test]

@@ -54,7 +54,7 @@ pub(super) fn run(arguments: BrokerArguments) -> Result<Outcome, CliError> {
         %node,
         shards = broker.shard_count(),
         data = %data.display(),
-        "ready: {serves}, status page on http://{}/",
+        "ready: {serves}, console on http://{}/",
         broker.admin_address(),
     );
     broker.wait()?;

@@ -308,6 +308,11 @@ impl Cluster {
             })
     }
 
+    pub(super) fn remember_coordinator(&mut self, group: &str, address: &str) {
+        self.coordinators
+            .insert(group.to_owned(), address.to_owned());
+    }
+
     /// The address of the broker that coordinates the group.
     pub(super) fn coordinator(&mut self, group: &str) -> Result<String, ClientError> {
         if let Some(address) = self.coordinators.get(group) {
@@ -325,7 +330,7 @@ impl Cluster {
             Ok(response)
         })?;
         let address = host_and_port(&response.host, response.port);
-        self.coordinators.insert(group.to_owned(), address.clone());
+        self.remember_coordinator(group, &address);
         Ok(address)
     }
 }

@@ -16,7 +16,7 @@ use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
 
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
-use super::metadata::{TopicPartition, topic_name};
+use super::metadata::{Broker, TopicPartition, topic_name};
 
 /// How much one broker may send at once, and of one partition. A batch that is larger comes alone.
 const RESPONSE_BYTES: i32 = 8 * 1024 * 1024;
@@ -147,6 +147,39 @@ impl Cluster {
             None => Ok((fetched, delay)),
             Some(error) => Err(error),
         }
+    }
+}
+
+impl Cluster {
+    /// Fetches only the batch that holds `offset`, and returns its header. `None`: no batch follows the offset.
+    pub fn batch_header(
+        &mut self,
+        leader: &Broker,
+        at: &TopicPartition,
+        offset: Offset,
+    ) -> Result<Option<RecordBatchHeader>, ClientError> {
+        let positions = BTreeMap::from([(at.clone(), offset)]);
+        // A broker sends the first batch even if it exceeds the limit.
+        let request = request(&positions, &[at], Duration::ZERO, 1).with_max_bytes(1);
+        self.ask(&leader.address, |broker| {
+            let response = broker.call(&request)?;
+            broker.refuse_error(ApiKey::Fetch, "records", response.error_code, None)?;
+            let mut parts = response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions);
+            let Some(part) = parts.next() else {
+                return Ok(None);
+            };
+            broker.refuse_error(
+                ApiKey::Fetch,
+                &format!("records of {at}"),
+                part.error_code,
+                None,
+            )?;
+            let records = part.records.as_deref().unwrap_or_default();
+            Ok(RecordBatchHeader::parse(records).ok())
+        })
     }
 }
 

@@ -25,7 +25,7 @@ use super::cluster::Cluster;
 use super::connection::Connection;
 use super::consumer_protocol::{PROTOCOL_TYPE, decode_assignment};
 use super::error::{ClientError, ErrorCode};
-use super::metadata::{TopicPartition, by_topic, text, topic_name};
+use super::metadata::{Broker, TopicPartition, by_topic, text, topic_name};
 use super::response_shapes::spoken;
 
 /// The state of a group that is not there (DescribeGroups up to version 5).
@@ -112,10 +112,19 @@ impl Cluster {
     pub fn groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
         let mut groups = BTreeMap::new();
         for broker in self.brokers()? {
-            let listed = self.until_ready(|cluster| cluster.groups_at(&broker.address))?;
+            let listed = self.groups_of(&broker)?;
             groups.extend(listed.into_iter().map(|group| (group.group.clone(), group)));
         }
         Ok(groups.into_values().collect())
+    }
+
+    /// The groups that one broker coordinates. Later requests about these groups go to that broker without a lookup.
+    pub fn groups_of(&mut self, broker: &Broker) -> Result<Vec<ListedGroup>, ClientError> {
+        let listed = self.until_ready(|cluster| cluster.groups_at(&broker.address))?;
+        for group in &listed {
+            self.remember_coordinator(&group.group, &broker.address);
+        }
+        Ok(listed)
     }
 
     fn groups_at(&mut self, address: &str) -> Result<Vec<ListedGroup>, ClientError> {

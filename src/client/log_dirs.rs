@@ -26,8 +26,22 @@ pub struct DiskSpace {
 impl Cluster {
     /// A directory that has failed counts as having no usable space.
     pub fn describe_log_dirs(&mut self, broker: &Broker) -> Result<LogDirs, ClientError> {
+        self.log_dirs(broker, &DescribeLogDirsRequest::default().with_topics(None))
+    }
+
+    /// Like `describe_log_dirs`, without the replicas, which makes the response small.
+    pub fn disk_space(&mut self, broker: &Broker) -> Result<Option<DiskSpace>, ClientError> {
+        let request = DescribeLogDirsRequest::default().with_topics(Some(Vec::new()));
+        Ok(self.log_dirs(broker, &request)?.space)
+    }
+
+    fn log_dirs(
+        &mut self,
+        broker: &Broker,
+        request: &DescribeLogDirsRequest,
+    ) -> Result<LogDirs, ClientError> {
         let response = self.ask(&broker.address, |connection| {
-            let response = connection.call(&DescribeLogDirsRequest::default().with_topics(None))?;
+            let response = connection.call(request)?;
             let about = format!("broker {}", broker.node);
             connection.refuse_error(ApiKey::DescribeLogDirs, &about, response.error_code, None)?;
             Ok(response)

@@ -1,4 +1,4 @@
-//! A Kafka client on blocking sockets, used by the command line and the load generator.
+//! A Kafka client on blocking sockets, used by the command line, the console and the load generator.
 //!
 //! It works with any broker that speaks the Kafka protocol, so it must not assume that the broker is Corelog.
 //!
@@ -19,6 +19,7 @@ pub mod elections;
 pub mod error;
 pub mod fetch;
 pub mod groups;
+pub(crate) mod lag;
 pub mod log_dirs;
 pub mod membership;
 pub mod metadata;
@@ -30,5 +31,6 @@ pub mod produce;
 pub mod range_assignor;
 pub mod reassignments;
 pub mod response_shapes;
+pub(crate) mod sizes;
 pub mod topics;
 pub mod wait;

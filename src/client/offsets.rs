@@ -10,7 +10,7 @@ use crate::model::{Offset, TimestampMs};
 use super::cluster::Cluster;
 use super::connection::Connection;
 use super::error::ClientError;
-use super::metadata::{TopicPartition, by_topic, topic_name};
+use super::metadata::{Broker, TopicPartition, by_topic, topic_name};
 
 /// Which offset of each partition is asked for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -59,6 +59,27 @@ impl Cluster {
                 }),
             }
         })
+    }
+
+    /// Asks one broker once. A partition for which that broker returns an error or no offset is left out.
+    pub fn offsets_on(
+        &mut self,
+        broker: &Broker,
+        partitions: &[&TopicPartition],
+        at: OffsetAt,
+    ) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
+        let request = list_offsets_request(partitions, at);
+        let response = self.ask(&broker.address, |connection| connection.call(&request))?;
+        let mut offsets = Vec::new();
+        for topic in &response.topics {
+            for result in &topic.partitions {
+                if result.error_code == 0 && result.offset >= 0 {
+                    let name = TopicPartition::new(&topic.name, result.partition_index);
+                    offsets.push((name, Offset(result.offset)));
+                }
+            }
+        }
+        Ok(offsets)
     }
 }
 

@@ -17,7 +17,7 @@ use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 pub const BROKER_SETTINGS: &[Setting] = &[
     Setting::string("admin.listener", "127.0.0.1:9644")
         .check(Check::Form(listener::check_host_port))
-        .doc("HTTP address for metrics, health checks and the status page. If the config is unset \
+        .doc("HTTP address for metrics, health checks and the console. If the config is unset \
              and the default port is in use, the broker picks a free port. Kafka has no such \
              config."),
     Setting::list("advertised.listeners", "")

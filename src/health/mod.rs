@@ -7,11 +7,13 @@
 //! After a crash: nothing here survives, and nothing needs to.
 
 mod can_stop;
+mod disks;
 mod problem;
 mod state;
 mod verdict;
 
 pub use can_stop::{StopReport, can_stop};
+pub use disks::{DiskState, NEARLY_FULL_RATIO};
 pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
 pub use verdict::{HealthReport, Verdict, assess};

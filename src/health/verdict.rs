@@ -38,7 +38,7 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
     }
     let mut affected: BTreeMap<ProblemKind, Vec<AffectedPartition>> = BTreeMap::new();
     for (topic, partition) in cluster.partitions() {
-        if let Some(kind) = problem_of(partition) {
+        if let Some(kind) = partition.problem() {
             let partitions = affected.entry(kind).or_default();
             partitions.push(AffectedPartition::new(topic, partition));
         }
@@ -65,15 +65,18 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
     }
 }
 
-fn problem_of(partition: &PartitionState) -> Option<ProblemKind> {
-    if partition.leader.is_none() {
-        Some(ProblemKind::Offline)
-    } else if partition.isr.len() < partition.min_isr {
-        Some(ProblemKind::UnderMinIsr)
-    } else if partition.isr.len() < partition.replicas.len() {
-        Some(ProblemKind::UnderReplicated)
-    } else {
-        None
+impl PartitionState {
+    /// The most severe problem of the partition.
+    pub fn problem(&self) -> Option<ProblemKind> {
+        if self.leader.is_none() {
+            Some(ProblemKind::Offline)
+        } else if self.isr.len() < self.min_isr {
+            Some(ProblemKind::UnderMinIsr)
+        } else if self.isr.len() < self.replicas.len() {
+            Some(ProblemKind::UnderReplicated)
+        } else {
+            None
+        }
     }
 }
 

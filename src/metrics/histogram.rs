@@ -86,6 +86,12 @@ impl LatencyHistogram {
         )
     }
 
+    /// The largest value and the count of each bucket, in ascending order.
+    pub fn buckets(&self) -> impl Iterator<Item = (u64, u64)> + '_ {
+        let buckets = self.buckets.iter().enumerate();
+        buckets.map(|(index, bucket)| (highest_of(index), bucket.get()))
+    }
+
     /// Adds what was recorded here to `merged`, which must reach 2^37 (see `empty_merged`).
     pub fn add_to(&self, merged: &mut Histogram<u64>) {
         for (index, bucket) in self.buckets.iter().enumerate() {

@@ -28,10 +28,10 @@ impl Scene {
     fn new() -> Self {
         let data = new_directory();
         let broker = Broker::start(data.path(), &["peer.listener=127.0.0.1:0"]);
-        let page = broker.page("/");
+        let page = broker.page("/api/brokers");
         let port = page
-            .split(['<', '>'])
-            .find(|it| it.starts_with("127.0.0.1:"))
+            .split_once(r#""peer_address":""#)
+            .and_then(|(_, rest)| rest.split('"').next())
             .unwrap()
             .to_owned();
         let id = broker

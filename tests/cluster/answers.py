@@ -52,8 +52,8 @@ def a_leader_that_loses_its_followers_says_so_and_tells_no_end_that_may_have_gon
         cluster.script("kill", 2)
         assert p0.produced(wire.receive())[0] == NOT_ENOUGH_REPLICAS_AFTER_APPEND
     has(tool(cluster, 1, "TopicCommand", "--describe", "--topic", p0.topic), r"Isr: 1\s+Elr: 2\s")
-    until("the page shows it", lambda: "<dt>under-replicated</dt><dd>0<" not in cluster.page(1, "/"))
-    has(cluster.page(1, "/"), r"<dt>under-replicated</dt><dd>[1-9]")
+    until("the page shows it", lambda: "<dt>under-replicated</dt><dd>0<" not in cluster.page(1, "/node"))
+    has(cluster.page(1, "/node"), r"<dt>under-replicated</dt><dd>[1-9]")
     cluster.script("restart", 1)
     until("the end is not available", lambda: p0.latest(1)[0] == OFFSET_NOT_AVAILABLE)
     assert p0.latest(1, version=4)[0] == LEADER_NOT_AVAILABLE

@@ -1,60 +1,17 @@
 //! `corelog group describe`: members, committed offsets and lag.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-
-use serde::Serialize;
 
 use crate::client::cluster::Cluster;
 use crate::client::error::ClientError;
-use crate::client::groups::Group;
-use crate::client::metadata::TopicPartition;
-use crate::model::{Offset, counted};
+use crate::client::lag::{self, GroupLag};
+use crate::model::counted;
 
 use super::super::exit::{CliError, Outcome};
 use super::super::print_described;
 use super::super::table::{Align, Table, printable};
 use super::super::watch::watch;
-use super::{DescribeArguments, lag};
-
-/// A group, as `corelog group describe --json` prints it.
-#[derive(Debug, Serialize)]
-struct Described {
-    group: String,
-    state: String,
-    #[serde(rename = "type")]
-    group_type: &'static str,
-    protocol_type: String,
-    assignor: String,
-    /// Over all partitions whose lag is known.
-    lag: i64,
-    members: Vec<DescribedMember>,
-    partitions: Vec<DescribedPartition>,
-}
-
-#[derive(Debug, Serialize)]
-struct DescribedMember {
-    member_id: String,
-    instance_id: Option<String>,
-    client_id: String,
-    host: String,
-    partitions: usize,
-    lag: i64,
-}
-
-#[derive(Debug, Serialize)]
-struct DescribedPartition {
-    topic: String,
-    partition: i32,
-    /// `null`: nothing is committed.
-    committed: Option<i64>,
-    /// `null`: the topic is gone, or the partition has no leader.
-    end_offset: Option<i64>,
-    /// Records behind what is committed; `null` where one of both is not known.
-    lag: Option<i64>,
-    /// Who has it.
-    member_id: Option<String>,
-}
+use super::DescribeArguments;
 
 pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     let describe_all = |cluster: &mut Cluster| -> Result<Vec<_>, _> {
@@ -74,78 +31,18 @@ pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError> {
+fn describe(cluster: &mut Cluster, name: &str) -> Result<GroupLag, ClientError> {
     let group = cluster.group(name)?;
     let committed = cluster.committed(name)?;
-    let partitions: BTreeSet<TopicPartition> = group
-        .members
-        .iter()
-        .flat_map(|member| member.assigned.iter().cloned())
-        .chain(committed.keys().cloned())
-        .collect();
+    let partitions = lag::partitions_of(&group, &committed);
     let ends = lag::ends(cluster, &partitions)?
         .into_iter()
         .filter_map(|(name, end)| Some((name, end?)))
         .collect();
-    Ok(Described::of(group, &partitions, &committed, &ends))
+    Ok(GroupLag::of(group, &partitions, &committed, &ends))
 }
 
-impl Described {
-    fn of(
-        group: Group,
-        partitions: &BTreeSet<TopicPartition>,
-        committed: &BTreeMap<TopicPartition, Offset>,
-        ends: &BTreeMap<TopicPartition, Offset>,
-    ) -> Self {
-        let lag_of = |at: &TopicPartition| {
-            let (committed, end) = (committed.get(at)?, ends.get(at)?);
-            Some(end.since(*committed).max(0))
-        };
-        let owners: BTreeMap<&TopicPartition, &str> = group
-            .members
-            .iter()
-            .flat_map(|member| {
-                let id = member.member_id.as_str();
-                member.assigned.iter().map(move |at| (at, id))
-            })
-            .collect();
-        let partitions: Vec<DescribedPartition> = partitions
-            .iter()
-            .map(|at| DescribedPartition {
-                topic: at.topic.clone(),
-                partition: at.partition,
-                committed: committed.get(at).map(|offset| offset.0),
-                end_offset: ends.get(at).map(|offset| offset.0),
-                lag: lag_of(at),
-                member_id: owners.get(at).map(|&id| id.to_owned()),
-            })
-            .collect();
-        let members = group
-            .members
-            .iter()
-            .map(|member| DescribedMember {
-                member_id: member.member_id.clone(),
-                instance_id: member.instance_id.clone(),
-                client_id: member.client_id.clone(),
-                host: member.host.clone(),
-                partitions: member.assigned.len(),
-                lag: member.assigned.iter().filter_map(lag_of).sum(),
-            })
-            .collect();
-        Self {
-            group: group.group,
-            state: group.state,
-            group_type: group.group_type.name(),
-            protocol_type: group.protocol_type,
-            assignor: group.assignor,
-            lag: partitions.iter().filter_map(|row| row.lag).sum(),
-            members,
-            partitions,
-        }
-    }
-}
-
-impl fmt::Display for Described {
+impl fmt::Display for GroupLag {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(
             f,
@@ -208,7 +105,10 @@ impl fmt::Display for Described {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::groups::{GroupMember, GroupType};
+    use crate::client::groups::{Group, GroupMember, GroupType};
+    use crate::client::metadata::TopicPartition;
+    use crate::model::Offset;
+    use std::collections::BTreeMap;
 
     #[test]
     fn lag_is_told_for_the_group_each_member_and_each_partition() {
@@ -236,7 +136,7 @@ mod tests {
         let committed = offsets(&[(at("orders", 0), 40), (at("gone", 0), 7)]);
         let ends = offsets(&[(at("orders", 0), 100), (at("orders", 1), 5)]);
         let partitions = [at("gone", 0), at("orders", 0), at("orders", 1)].into();
-        let described = Described::of(group, &partitions, &committed, &ends);
+        let described = GroupLag::of(group, &partitions, &committed, &ends);
         let expected = "\
 billing: Stable, classic, range assignor, 1 member, lag 60
 MEMBER  CLIENT  HOST       PARTITIONS  LAG

@@ -6,11 +6,12 @@ use serde::Serialize;
 
 use crate::client::cluster::Cluster;
 use crate::client::groups::ListedGroup;
+use crate::client::lag;
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
 use super::super::{print, tell, to_json};
-use super::{ListArguments, lag};
+use super::ListArguments;
 
 /// A group, as `corelog group list --json` prints it.
 #[derive(Debug, Serialize)]

@@ -2,7 +2,6 @@
 
 mod delete;
 mod describe;
-mod lag;
 mod list;
 mod reset;
 

@@ -1,16 +1,18 @@
 //! `corelog topic list`.
 
+use std::time::Duration;
+
 use indicatif::DecimalBytes;
 use serde::Serialize;
 
-use crate::client::cluster::Topics;
-use crate::client::metadata::TopicMetadata;
+use crate::client::cluster::{Cluster, Topics};
+use crate::client::metadata::{Broker, TopicMetadata};
+use crate::client::sizes::{ReplicaSizes, TopicSize};
 
 use super::super::exit::{CliError, Outcome};
 use super::super::table::{Align, Table};
-use super::super::{print, to_json};
+use super::super::{print, tell, to_json};
 use super::ListArguments;
-use super::sizes::{ReplicaSizes, TopicSize};
 
 /// A topic, as `corelog topic list --json` prints it.
 #[derive(Debug, Serialize)]
@@ -44,12 +46,12 @@ impl Listed {
 pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
     let metadata = cluster.metadata(Topics::All)?;
-    let sizes = ReplicaSizes::collect(&mut cluster, &metadata.brokers, arguments.cluster.timeout());
+    let sizes = replica_sizes(&mut cluster, &metadata.brokers, arguments.cluster.timeout());
     let listed: Vec<Listed> = metadata
         .topics
         .iter()
         .filter(|topic| arguments.internal || !topic.is_internal)
-        .map(|topic| Listed::of(topic, sizes.of(topic)))
+        .map(|topic| Listed::of(topic, sizes.of(topic.partition_indexes())))
         .collect();
     print(&if arguments.json {
         to_json(&listed)
@@ -57,6 +59,22 @@ pub(super) fn run(arguments: &ListArguments) -> Result<Outcome, CliError> {
         table(&listed).to_string()
     })?;
     Ok(Outcome::Done)
+}
+
+/// A broker that does not answer within `timeout` is reported on stderr and left out.
+fn replica_sizes(cluster: &mut Cluster, brokers: &[Broker], timeout: Duration) -> ReplicaSizes {
+    let mut sizes = ReplicaSizes::default();
+    for broker in brokers {
+        cluster.wait().restart(timeout, Duration::ZERO);
+        match cluster.describe_log_dirs(broker) {
+            Ok(dirs) => sizes.add(broker.node, dirs),
+            Err(error) => tell(&format!(
+                "the sizes leave out broker {}: {error}",
+                broker.node
+            )),
+        }
+    }
+    sizes
 }
 
 fn table(listed: &[Listed]) -> Table {

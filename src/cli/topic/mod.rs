@@ -7,7 +7,6 @@ mod delete_records;
 mod describe;
 mod hot;
 mod list;
-mod sizes;
 
 use clap::{Args, Subcommand};
 

@@ -148,7 +148,7 @@ def a_killed_broker_and_a_killed_controller_come_back_with_their_records(cluster
         values += produce(cluster, "at-2", [at for at, it in enumerate(leaders(cluster, other, "at-2")) if it > 0], "meanwhile")
         cluster.script("restart", victim)
         assert cluster.metric(victim, epoch) > epoch_before
-        has(cluster.page(victim, "/"), rf"killed</td><td>rack-{victim}")
+        has(cluster.page(victim, "/api/brokers"), f'"last_shutdown":"killed","rack":"rack-{victim}"')
         expect_consumed(cluster, "at-2", "over-kills", values)
 
 

@@ -1,0 +1,97 @@
+//! The HTML that the pages share: the document around them, tables, charts and units.
+//!
+//! Owns: the markup and the style sheet. All text passes through `maud`, which escapes it.
+//! Must never know: where the data comes from.
+//! Runs on: the console's worker thread, and the admin thread for error pages.
+//! After a crash: nothing survives.
+
+pub(super) mod chart;
+pub(super) mod parts;
+pub(super) mod table;
+pub(super) mod units;
+
+use maud::{DOCTYPE, Markup, html};
+
+use super::pages::{Context, Page};
+use super::survey::Coverage;
+
+pub(super) const STYLE: &str = include_str!("style.css");
+pub(super) const STYLE_PATH: &str = "/console.css";
+
+const ICON: &str = "data:image/svg+xml,%3Csvg xmlns='http://www.w3.org/2000/svg' viewBox='0 0 16 16'%3E\
+    %3Cpath d='M2 3h12M2 8h12M2 13h7' stroke='%234f6bed' stroke-width='3' stroke-linecap='round'/%3E%3C/svg%3E";
+
+/// The label and the path of each section, and the prefix of the paths that belong to it.
+const SECTIONS: [(&str, &str, &str); 7] = [
+    ("Overview", "/", "/overview"),
+    ("Brokers", "/brokers", "/brokers"),
+    ("Topics", "/topics", "/topics"),
+    ("Partitions", "/partitions", "/partitions"),
+    ("Groups", "/groups", "/group"),
+    ("Moves", "/moves", "/moves"),
+    ("This node", "/node", "/node"),
+];
+
+/// A page whose survey is still running reloads after this time.
+const PENDING_RELOAD_SECONDS: u32 = 2;
+
+pub(super) fn document(context: &Context, page: &impl Page) -> Markup {
+    let (path, node) = (context.query.path(), &context.console.node);
+    let is_pending = page
+        .coverage()
+        .is_some_and(|coverage| coverage.age_seconds.is_none());
+    let reload_seconds = is_pending
+        .then_some(PENDING_RELOAD_SECONDS)
+        .or(page.reload_seconds());
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="color-scheme" content="light dark";
+                @if let Some(seconds) = reload_seconds { meta http-equiv="refresh" content=(seconds); }
+                title { (parts::shortened(&page.title())) " · Corelog" }
+                link rel="icon" href=(ICON);
+                link rel="stylesheet" href=(STYLE_PATH);
+            }
+            body {
+                aside {
+                    a.brand href="/" { img src=(ICON) alt="" width="20" height="20"; "Corelog" }
+                    nav {
+                        @for (label, target, prefix) in SECTIONS {
+                            @let is_current = path == target || path.starts_with(prefix);
+                            a href=(target) aria-current=[is_current.then_some("page")] { (label) }
+                        }
+                    }
+                    p.about {
+                        span { "node " (node.config.node_id) " · " (node.readiness.phase()) }
+                        span { "version " (env!("CARGO_PKG_VERSION")) }
+                    }
+                }
+                main {
+                    header {
+                        h1 { (parts::name(&page.title())) }
+                        span.links { a href=(context.query.json_link()) { "JSON" } a href="/metrics" { "Metrics" } }
+                    }
+                    @if let Some(coverage) = page.coverage() { (gaps(coverage)) }
+                    (page.body(&context.query))
+                    @if let Some(age) = page.coverage().and_then(|coverage| coverage.age_seconds) {
+                        footer { "The brokers were last asked " (units::duration(age.floor())) " ago. A dash means that the value is unknown." }
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn gaps(coverage: &Coverage) -> Markup {
+    html! {
+        @if coverage.age_seconds.is_none() {
+            p.notice { "The brokers have not answered yet. This page reloads by itself." }
+        }
+        @for silent in &coverage.silent_brokers {
+            p.notice.warn { strong { "Broker " (silent.broker) " did not answer" } ", so some values are missing: " (parts::name(&silent.error)) }
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The console: read-only HTML pages about the cluster, each with the same data as JSON under `/api`.
+//!
+//! Owns: the console's routes, the last hour of this node's metrics, and the cached answers of other brokers.
+//! Must never know: partition state inside the shards. It reads metrics and the metadata image, and asks brokers as any Kafka client does.
+//! Runs on: the admin thread only to route and to wait. Pages are built on one low-priority thread (`worker.rs`), and brokers are asked on
+//! short-lived low-priority threads (`cached.rs`).
+//! After a crash: nothing survives. The charts start empty.
+
+mod cached;
+mod history;
+mod html;
+mod pages;
+mod query;
+mod routes;
+mod shard_cpu;
+mod survey;
+mod worker;
+
+use std::io;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Instant;
+
+use tokio::time::MissedTickBehavior;
+
+use super::disk_growth::DiskGrowth;
+use super::readiness::Readiness;
+use crate::config::BrokerConfig;
+use crate::controller::ClusterWatch;
+use crate::metrics::MetricsRegistry;
+use history::History;
+pub(super) use routes::routes;
+use survey::Surveys;
+use worker::Worker;
+
+/// What the console reads of its own node.
+pub(super) struct Node {
+    pub(super) metrics: MetricsRegistry,
+    pub(super) readiness: Arc<Readiness>,
+    pub(super) cluster: ClusterWatch,
+    /// The static config.
+    pub(super) config: BrokerConfig,
+    pub(super) growth: Arc<Mutex<DiskGrowth>>,
+    pub(super) started: Instant,
+}
+
+pub(super) struct Console {
+    node: Node,
+    history: Mutex<History>,
+    surveys: Surveys,
+    worker: Worker,
+}
+
+impl Console {
+    pub(super) fn start(node: Node) -> io::Result<Arc<Self>> {
+        Ok(Arc::new(Self {
+            history: Mutex::default(),
+            surveys: Surveys::new(&node.config),
+            worker: Worker::start()?,
+            node,
+        }))
+    }
+
+    /// Never returns.
+    pub(super) async fn record_history(self: Arc<Self>) {
+        let mut ticks = tokio::time::interval(history::INTERVAL);
+        ticks.set_missed_tick_behavior(MissedTickBehavior::Skip);
+        loop {
+            ticks.tick().await;
+            let cpu_seconds = shard_cpu::seconds(self.node.metrics.shards().len());
+            let uptime = self.node.started.elapsed();
+            lock(&self.history).sample(uptime, &self.node.metrics, &cpu_seconds);
+        }
+    }
+}
+
+fn lock<T>(shared: &Mutex<T>) -> MutexGuard<'_, T> {
+    shared.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,313 @@
+//! `/brokers`: the nodes of the cluster.
+
+use std::collections::BTreeMap;
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::{Context, Page, PageError};
+use crate::admin::cluster_state::controller;
+use crate::admin::console::html::parts::{self, Tone, badge};
+use crate::admin::console::html::table::Column::{Number, Text};
+use crate::admin::console::html::table::{pager, search, table};
+use crate::admin::console::html::units::{self, UNKNOWN, known, length};
+use crate::admin::console::query::{Paged, Query};
+use crate::admin::console::survey::{Coverage, Nodes, Surveyed};
+use crate::client::log_dirs::DiskSpace;
+use crate::controller::ClusterView;
+use crate::health::{DiskState, NEARLY_FULL_RATIO};
+use crate::metadata::Member;
+use crate::metrics::{Gauge, MetricsRegistry};
+use crate::model::NodeId;
+
+#[derive(Serialize)]
+pub struct Brokers {
+    quorum: Quorum,
+    nodes: Paged<NodeRow>,
+    survey: Coverage,
+}
+
+/// The controller quorum, as this node sees it.
+#[derive(Serialize)]
+pub(super) struct Quorum {
+    cluster_id: String,
+    controller: Option<i32>,
+    term: u64,
+    image_version: u64,
+    image_age_seconds: f64,
+}
+
+#[derive(Serialize)]
+pub(super) struct NodeRow {
+    node: i32,
+    is_this_node: bool,
+    /// `controller`, or the node's seat in the quorum.
+    quorum: &'static str,
+    image_version: Option<u64>,
+    peer_address: String,
+    /// Without a path. `null` for this node, and if the address is unknown.
+    console_url: Option<String>,
+    /// `null` for a node that is only a controller.
+    broker: Option<BrokerRow>,
+}
+
+#[derive(Serialize)]
+struct BrokerRow {
+    /// `serving` or `fenced`.
+    state: &'static str,
+    listeners: Vec<String>,
+    epoch: u64,
+    last_shutdown: &'static str,
+    rack: Option<String>,
+    shard_count: u16,
+    leader_count: usize,
+    replica_count: usize,
+    disk: Option<Disk>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct Disk {
+    used_ratio: f64,
+    free_bytes: u64,
+    is_writable: bool,
+}
+
+pub fn build(context: &Context, others: &Surveyed<Nodes>) -> Result<Brokers, PageError> {
+    let (view, matches) = (context.view()?, context.query.search());
+    let mut nodes = rows(context, view, others.data());
+    nodes.retain(|row| {
+        let mut names = row
+            .broker
+            .iter()
+            .flat_map(|broker| broker.listeners.iter().chain(&broker.rack));
+        matches(&row.node.to_string())
+            || matches(&row.peer_address)
+            || names.any(|name| matches(name))
+    });
+    Ok(Brokers {
+        quorum: Quorum::of(view),
+        nodes: context.query.page_of(nodes),
+        survey: others.coverage(),
+    })
+}
+
+pub(super) fn rows(context: &Context, view: &ClusterView, others: Option<&Nodes>) -> Vec<NodeRow> {
+    let nodes = view.image.nodes();
+    let (mut leaders, mut replicas) = (BTreeMap::new(), BTreeMap::new());
+    for partition in view
+        .image
+        .topics()
+        .flat_map(|topic| topic.partitions.iter())
+    {
+        if let Some(leader) = partition.leader.filter(|leader| nodes.serves(*leader)) {
+            *leaders.entry(leader).or_insert(0) += 1;
+        }
+        for replica in &partition.replicas {
+            *replicas.entry(*replica).or_insert(0) += 1;
+        }
+    }
+    let row = |member: &Member| {
+        let (node, is_this_node) = (member.node, member.node == view.node);
+        let other = others
+            .and_then(|others| others.get(&node))
+            .filter(|_| nodes.serves(node));
+        let disk = if is_this_node {
+            Disk::of_this_node(&context.console.node.metrics)
+        } else {
+            other.and_then(|other| other.disk).map(Disk::of_other)
+        };
+        NodeRow {
+            node: node.0,
+            is_this_node,
+            quorum: if controller(view) == Some(node) {
+                "controller"
+            } else {
+                member.seat.name()
+            },
+            image_version: view.progress(node).map(|progress| progress.matched),
+            peer_address: member.address.to_string(),
+            console_url: other.and_then(|other| other.console_url.clone()),
+            broker: nodes.broker(node).map(|broker| BrokerRow {
+                state: if broker.is_fenced {
+                    "fenced"
+                } else {
+                    "serving"
+                },
+                listeners: broker
+                    .listeners
+                    .iter()
+                    .map(|(_, address)| address.to_string())
+                    .collect(),
+                epoch: broker.epoch.0,
+                last_shutdown: broker.ending.name(),
+                rack: broker.rack.clone(),
+                shard_count: broker.shard_count,
+                leader_count: leaders.get(&node).copied().unwrap_or(0),
+                replica_count: replicas.get(&node).copied().unwrap_or(0),
+                disk,
+            }),
+        }
+    };
+    nodes.members().map(row).collect()
+}
+
+impl Disk {
+    /// `None` before the first measurement.
+    fn of_this_node(metrics: &MetricsRegistry) -> Option<Self> {
+        let space = metrics.directory().space();
+        let is_offline = metrics
+            .shards()
+            .iter()
+            .any(|shard| shard.gauge(Gauge::LogDirectoriesOffline) > 0);
+        (is_offline || space.used_bytes > 0 || space.free_bytes > 0).then(|| Self {
+            used_ratio: space.used_ratio(),
+            free_bytes: space.free_bytes,
+            is_writable: !is_offline && space.guard_level == 0,
+        })
+    }
+
+    fn of_other(space: DiskSpace) -> Self {
+        Self {
+            used_ratio: 1.0 - space.usable_bytes as f64 / space.total_bytes.max(1) as f64,
+            free_bytes: space.usable_bytes,
+            is_writable: space.usable_bytes > 0,
+        }
+    }
+}
+
+impl Quorum {
+    pub(super) fn of(view: &ClusterView) -> Self {
+        Self {
+            cluster_id: view.image.cluster_id().to_string(),
+            controller: controller(view).map(|node| node.0),
+            term: view.term,
+            image_version: view.image.version().0,
+            image_age_seconds: view.image_age.as_secs_f64(),
+        }
+    }
+
+    pub(super) fn line(&self) -> Markup {
+        html! {
+            p.hint {
+                "Cluster " (self.cluster_id) " · "
+                @if let Some(node) = self.controller { "controller " (node) } @else { strong { "no controller" } }
+                " · term " (self.term) " · image version " (self.image_version) ", " (units::duration(self.image_age_seconds)) " old"
+            }
+        }
+    }
+}
+
+impl NodeRow {
+    pub(super) fn disk_state(&self) -> Option<(NodeId, DiskState)> {
+        let Disk {
+            used_ratio,
+            is_writable,
+            ..
+        } = self.broker.as_ref()?.disk?;
+        let state = if is_writable {
+            DiskState::Writable { used_ratio }
+        } else {
+            DiskState::Unwritable
+        };
+        Some((NodeId(self.node), state))
+    }
+
+    /// The node, its state and its place in the quorum.
+    fn first_cells(&self) -> Markup {
+        html! {
+            td {
+                @if self.is_this_node {
+                    a href="/node" { "Node " (self.node) } " " small { "this node" }
+                } @else if let Some(url) = &self.console_url {
+                    a href={ (url) "/node" } { "Node " (self.node) }
+                } @else {
+                    "Node " (self.node)
+                }
+            }
+            td {
+                @match &self.broker {
+                    Some(broker) if broker.state == "fenced" => (badge(Tone::Bad, broker.state)),
+                    Some(broker) => (badge(Tone::Good, broker.state)),
+                    None => (badge(Tone::Plain, "no broker")),
+                }
+            }
+            td { (self.quorum) }
+        }
+    }
+}
+
+pub(super) fn short_table(nodes: &[NodeRow]) -> Markup {
+    let columns = [
+        Text("Node"),
+        Text("State"),
+        Text("Quorum"),
+        Text("Address"),
+        Text("Rack"),
+        Number("Leaders"),
+        Number("Replicas"),
+        Text("Disk used"),
+        Number("Disk free"),
+    ];
+    table(&columns, nodes, "No node matches.", |row| {
+        html! {
+            (row.first_cells())
+            @if let Some(broker) = &row.broker {
+                td { (parts::name(&broker.listeners.join(", "))) }
+                td { (broker.rack.as_deref().unwrap_or_default()) }
+                td.n { (length(broker.leader_count)) }
+                td.n { a href={ "/partitions?broker=" (row.node) } { (length(broker.replica_count)) } }
+                td {
+                    @match broker.disk {
+                        Some(disk) if !disk.is_writable => (badge(Tone::Bad, "cannot write")),
+                        Some(disk) => (parts::share(Tone::Warn.when(disk.used_ratio >= NEARLY_FULL_RATIO), disk.used_ratio)),
+                        None => (UNKNOWN),
+                    }
+                }
+                td.n { (known(broker.disk, |disk| units::size(disk.free_bytes))) }
+            } @else {
+                td colspan="6" {}
+            }
+        }
+    })
+}
+
+impl Page for Brokers {
+    fn title(&self) -> String {
+        "Brokers".to_owned()
+    }
+
+    fn coverage(&self) -> Option<&Coverage> {
+        Some(&self.survey)
+    }
+
+    fn body(&self, query: &Query) -> Markup {
+        let columns = [
+            Text("Node"),
+            Text("State"),
+            Text("Quorum"),
+            Text("Peer address"),
+            Number("Image version"),
+            Number("Broker epoch"),
+            Number("Shards"),
+            Text("Last shutdown"),
+        ];
+        html! {
+            div.tools { (search(query, "Node, address or rack")) }
+            (short_table(&self.nodes.rows))
+            (pager(query, &self.nodes))
+            p.hint { "Each node's own console has its shards, latency and charts. A node is linked if its admin listener can be reached." }
+            h2 { "Membership" }
+            (table(&columns, &self.nodes.rows, "No node matches.", |row| html! {
+                (row.first_cells())
+                td { (row.peer_address) }
+                td.n { (known(row.image_version, units::count)) }
+                @if let Some(broker) = &row.broker {
+                    td.n { (broker.epoch) } td.n { (broker.shard_count) } td { (broker.last_shutdown) }
+                } @else {
+                    td colspan="3" {}
+                }
+            }))
+            (self.quorum.line())
+        }
+    }
+}

@@ -1,0 +1,172 @@
+//! `/group?id=ID`: the members and the lag of one consumer group. The id is a parameter because it can be any text, even `..`.
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::groups::state_badge;
+use super::{Context, Page, PageError};
+use crate::admin::console::html::parts::{self, fact, name};
+use crate::admin::console::html::table::Column::{Number, Text};
+use crate::admin::console::html::table::{pager, search, table};
+use crate::admin::console::html::units::{count, duration, known, length};
+use crate::admin::console::query::{Paged, Query};
+use crate::admin::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
+use crate::client::lag::{MemberLag, PartitionLag};
+
+/// The search finds further members.
+const MEMBERS_LISTED_MAX: usize = 200;
+
+#[derive(Serialize)]
+pub struct GroupPage {
+    group: String,
+    /// Missing until the survey has finished.
+    #[serde(flatten)]
+    details: Option<Details>,
+    survey: Coverage,
+}
+
+#[derive(Serialize)]
+struct Details {
+    state: String,
+    #[serde(rename = "type")]
+    group_type: &'static str,
+    assignor: String,
+    lag: Option<i64>,
+    lag_seconds: Option<f64>,
+    member_count: usize,
+    /// The largest lag first, as are the partitions.
+    members: Vec<MemberLag>,
+    partitions: Paged<PartitionRow>,
+}
+
+#[derive(Serialize)]
+struct PartitionRow {
+    #[serde(flatten)]
+    offsets: PartitionLag,
+    lag_seconds: Option<f64>,
+}
+
+pub fn build(
+    context: &Context,
+    group: &Surveyed<Result<GroupDetail, Failure>>,
+) -> Result<GroupPage, PageError> {
+    let details = match group.data() {
+        None => None,
+        Some(Ok(detail)) => Some(Details::of(detail, &context.query)),
+        Some(Err(Failure::NotFound)) => {
+            return Err(PageError::not_found("There is no such group."));
+        }
+        Some(Err(Failure::Unanswered(error))) => {
+            return Err(PageError::unavailable(&format!(
+                "The group's coordinator did not answer: {error}"
+            )));
+        }
+    };
+    Ok(GroupPage {
+        group: context.query.get("id").to_owned(),
+        details,
+        survey: group.coverage(),
+    })
+}
+
+impl Details {
+    fn of(detail: &GroupDetail, query: &Query) -> Self {
+        let (group, matches) = (&detail.lag, query.search());
+        let mut members: Vec<_> = group.members.iter().collect();
+        members.retain(|member| {
+            [&member.member_id, &member.client_id, &member.host]
+                .into_iter()
+                .chain(&member.instance_id)
+                .any(|text| matches(text))
+        });
+        members.sort_by_key(|member| std::cmp::Reverse(member.lag));
+        let partitions = group.partitions.iter().zip(&detail.lag_seconds);
+        let partitions = partitions.filter(|(row, _)| {
+            matches(&row.topic) || row.member_id.as_deref().is_some_and(&matches)
+        });
+        Self {
+            state: group.state.clone(),
+            group_type: group.group_type,
+            assignor: group.assignor.clone(),
+            lag: detail.total_lag,
+            lag_seconds: detail.total_lag_seconds,
+            member_count: group.members.len(),
+            members: members
+                .into_iter()
+                .take(MEMBERS_LISTED_MAX)
+                .cloned()
+                .collect(),
+            partitions: query
+                .page_of(partitions.collect())
+                .map(|(offsets, lag_seconds)| PartitionRow {
+                    offsets: offsets.clone(),
+                    lag_seconds: *lag_seconds,
+                }),
+        }
+    }
+}
+
+impl Page for GroupPage {
+    fn title(&self) -> String {
+        format!("Group {}", self.group)
+    }
+
+    fn coverage(&self) -> Option<&Coverage> {
+        Some(&self.survey)
+    }
+
+    fn body(&self, query: &Query) -> Markup {
+        let Some(group) = &self.details else {
+            return html! {};
+        };
+        let members = [
+            Text("Member"),
+            Text("Client id"),
+            Text("Host"),
+            Number("Partitions"),
+            Number("Lag in records"),
+        ];
+        let partitions = [
+            Text("Topic"),
+            Number("Partition"),
+            Number("Lag in records"),
+            Number("Lag in time"),
+            Number("Committed"),
+            Number("End"),
+            Text("Member"),
+        ];
+        html! {
+            div.tools {
+                span {
+                    (state_badge(&group.state)) " "
+                    small { (group.group_type) @if !group.assignor.is_empty() { " · " (name(&group.assignor)) " assignor" } }
+                }
+                (search(query, "Topic or member"))
+            }
+            dl.tiles {
+                (fact("lag in records", known(group.lag, count)))
+                (fact("lag in time", known(group.lag_seconds, duration)))
+                (fact("members", length(group.member_count)))
+            }
+            h2 { "Members" @if group.members.len() < group.member_count { small { (group.members.len()) " of " (group.member_count) } } }
+            (table(&members, &group.members, "No members found.", |member| html! {
+                td { (name(member.instance_id.as_ref().unwrap_or(&member.member_id))) }
+                td { (name(&member.client_id)) }
+                td { (name(&member.host)) }
+                td.n { (length(member.partitions)) }
+                td.n { (count(member.lag)) }
+            }))
+            h2 { "Partitions" small { "the largest lag first" } }
+            (table(&partitions, &group.partitions.rows, "No partitions found.", |PartitionRow { offsets, lag_seconds }| html! {
+                td { (parts::topic_link(&offsets.topic)) }
+                td.n { (offsets.partition) }
+                td.n { (known(offsets.lag, count)) }
+                td.n { (known(*lag_seconds, duration)) }
+                td.n { (known(offsets.committed, count)) }
+                td.n { (known(offsets.end_offset, count)) }
+                td { (name(offsets.member_id.as_deref().unwrap_or_default())) }
+            }))
+            (pager(query, &group.partitions))
+        }
+    }
+}

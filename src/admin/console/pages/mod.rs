@@ -1,0 +1,126 @@
+//! The pages. Each is a struct that serializes to the page's JSON and renders its HTML, so both show the same data.
+//!
+//! Owns: what each page shows. The JSON field names are a released interface.
+//! Must never know: sockets. A page gets the finished result of its survey.
+//! Runs on: the console's worker thread.
+//! After a crash: nothing survives.
+
+pub(super) mod brokers;
+pub(super) mod group;
+pub(super) mod groups;
+pub(super) mod hot;
+mod latencies;
+pub(super) mod moves;
+pub(super) mod node;
+mod node_summary;
+pub(super) mod overview;
+pub(super) mod partitions;
+pub(super) mod topic;
+pub(super) mod topics;
+
+use std::sync::Arc;
+
+use axum::http::StatusCode;
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::Console;
+use super::html::parts;
+use super::query::Query;
+use super::survey::Coverage;
+use crate::admin::cluster_state::cluster_state;
+use crate::config::ConfigError;
+use crate::controller::ClusterView;
+use crate::health::ClusterState;
+use crate::metadata::Topic;
+use crate::model::NodeId;
+
+pub(super) trait Page: Serialize {
+    fn title(&self) -> String;
+
+    fn body(&self, query: &Query) -> Markup;
+
+    /// `None` for a page without surveyed data.
+    fn coverage(&self) -> Option<&Coverage> {
+        None
+    }
+
+    /// A page with a search form must not reload, because that would discard what the user is typing.
+    fn reload_seconds(&self) -> Option<u32> {
+        None
+    }
+}
+
+/// The inputs of one request.
+#[derive(Clone)]
+pub(super) struct Context {
+    pub(super) console: Arc<Console>,
+    /// `None` until the node has joined its cluster.
+    pub(super) view: Option<Arc<ClusterView>>,
+    pub(super) query: Query,
+}
+
+#[derive(Debug, Serialize)]
+pub(super) struct PageError {
+    #[serde(skip)]
+    pub(super) status: StatusCode,
+    error: String,
+}
+
+impl Context {
+    pub(super) fn view(&self) -> Result<&Arc<ClusterView>, PageError> {
+        let view = self.view.as_ref();
+        view.ok_or_else(|| PageError::unavailable("This node has not joined its cluster yet."))
+    }
+
+    pub(super) fn topic(&self, name: &str) -> Result<Arc<Topic>, PageError> {
+        let topic = self.view()?.image.topic(name).cloned();
+        topic.ok_or_else(|| PageError::not_found("There is no such topic."))
+    }
+
+    fn cluster_state(&self) -> Result<ClusterState, PageError> {
+        Ok(cluster_state(self.view()?, &self.console.node.config)?)
+    }
+}
+
+impl PageError {
+    pub(super) fn not_found(error: &str) -> Self {
+        Self {
+            status: StatusCode::NOT_FOUND,
+            error: error.to_owned(),
+        }
+    }
+
+    pub(super) fn unavailable(error: &str) -> Self {
+        Self {
+            status: StatusCode::SERVICE_UNAVAILABLE,
+            error: error.to_owned(),
+        }
+    }
+}
+
+impl From<ConfigError> for PageError {
+    fn from(error: ConfigError) -> Self {
+        Self {
+            status: StatusCode::INTERNAL_SERVER_ERROR,
+            error: error.to_string(),
+        }
+    }
+}
+
+impl Page for PageError {
+    fn title(&self) -> String {
+        self.status
+            .canonical_reason()
+            .unwrap_or_default()
+            .to_owned()
+    }
+
+    fn body(&self, _: &Query) -> Markup {
+        html! { p.empty { (parts::name(&self.error)) } }
+    }
+}
+
+fn ids(nodes: &[NodeId]) -> Vec<i32> {
+    nodes.iter().map(|node| node.0).collect()
+}

@@ -1,0 +1,130 @@
+//! `/moves`: the reassignments in progress.
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::{Context, Page, PageError, ids};
+use crate::admin::console::html::parts::{self, Tone, fact};
+use crate::admin::console::html::table::Column::{Number, Text};
+use crate::admin::console::html::table::{pager, search, table};
+use crate::admin::console::html::units::{UNKNOWN, known, length, size};
+use crate::admin::console::query::{Paged, Query};
+use crate::admin::console::survey::{Coverage, Logs, Surveyed};
+use crate::client::metadata::TopicPartition;
+use crate::metadata::Partition;
+
+#[derive(Serialize)]
+pub struct Moves {
+    /// Over the moves that match the search. `null` if the size of one is unknown.
+    remaining_bytes: Option<u64>,
+    moves: Paged<MoveRow>,
+    survey: Coverage,
+}
+
+#[derive(Serialize)]
+struct MoveRow {
+    topic: String,
+    partition: i32,
+    from: Vec<i32>,
+    to: Vec<i32>,
+    adding: Vec<i32>,
+    removing: Vec<i32>,
+    /// The leader's size times the number of new replicas.
+    total_bytes: Option<u64>,
+    remaining_bytes: Option<u64>,
+}
+
+pub fn build(context: &Context, logs: &Surveyed<Logs>) -> Result<Moves, PageError> {
+    let (mut moves, matches) = (Vec::new(), context.query.search());
+    for topic in context
+        .view()?
+        .image
+        .topics()
+        .filter(|topic| matches(topic.name.as_str()))
+    {
+        for (index, partition) in (0..).zip(topic.partitions.iter()) {
+            if partition.is_reassigning() {
+                let name = TopicPartition::new(topic.name.as_str(), index);
+                moves.push(MoveRow::of(name, partition, logs.data()));
+            }
+        }
+    }
+    Ok(Moves {
+        remaining_bytes: moves.iter().map(|row| row.remaining_bytes).sum(),
+        moves: context.query.page_of(moves),
+        survey: logs.coverage(),
+    })
+}
+
+impl MoveRow {
+    fn of(name: TopicPartition, partition: &Partition, logs: Option<&Logs>) -> Self {
+        let size_on = |broker| logs?.sizes().of_replica(&name, broker);
+        let leader_bytes = partition.leader.and_then(size_on);
+        let behind = partition
+            .adding
+            .iter()
+            .filter(|broker| !partition.isr.contains(broker));
+        Self {
+            partition: name.partition,
+            from: ids(partition.original_replicas()),
+            to: ids(partition.target_replicas()),
+            adding: ids(&partition.adding),
+            removing: ids(&partition.removing),
+            total_bytes: leader_bytes.map(|bytes| bytes * partition.adding.len() as u64),
+            remaining_bytes: leader_bytes.map(|bytes| {
+                behind
+                    .map(|broker| bytes.saturating_sub(size_on(*broker).unwrap_or(0)))
+                    .sum()
+            }),
+            topic: name.topic,
+        }
+    }
+}
+
+impl Page for Moves {
+    fn title(&self) -> String {
+        "Moves in progress".to_owned()
+    }
+
+    fn coverage(&self) -> Option<&Coverage> {
+        Some(&self.survey)
+    }
+
+    fn body(&self, query: &Query) -> Markup {
+        let columns = [
+            Text("Topic"),
+            Number("Partition"),
+            Text("From brokers"),
+            Text("To brokers"),
+            Text("Copied"),
+            Number("To copy"),
+            Number("Remaining"),
+        ];
+        html! {
+            dl.tiles {
+                (fact("partitions moving", length(self.moves.total)))
+                (fact("remaining", known(self.remaining_bytes, size)))
+            }
+            div.tools { (search(query, "Topic name")) }
+            (table(&columns, &self.moves.rows, "No moves found.", |row| html! {
+                td { (parts::topic_link(&row.topic)) }
+                td.n { (row.partition) }
+                td { (parts::ids(&row.from)) }
+                td { (parts::ids(&row.to)) }
+                td {
+                    @if let Some((remaining, total)) = row.remaining_bytes.zip(row.total_bytes) {
+                        (parts::share(Tone::Plain, 1.0 - remaining as f64 / total.max(1) as f64))
+                    } @else {
+                        (UNKNOWN)
+                    }
+                }
+                td.n { (known(row.total_bytes, size)) }
+                td.n { (known(row.remaining_bytes, size)) }
+            }))
+            (pager(query, &self.moves))
+            @if self.moves.total > 0 {
+                p.hint { "Wait for the moves with " code { "corelog partition moves --wait" } ", or cancel them with " code { "corelog partition cancel" } "." }
+            }
+        }
+    }
+}

@@ -1,0 +1,120 @@
+//! `/node` and `/node?shard=N`: the metrics of this node or of one of its shards.
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::latencies::Latencies;
+use super::node_summary::{self, Activity, NodeSummary};
+use super::{Context, Page, PageError};
+use crate::admin::console::history::Point;
+use crate::admin::console::html::parts::{Tone, share};
+use crate::admin::console::html::table::Column::{Number, Text};
+use crate::admin::console::html::table::table;
+use crate::admin::console::html::units::{byte_rate, count, rate, size};
+use crate::admin::console::lock;
+use crate::admin::console::query::Query;
+
+/// A shard that uses this much of its core is highlighted.
+const BUSY_RATIO: f64 = 0.85;
+
+#[derive(Serialize)]
+pub struct NodePage {
+    /// `null`: the page covers all shards.
+    shard: Option<usize>,
+    #[serde(flatten)]
+    summary: NodeSummary,
+    shards: Vec<ShardRow>,
+    #[serde(flatten)]
+    latencies: Latencies,
+    history: Vec<Point>,
+}
+
+#[derive(Serialize)]
+struct ShardRow {
+    shard: usize,
+    #[serde(flatten)]
+    activity: Activity,
+}
+
+pub fn build(context: &Context) -> Result<NodePage, PageError> {
+    let all = 0..context.console.node.metrics.shards().len();
+    let shard = match context.query.get("shard") {
+        "" => None,
+        number => {
+            let shard = number.parse().ok().filter(|shard| all.contains(shard));
+            Some(shard.ok_or_else(|| PageError::not_found("There is no such shard."))?)
+        }
+    };
+    let row = |shard| ShardRow {
+        shard,
+        activity: Activity::of(context, Some(shard)),
+    };
+    let history = lock(&context.console.history).points(shard);
+    Ok(NodePage {
+        shard,
+        summary: NodeSummary::of(context, shard),
+        shards: all.map(row).collect(),
+        latencies: Latencies::of(node_summary::shards(context, shard)),
+        history,
+    })
+}
+
+impl Page for NodePage {
+    fn title(&self) -> String {
+        match self.shard {
+            Some(shard) => format!("Node {}, shard {shard}", self.summary.node),
+            None => format!("Node {}", self.summary.node),
+        }
+    }
+
+    fn reload_seconds(&self) -> Option<u32> {
+        Some(10)
+    }
+
+    fn body(&self, _: &Query) -> Markup {
+        let numbers = [
+            "In",
+            "Out",
+            "Records",
+            "Connections",
+            "Partitions",
+            "In flight",
+            "Mesh queue",
+            "Fetches waiting",
+            "Acks waiting",
+            "Journal",
+            "Cache",
+        ];
+        let columns = [&[Text("Shard"), Text("CPU")], &numbers.map(Number)[..]].concat();
+        html! {
+            (self.summary.tiles())
+            div.charts { (node_summary::main_charts(&self.history)) (node_summary::storage_charts(&self.history)) }
+            h2 { "Shards" @if self.shard.is_some() { a href="/node" { "Show the whole node" } } }
+            (table(&columns, &self.shards, "This node has no shards.", ShardRow::cells))
+            (self.summary.details())
+            (self.latencies.tables())
+        }
+    }
+}
+
+impl ShardRow {
+    fn cells(&self) -> Markup {
+        let (activity, latest) = (&self.activity, &self.activity.latest);
+        let cpu_ratio = f64::from(latest.cpu_ratio);
+        html! {
+            td { a href={ "/node?shard=" (self.shard) } { "Shard " (self.shard) } }
+            td { (share(Tone::Warn.when(cpu_ratio >= BUSY_RATIO), cpu_ratio)) }
+            td.n { (byte_rate(latest.bytes_in_per_second.into())) }
+            td.n { (byte_rate(latest.bytes_out_per_second.into())) }
+            td.n { (rate(latest.records_per_second.into())) }
+            td.n { (count(activity.connections)) }
+            td.n { (count(activity.partitions)) }
+            td.n { (size(activity.request_bytes_in_flight)) }
+            td.n { (count(activity.mesh_queue_messages)) }
+            td.n { (count(activity.fetches_waiting)) }
+            td.n { (count(activity.acks_waiting)) }
+            td.n { (size(activity.journal_used_bytes)) }
+            td.n { (size(activity.cache_bytes)) }
+        }
+    }
+}

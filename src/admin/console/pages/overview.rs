@@ -1,0 +1,164 @@
+//! `/`: the verdict on the cluster, its problems, its nodes, and a summary of this node.
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::brokers::{self, NodeRow, Quorum};
+use super::node_summary::{self, NodeSummary};
+use super::{Context, Page, PageError};
+use crate::admin::console::history::Point;
+use crate::admin::console::html::parts::{self, Tone, fact, toned_fact};
+use crate::admin::console::html::units::length;
+use crate::admin::console::lock;
+use crate::admin::console::query::Query;
+use crate::admin::console::survey::{Coverage, Nodes, Surveyed};
+use crate::health::{
+    self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, Verdict,
+};
+
+/// A problem names this many topics, and this many partitions of each. A link leads to the rest.
+const TOPICS_NAMED_MAX: usize = 8;
+const PARTITIONS_NAMED_MAX: usize = 8;
+
+#[derive(Serialize)]
+pub struct Overview {
+    #[serde(flatten)]
+    health: HealthReport,
+    /// `null` until this node has joined its cluster.
+    quorum: Option<Quorum>,
+    nodes: Vec<NodeRow>,
+    this_node: NodeSummary,
+    history: Vec<Point>,
+    survey: Option<Coverage>,
+}
+
+pub fn build(context: &Context, others: Option<&Surveyed<Nodes>>) -> Result<Overview, PageError> {
+    let (cluster, nodes) = match &context.view {
+        Some(view) => (
+            context.cluster_state()?,
+            brokers::rows(context, view, others.and_then(Surveyed::data)),
+        ),
+        None => (ClusterState::default(), Vec::new()),
+    };
+    let mut health = health::assess(&cluster);
+    health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
+    let history = lock(&context.console.history).points(None);
+    Ok(Overview {
+        health,
+        quorum: context.view.as_deref().map(Quorum::of),
+        nodes,
+        this_node: NodeSummary::of(context, None),
+        history,
+        survey: others.map(Surveyed::coverage),
+    })
+}
+
+impl Page for Overview {
+    fn title(&self) -> String {
+        "Overview".to_owned()
+    }
+
+    fn coverage(&self) -> Option<&Coverage> {
+        self.survey.as_ref()
+    }
+
+    fn reload_seconds(&self) -> Option<u32> {
+        Some(10)
+    }
+
+    fn body(&self, _: &Query) -> Markup {
+        let health = &self.health;
+        let affected = |tone: Tone, label, kind| {
+            let problem = health.problems.iter().find(|problem| problem.kind == kind);
+            let count = problem.map_or(0, |problem| problem.partitions.len());
+            toned_fact(tone.when(count > 0), label, length(count))
+        };
+        let (serving, all) = (health.serving_broker_count, health.broker_count);
+        html! {
+            (verdict(health.verdict))
+            dl.tiles {
+                (toned_fact(Tone::Warn.when(serving < all), "brokers serving", format!("{serving} of {all}")))
+                (fact("topics", length(health.topic_count)))
+                (fact("partitions", length(health.partition_count)))
+                (affected(Tone::Bad, "offline", ProblemKind::Offline))
+                (affected(Tone::Bad, "below min ISR", ProblemKind::UnderMinIsr))
+                (affected(Tone::Warn, "under-replicated", ProblemKind::UnderReplicated))
+            }
+            @for found in &health.problems { (problem(found)) }
+            @if let Some(quorum) = &self.quorum {
+                h2 { "Nodes" a href="/brokers" { "Details" } }
+                (brokers::short_table(&self.nodes))
+                (quorum.line())
+            }
+            h2 { "This node" a href="/node" { "Shards and latency" } }
+            (self.this_node.tiles())
+            div.charts { (node_summary::main_charts(&self.history)) }
+        }
+    }
+}
+
+fn verdict(verdict: Verdict) -> Markup {
+    let (tone, sign, meaning) = match verdict {
+        Verdict::Healthy => (
+            Tone::Good,
+            "✓",
+            "All brokers are serving, and all replicas are in sync.",
+        ),
+        Verdict::Degraded => (
+            Tone::Warn,
+            "!",
+            "Every partition has a leader, but the cluster has less redundancy than is configured.",
+        ),
+        Verdict::Unavailable => (Tone::Bad, "✕", "Some requests fail."),
+    };
+    html! {
+        section class={ "verdict " (tone.class()) } {
+            span aria-hidden="true" { (sign) }
+            div { h2 { (verdict) } p { (meaning) } }
+        }
+    }
+}
+
+fn problem(problem: &Problem) -> Markup {
+    let (tone, state) = match problem.kind {
+        ProblemKind::Offline => (Tone::Bad, "offline"),
+        ProblemKind::UnderMinIsr => (Tone::Bad, "under_min_isr"),
+        ProblemKind::UnderReplicated => (Tone::Warn, "under_replicated"),
+        ProblemKind::NoController | ProblemKind::DiskUnwritable => (Tone::Bad, ""),
+        _ => (Tone::Warn, ""),
+    };
+    let topics: Vec<_> = problem
+        .partitions
+        .chunk_by(|one, next| one.topic == next.topic)
+        .collect();
+    html! {
+        section class={ "problem " (tone.class()) } {
+            h3 { (problem.summary) }
+            @if !topics.is_empty() {
+                p {
+                    @for partitions in topics.iter().take(TOPICS_NAMED_MAX) { (of_topic(partitions)) }
+                    @if topics.len() > TOPICS_NAMED_MAX { span { "and " (length(topics.len() - TOPICS_NAMED_MAX)) " more" } }
+                    a href={ "/partitions?state=" (state) } { "List all →" }
+                }
+            }
+            ul.remedies {
+                @for remedy in &problem.remedies { li { span { (remedy.description) } code { (remedy.command) } } }
+            }
+        }
+    }
+}
+
+/// `partitions` is not empty, and all belong to one topic.
+fn of_topic(partitions: &[AffectedPartition]) -> Markup {
+    let named = partitions.iter().take(PARTITIONS_NAMED_MAX);
+    let named: Vec<_> = named.map(|affected| affected.partition).collect();
+    html! {
+        span {
+            (parts::topic_link(&partitions[0].topic)) " "
+            small {
+                (parts::ids(&named))
+                @if partitions.len() > named.len() { " and " (length(partitions.len() - named.len())) " more" }
+            }
+        }
+    }
+}

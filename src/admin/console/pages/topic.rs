@@ -1,0 +1,106 @@
+//! `/topics/NAME`: the partitions and configs of one topic.
+
+use maud::{Markup, html};
+use serde::Serialize;
+
+use super::partitions::{self, PartitionRow, Scope};
+use super::topics::TopicRow;
+use super::{Context, Page, PageError};
+use crate::admin::cluster_state::topic_state;
+use crate::admin::console::html::parts::{self, Tone, badge, fact};
+use crate::admin::console::html::table::Column::Text;
+use crate::admin::console::html::table::table;
+use crate::admin::console::html::units::{byte_rate, known, length, rate, size};
+use crate::admin::console::query::{Paged, Query, link};
+use crate::admin::console::survey::{Coverage, Logs, Surveyed};
+use crate::config::Source;
+use crate::metadata::Topic;
+
+#[derive(Serialize)]
+pub struct TopicPage {
+    #[serde(flatten)]
+    summary: TopicRow,
+    id: String,
+    partitions: Paged<PartitionRow>,
+    /// The topic's own configs first. The others have the values of this node.
+    configs: Vec<ConfigRow>,
+    survey: Coverage,
+}
+
+#[derive(Serialize)]
+struct ConfigRow {
+    name: &'static str,
+    value: Option<String>,
+    /// `topic`, `broker`, `cluster`, `static` or `default`.
+    source: &'static str,
+}
+
+pub fn build(
+    context: &Context,
+    topic: &Topic,
+    logs: &Surveyed<Logs>,
+) -> Result<TopicPage, PageError> {
+    let image = &context.view()?.image;
+    let config = image.config_of(&context.console.node.config)?;
+    let state = topic_state(topic, image.nodes(), &config)?;
+    let mut configs = config.describe_topic(&topic.overrides, topic.replication_factor());
+    configs.sort_by_key(|entry| (entry.source != Source::Topic, entry.setting.name));
+    let configs = configs.into_iter().map(|entry| ConfigRow {
+        name: entry.setting.name,
+        value: entry.value,
+        source: match entry.source {
+            Source::Topic => "topic",
+            Source::DynamicBroker => "broker",
+            Source::DynamicDefault => "cluster",
+            Source::Static => "static",
+            Source::Default => "default",
+        },
+    });
+    Ok(TopicPage {
+        summary: TopicRow::of(&state, logs.data()),
+        id: topic.id.to_string(),
+        partitions: partitions::rows([&state].into_iter(), &context.query, logs.data()),
+        configs: configs.collect(),
+        survey: logs.coverage(),
+    })
+}
+
+impl Page for TopicPage {
+    fn title(&self) -> String {
+        format!("Topic {}", self.summary.name)
+    }
+
+    fn coverage(&self) -> Option<&Coverage> {
+        Some(&self.survey)
+    }
+
+    fn body(&self, query: &Query) -> Markup {
+        let (topic, volume) = (&self.summary, &self.summary.volume);
+        html! {
+            div.tools {
+                span { (topic.state.badge()) " " small { "id " (self.id) } }
+                span.links {
+                    a.button href={ "/topics/" (topic.name) "/hot" } { "Hot partitions and keys" }
+                    a.button href=(link("/groups", [("topic", topic.name.as_str())])) { "Groups" }
+                }
+            }
+            dl.tiles {
+                (fact("partitions", length(topic.partition_count)))
+                (fact("replication factor", topic.replication_factor))
+                (fact("size", known(volume.size_bytes, size)))
+                (fact("all replicas", known(volume.replicated_bytes, size)))
+                (fact("records in", known(volume.records_per_second, rate)))
+                (fact("bytes in", known(volume.bytes_per_second, byte_rate)))
+            }
+            h2 { "Partitions" }
+            div.tools { (partitions::state_tabs(query)) }
+            (partitions::paged_table(query, &self.partitions, Scope::OneTopic))
+            h2 { "Configs" }
+            (table(&[Text("Name"), Text("Value"), Text("Source")], &self.configs, "", |row| html! {
+                td { (parts::name(row.name)) }
+                td { (parts::name(row.value.as_deref().unwrap_or_default())) }
+                td { @if row.source == "default" { small { (row.source) } } @else { (badge(Tone::Plain, row.source)) } }
+            }))
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! Maps each path to its survey and its page, and renders the page as HTML or JSON.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::State;
+use axum::http::{StatusCode, Uri, header};
+use axum::response::{IntoResponse, Response};
+use axum::routing::get;
+
+use super::pages::{
+    Context, Page, PageError, brokers, group, groups, hot, moves, node, overview, partitions,
+    topic, topics,
+};
+use super::query::Query;
+use super::{Console, html};
+
+/// No scripts, no inline styles, and nothing from another origin. The icon is a `data:` URL.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
+
+#[derive(Clone, Copy)]
+enum Format {
+    Html,
+    Json,
+}
+
+pub(in crate::admin) fn routes(console: Arc<Console>) -> Router {
+    let style = async || respond(StatusCode::OK, "text/css; charset=utf-8", html::STYLE);
+    Router::new()
+        .route(html::STYLE_PATH, get(style))
+        .fallback(get(serve))
+        .with_state(console)
+}
+
+async fn serve(State(console): State<Arc<Console>>, uri: Uri) -> Response {
+    let (format, path) = match uri.path() {
+        "/api/overview" => (Format::Json, "/"),
+        path if path.starts_with("/api/") => (Format::Json, &path["/api".len()..]),
+        path => (Format::Html, path),
+    };
+    let context = Context {
+        // Read here, because shards take the same lock, and a low-priority thread could hold it for long.
+        view: console.node.cluster.view(),
+        query: Query::parse(path, uri.query().unwrap_or_default()),
+        console,
+    };
+    match dispatch(context.clone(), format).await {
+        Ok(response) => response,
+        Err(error) => render(&context, format, error.status, &error),
+    }
+}
+
+async fn dispatch(context: Context, format: Format) -> Result<Response, PageError> {
+    let (surveys, query) = (&context.console.surveys, &context.query);
+    let segments: Vec<_> = query.path().split('/').skip(1).collect();
+    match segments[..] {
+        [""] => {
+            let nodes = match &context.view {
+                Some(view) => Some(surveys.nodes(view).await),
+                None => None,
+            };
+            build(&context, format, move |context| {
+                overview::build(context, nodes.as_ref())
+            })
+            .await
+        }
+        ["node"] => build(&context, format, node::build).await,
+        ["brokers"] => {
+            let nodes = surveys.nodes(context.view()?).await;
+            build(&context, format, move |context| {
+                brokers::build(context, &nodes)
+            })
+            .await
+        }
+        ["topics"] => {
+            let logs = surveys.logs(context.view()?).await;
+            build(&context, format, move |context| {
+                topics::build(context, &logs)
+            })
+            .await
+        }
+        ["topics", name] => {
+            let topic = context.topic(name)?;
+            let logs = surveys.logs(context.view()?).await;
+            build(&context, format, move |context| {
+                topic::build(context, &topic, &logs)
+            })
+            .await
+        }
+        ["topics", name, "hot"] => {
+            let topic = context.topic(name)?;
+            let skew = surveys.skew(context.view()?, name).await;
+            build(&context, format, move |context| {
+                hot::build(context, &topic, &skew)
+            })
+            .await
+        }
+        ["partitions"] => {
+            let logs = surveys.logs(context.view()?).await;
+            build(&context, format, move |context| {
+                partitions::build(context, &logs)
+            })
+            .await
+        }
+        ["groups"] => {
+            let groups = surveys.groups(context.view()?).await;
+            build(&context, format, move |context| {
+                Ok(groups::build(context, &groups))
+            })
+            .await
+        }
+        ["group"] => {
+            let group = surveys.group(context.view()?, query.get("id")).await;
+            build(&context, format, move |context| {
+                group::build(context, &group)
+            })
+            .await
+        }
+        ["moves"] => {
+            let logs = surveys.logs(context.view()?).await;
+            build(&context, format, move |context| {
+                moves::build(context, &logs)
+            })
+            .await
+        }
+        _ => Err(PageError::not_found("There is no such page.")),
+    }
+}
+
+/// Builds and renders a page on the worker's thread.
+async fn build<P: Page>(
+    context: &Context,
+    format: Format,
+    page: impl FnOnce(&Context) -> Result<P, PageError> + Send + 'static,
+) -> Result<Response, PageError> {
+    let owned = context.clone();
+    let work = move || Ok(render(&owned, format, StatusCode::OK, &page(&owned)?));
+    let response = context.console.worker.run(work).await;
+    response.unwrap_or_else(|| Err(PageError::unavailable("The console is busy. Try again.")))
+}
+
+fn render(context: &Context, format: Format, status: StatusCode, page: &impl Page) -> Response {
+    match format {
+        Format::Html => {
+            let document = html::document(context, page).into_string();
+            respond(status, "text/html; charset=utf-8", document)
+        }
+        Format::Json => {
+            let json = serde_json::to_string(page).expect("a page has only string keys");
+            respond(status, "application/json", json + "\n")
+        }
+    }
+}
+
+fn respond(status: StatusCode, content_type: &'static str, body: impl IntoResponse) -> Response {
+    let headers = [
+        (header::CONTENT_TYPE, content_type),
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "no-referrer"),
+        (header::CACHE_CONTROL, "no-store"),
+        // The listener limits the lifetime of a connection, which could end a reused connection in the middle of a later page.
+        (header::CONNECTION, "close"),
+    ];
+    (status, headers, body).into_response()
+}

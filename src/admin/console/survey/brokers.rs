@@ -1,0 +1,182 @@
+//! Asks several brokers at once, and records those that do not answer.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use super::SilentBroker;
+use crate::admin::console::lock;
+use crate::client::cluster::Cluster;
+use crate::client::connection::ClientOptions;
+use crate::client::error::ClientError;
+use crate::client::metadata::{Broker, TopicPartition};
+use crate::client::offsets::OffsetAt;
+use crate::client::wait::Wait;
+use crate::controller::ClusterView;
+use crate::metadata::{MetadataImage, Partition};
+use crate::model::{NodeId, Offset, PartitionIndex};
+
+/// For a connection, and for each request with its retries.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// After this time a survey skips the groups and timestamps that it has not asked for yet.
+const SURVEY_TIME_MAX: Duration = Duration::from_secs(15);
+
+/// Also the number of connections that one survey has open.
+const BROKERS_AT_ONCE_MAX: usize = 4;
+
+/// A shard handles a request without yielding, so a long list would delay its other clients.
+const PARTITIONS_PER_REQUEST_MAX: usize = 250;
+
+const OPTIONS: ClientOptions = ClientOptions {
+    client_id: "corelog-console",
+    connect_timeout: TIMEOUT,
+    greeting_timeout: TIMEOUT,
+    response_timeout: TIMEOUT,
+};
+
+/// The brokers that are not fenced, for the duration of one survey.
+pub(super) struct Peers {
+    view: Arc<ClusterView>,
+    brokers: Vec<Broker>,
+    /// A broker that has failed once is not asked again, so it costs one timeout at most.
+    silent: Mutex<BTreeMap<NodeId, String>>,
+    deadline: Instant,
+}
+
+impl Peers {
+    /// Uses a broker's first listener if it has none that is named `listener`.
+    pub(super) fn new(view: Arc<ClusterView>, listener: Option<&str>) -> Self {
+        let serving = view
+            .image
+            .nodes()
+            .brokers()
+            .filter(|broker| !broker.is_fenced);
+        let brokers = serving.filter_map(|broker| {
+            let mut listeners = broker.listeners.iter();
+            let named = listeners.find(|(name, _)| Some(name.as_str()) == listener);
+            let (_, address) = named.or(broker.listeners.first())?;
+            Some(Broker {
+                node: broker.node,
+                address: address.to_string(),
+            })
+        });
+        Self {
+            brokers: brokers.collect(),
+            view,
+            silent: Mutex::default(),
+            deadline: Instant::now() + SURVEY_TIME_MAX,
+        }
+    }
+
+    pub(super) fn image(&self) -> &MetadataImage {
+        &self.view.image
+    }
+
+    pub(super) fn own_node(&self) -> NodeId {
+        self.view.node
+    }
+
+    pub(super) fn is_out_of_time(&self) -> bool {
+        Instant::now() >= self.deadline
+    }
+
+    pub(super) fn partition(&self, name: &TopicPartition) -> Option<&Partition> {
+        self.image()
+            .topic(&name.topic)?
+            .partition(PartitionIndex(name.partition))
+    }
+
+    pub(super) fn leader_of(&self, name: &TopicPartition) -> Option<NodeId> {
+        self.partition(name)?.leader
+    }
+
+    /// A client that starts at the first of `addresses` that answers.
+    fn connect(addresses: &[String]) -> Result<Cluster, ClientError> {
+        Cluster::connect_supervised(addresses, OPTIONS, Wait::new(TIMEOUT, |_| {}))
+    }
+
+    /// A client for requests that find their own broker. It starts at this node if this node is serving.
+    pub(super) fn connect_to_any(&self) -> Result<Cluster, String> {
+        let mut brokers = self.brokers.clone();
+        if brokers.is_empty() {
+            return Err("no broker is serving".to_owned());
+        }
+        brokers.sort_by_key(|broker| broker.node != self.own_node());
+        let addresses: Vec<_> = brokers.into_iter().map(|broker| broker.address).collect();
+        Self::connect(&addresses).map_err(|error| error.to_string())
+    }
+
+    /// Runs `question` for each broker that `is_wanted`, and returns the answers by broker id.
+    pub(super) fn ask<T: Send>(
+        &self,
+        is_wanted: impl Fn(NodeId) -> bool,
+        question: impl Fn(&mut Cluster, &Broker) -> Result<T, ClientError> + Sync,
+    ) -> BTreeMap<NodeId, T> {
+        let mut wanted: Vec<_> = self.brokers.iter().collect();
+        wanted.retain(|broker| {
+            is_wanted(broker.node) && !lock(&self.silent).contains_key(&broker.node)
+        });
+        let thread_count = wanted.len().min(BROKERS_AT_ONCE_MAX);
+        let (waiting, answers) = (Mutex::new(wanted), Mutex::new(BTreeMap::new()));
+        let next = || lock(&waiting).pop();
+        let work = || {
+            while let Some(broker) = next() {
+                let answer = Self::connect(std::slice::from_ref(&broker.address))
+                    .and_then(|mut cluster| question(&mut cluster, broker));
+                match answer {
+                    Ok(answer) => drop(lock(&answers).insert(broker.node, answer)),
+                    Err(error) => self.note_silent(broker.node, &error),
+                }
+            }
+        };
+        thread::scope(|scope| {
+            for _ in 1..thread_count {
+                // If a thread cannot start, the other threads do its part.
+                drop(thread::Builder::new().spawn_scoped(scope, work));
+            }
+            work();
+        });
+        std::mem::take(&mut *lock(&answers))
+    }
+
+    pub(super) fn note_silent(&self, broker: NodeId, error: &ClientError) {
+        lock(&self.silent).insert(broker, error.to_string());
+    }
+
+    /// Asks the leaders. A partition without a leader that answers is left out.
+    pub(super) fn offsets<'a>(
+        &self,
+        partitions: impl IntoIterator<Item = &'a TopicPartition>,
+        at: OffsetAt,
+    ) -> BTreeMap<TopicPartition, Offset> {
+        let mut by_leader: BTreeMap<NodeId, Vec<_>> = BTreeMap::new();
+        for name in partitions {
+            if let Some(leader) = self.leader_of(name) {
+                by_leader.entry(leader).or_default().push(name);
+            }
+        }
+        let answers = self.ask(
+            |node| by_leader.contains_key(&node),
+            |cluster, broker| {
+                let mut offsets = Vec::new();
+                for chunk in by_leader[&broker.node].chunks(PARTITIONS_PER_REQUEST_MAX) {
+                    offsets.extend(cluster.offsets_on(broker, chunk, at)?);
+                }
+                Ok(offsets)
+            },
+        );
+        answers.into_values().flatten().collect()
+    }
+
+    pub(super) fn into_silent(self) -> Vec<SilentBroker> {
+        let silent = std::mem::take(&mut *lock(&self.silent)).into_iter();
+        silent
+            .map(|(node, error)| SilentBroker {
+                broker: node.0,
+                error,
+            })
+            .collect()
+    }
+}

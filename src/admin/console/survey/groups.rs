@@ -1,0 +1,306 @@
+//! Surveys consumer groups: their members, and their lag in records and in seconds.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use serde::Serialize;
+
+use super::Failure;
+use super::brokers::Peers;
+use crate::client::cluster::Cluster;
+use crate::client::error::{ClientError, ErrorCode};
+use crate::client::fetch::is_out_of_range;
+use crate::client::groups::ListedGroup;
+use crate::client::lag::{self, Ends, GroupLag};
+use crate::client::metadata::{Broker, TopicPartition};
+use crate::client::offsets::OffsetAt;
+use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::{NodeId, Offset};
+use crate::record::RecordBatchHeader;
+
+/// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
+const COMMITTED_OFFSETS_MAX: usize = 200_000;
+
+/// The lag in seconds costs a fetch of one batch for each partition, often from disk. A survey stops at either limit.
+const TIMED_BATCHES_MAX: usize = 200;
+const TIMED_BYTES_MAX: usize = 16 << 20;
+
+type Committed = BTreeMap<TopicPartition, Offset>;
+
+/// A partition and a committed offset in it.
+type Position = (TopicPartition, Offset);
+
+#[derive(Clone, Debug, Serialize)]
+pub struct GroupSummary {
+    pub group: String,
+    pub state: String,
+    #[serde(rename = "type")]
+    pub group_type: String,
+    pub coordinator: i32,
+    pub member_count: Option<usize>,
+    /// The topics with a committed offset.
+    pub topics: Vec<String>,
+    /// In records. `null` if the lag of any partition is unknown.
+    pub lag: Option<i64>,
+    /// The age of the oldest unconsumed batch. `null` unless every lagging partition was measured.
+    pub lag_seconds: Option<f64>,
+}
+
+pub struct GroupDetail {
+    /// Its partitions are sorted by lag, the largest first.
+    pub lag: GroupLag,
+    /// For each of those partitions, in the same order.
+    pub lag_seconds: Vec<Option<f64>>,
+    /// As in [`GroupSummary`].
+    pub total_lag: Option<i64>,
+    pub total_lag_seconds: Option<f64>,
+}
+
+/// The largest lag first.
+pub(super) fn survey_all(peers: &Peers) -> Vec<GroupSummary> {
+    let offset_count = AtomicUsize::new(0);
+    let answers = peers.ask(
+        |_| true,
+        |cluster, broker| groups_of(peers, cluster, broker, &offset_count),
+    );
+    let mut groups: Vec<_> = answers.into_values().flatten().collect();
+    let committed = groups
+        .iter()
+        .filter_map(|(_, committed)| committed.as_ref());
+    let ends = ends(peers, committed.flat_map(BTreeMap::keys).collect());
+    for (summary, committed) in &mut groups {
+        summary.lag = committed
+            .as_ref()
+            .and_then(|committed| lag::total(committed, &ends));
+    }
+    groups.sort_by_cached_key(|(summary, _)| (Reverse(summary.lag), summary.group.clone()));
+
+    let mut timed = BTreeSet::new();
+    for committed in groups
+        .iter()
+        .filter_map(|(_, committed)| committed.as_ref())
+    {
+        if timed.len() + lagging(committed, &ends).count() <= TIMED_BATCHES_MAX {
+            timed.extend(lagging(committed, &ends));
+        }
+    }
+    let ages = ages(peers, timed);
+    let complete = |(mut summary, committed): (GroupSummary, Option<Committed>)| {
+        summary.lag_seconds = committed.and_then(|committed| oldest(&committed, &ends, &ages));
+        summary
+    };
+    groups.into_iter().map(complete).collect()
+}
+
+/// The groups that one broker coordinates. After an error the remaining groups are listed without details.
+fn groups_of(
+    peers: &Peers,
+    cluster: &mut Cluster,
+    broker: &Broker,
+    offset_count: &AtomicUsize,
+) -> Result<Vec<(GroupSummary, Option<Committed>)>, ClientError> {
+    let (mut groups, mut has_failed) = (Vec::new(), false);
+    for listed in cluster.groups_of(broker)? {
+        let (mut summary, mut committed) = (GroupSummary::of(listed, broker.node), None);
+        if !has_failed
+            && !peers.is_out_of_time()
+            && offset_count.load(Relaxed) < COMMITTED_OFFSETS_MAX
+        {
+            match summary.read_details(cluster) {
+                Ok(offsets) => {
+                    offset_count.fetch_add(offsets.len(), Relaxed);
+                    committed = Some(offsets);
+                }
+                Err(error) if is_not_found(&error) => continue,
+                Err(error) => {
+                    peers.note_silent(broker.node, &error);
+                    has_failed = true;
+                }
+            }
+        }
+        groups.push((summary, committed));
+    }
+    Ok(groups)
+}
+
+impl GroupSummary {
+    fn of(listed: ListedGroup, coordinator: NodeId) -> Self {
+        Self {
+            member_count: (listed.state == "Empty").then_some(0),
+            group: listed.group,
+            state: listed.state,
+            group_type: listed.group_type,
+            coordinator: coordinator.0,
+            topics: Vec::new(),
+            lag: None,
+            lag_seconds: None,
+        }
+    }
+
+    fn read_details(&mut self, cluster: &mut Cluster) -> Result<Committed, ClientError> {
+        if self.member_count.is_none() {
+            self.member_count = Some(cluster.group(&self.group)?.members.len());
+        }
+        let committed = cluster.committed(&self.group)?;
+        let topics: BTreeSet<_> = committed.keys().map(|name| &name.topic).collect();
+        self.topics = topics.into_iter().cloned().collect();
+        Ok(committed)
+    }
+}
+
+pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure> {
+    // FindCoordinator would create the offsets topic, and the console changes nothing.
+    if peers.image().topic(OFFSETS_TOPIC).is_none() {
+        return Err(Failure::NotFound);
+    }
+    let mut cluster = peers.connect_to_any().map_err(Failure::Unanswered)?;
+    let failure = |error: ClientError| {
+        if is_not_found(&error) {
+            Failure::NotFound
+        } else {
+            Failure::Unanswered(error.to_string())
+        }
+    };
+    let group = cluster.group(id).map_err(failure)?;
+    let committed = cluster.committed(id).map_err(failure)?;
+    drop(cluster);
+    let partitions = lag::partitions_of(&group, &committed);
+    let ends = ends(peers, partitions.iter().collect());
+    let known_ends = ends
+        .iter()
+        .filter_map(|(name, end)| Some((name.clone(), (*end)?)));
+    let mut lag = GroupLag::of(group, &partitions, &committed, &known_ends.collect());
+    lag.partitions.sort_by_key(|row| Reverse(row.lag));
+
+    let position = |row: &lag::PartitionLag| {
+        Some((
+            TopicPartition::new(&row.topic, row.partition),
+            Offset(row.committed?),
+        ))
+    };
+    let behind = lag.partitions.iter().filter(|row| row.lag > Some(0));
+    let ages = ages(
+        peers,
+        behind
+            .filter_map(position)
+            .take(TIMED_BATCHES_MAX)
+            .collect(),
+    );
+    let lag_seconds = lag.partitions.iter().map(|row| match row.lag? {
+        0 => Some(0.0),
+        _ => ages.get(&position(row)?).copied(),
+    });
+    Ok(GroupDetail {
+        lag_seconds: lag_seconds.collect(),
+        total_lag: lag::total(&committed, &ends),
+        total_lag_seconds: oldest(&committed, &ends, &ages),
+        lag,
+    })
+}
+
+fn is_not_found(error: &ClientError) -> bool {
+    error.code() == Some(ErrorCode::GROUP_ID_NOT_FOUND)
+}
+
+fn ends(peers: &Peers, partitions: BTreeSet<&TopicPartition>) -> Ends {
+    let offsets = peers.offsets(partitions.iter().copied(), OffsetAt::Latest);
+    let existing = partitions
+        .into_iter()
+        .filter(|name| peers.partition(name).is_some());
+    existing
+        .map(|name| (name.clone(), offsets.get(name).copied()))
+        .collect()
+}
+
+/// The positions that are not known to be at the end of their partition.
+fn lagging(committed: &Committed, ends: &Ends) -> impl Iterator<Item = Position> {
+    let is_behind = |name, offset| {
+        ends.get(name)
+            .is_some_and(|end| end.is_none_or(|end| end > offset))
+    };
+    let behind = committed
+        .iter()
+        .filter(move |(name, offset)| is_behind(*name, **offset));
+    behind.map(|(name, offset)| (name.clone(), *offset))
+}
+
+/// `None` if the age at any lagging position is unknown, because the maximum of the others could hide lag.
+fn oldest(committed: &Committed, ends: &Ends, ages: &BTreeMap<Position, f64>) -> Option<f64> {
+    lagging(committed, ends).try_fold(0.0, |oldest, position| {
+        Some(ages.get(&position)?.max(oldest))
+    })
+}
+
+/// The age in seconds of the batch at each position, by the newest timestamp in that batch.
+fn ages(peers: &Peers, positions: BTreeSet<Position>) -> BTreeMap<Position, f64> {
+    let led_by = |node| {
+        positions
+            .iter()
+            .filter(move |(name, _)| peers.leader_of(name) == Some(node))
+    };
+    let fetched_bytes = AtomicUsize::new(0);
+    let answers = peers.ask(
+        |node| led_by(node).next().is_some(),
+        |cluster, broker| {
+            let mut ages = Vec::new();
+            for position in led_by(broker.node) {
+                if peers.is_out_of_time() || fetched_bytes.load(Relaxed) >= TIMED_BYTES_MAX {
+                    break;
+                }
+                let header = match next_batch(cluster, broker, position) {
+                    Ok(Some(header)) => header,
+                    Ok(None) | Err(ClientError::Refused { .. }) => continue,
+                    Err(error) => return Err(error),
+                };
+                fetched_bytes.fetch_add(header.size_bytes(), Relaxed);
+                if header.max_timestamp.0 >= 0 {
+                    let now = SystemTime::now()
+                        .duration_since(UNIX_EPOCH)
+                        .unwrap_or_default();
+                    let age = now.as_secs_f64() - header.max_timestamp.0 as f64 / 1e3;
+                    ages.push((position.clone(), age.max(0.0)));
+                }
+            }
+            Ok(ages)
+        },
+    );
+    answers.into_values().flatten().collect()
+}
+
+/// The batch at the position, or the first batch of the log if retention has deleted the position.
+fn next_batch(
+    cluster: &mut Cluster,
+    leader: &Broker,
+    (name, offset): &Position,
+) -> Result<Option<RecordBatchHeader>, ClientError> {
+    match cluster.batch_header(leader, name, *offset) {
+        Err(error) if is_out_of_range(&error) => match cluster
+            .offsets_on(leader, &[name], OffsetAt::Earliest)?
+            .pop()
+        {
+            Some((_, start)) => cluster.batch_header(leader, name, start),
+            None => Ok(None),
+        },
+        answer => answer,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_lag_in_seconds_is_the_oldest_age_and_unknown_if_one_age_is_missing() {
+        let name = |index| TopicPartition::new("t", index);
+        let committed = (0..4).map(|index| (name(index), Offset(10))).collect();
+        // Partition 2 has no lag, and partition 3 no longer exists.
+        let ends = [(0, 11), (1, 50), (2, 10)].map(|(index, end)| (name(index), Some(Offset(end))));
+        let ends = Ends::from(ends);
+        let mut ages = BTreeMap::from([((name(0), Offset(10)), 60.0)]);
+        assert_eq!(oldest(&committed, &ends, &ages), None);
+        ages.insert((name(1), Offset(10)), 2.0);
+        assert_eq!(oldest(&committed, &ends, &ages), Some(60.0));
+    }
+}

@@ -1,0 +1,62 @@
+//! Surveys the other brokers' disks and the addresses of their consoles.
+
+use std::collections::BTreeMap;
+
+use super::brokers::Peers;
+use crate::client::configs::Resource;
+use crate::client::log_dirs::DiskSpace;
+use crate::config::HostPort;
+use crate::model::NodeId;
+
+pub type Nodes = BTreeMap<NodeId, OtherBroker>;
+
+pub struct OtherBroker {
+    pub disk: Option<DiskSpace>,
+    pub console_url: Option<String>,
+}
+
+pub(super) fn survey(peers: &Peers) -> Nodes {
+    peers.ask(
+        |node| node != peers.own_node(),
+        |cluster, broker| {
+            let disk = cluster.disk_space(broker)?;
+            let configs = cluster.describe_configs(&Resource::Broker(broker.node))?;
+            let admin = configs
+                .into_iter()
+                .find(|entry| entry.name == "admin.listener");
+            let console_url = admin.and_then(|entry| console_url(&entry.value?, &broker.address));
+            Ok(OtherBroker { disk, console_url })
+        },
+    )
+}
+
+/// `None` if the admin listener has no fixed port, or is on the loopback interface of another machine.
+fn console_url(admin_listener: &str, broker_address: &str) -> Option<String> {
+    let mut admin = HostPort::parse(admin_listener).ok()?;
+    let broker = HostPort::parse(broker_address).ok()?;
+    if admin.port == 0 || (admin.is_loopback() && !broker.is_loopback()) {
+        return None;
+    }
+    if admin.is_wildcard() {
+        admin.host = broker.host;
+    }
+    Some(format!("http://{admin}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_console_is_linked_only_at_an_address_that_can_reach_it() {
+        for (admin, broker, url) in [
+            ("0.0.0.0:9644", "b2:9092", Some("http://b2:9644")),
+            (":9644", "[::1]:9092", Some("http://[::1]:9644")),
+            ("127.0.0.1:1", "localhost:9092", Some("http://127.0.0.1:1")),
+            ("127.0.0.1:9644", "b2:9092", None),
+            ("b2:0", "b2:9092", None),
+        ] {
+            assert_eq!(console_url(admin, broker).as_deref(), url);
+        }
+    }
+}

@@ -1,0 +1,177 @@
+"""The console of a three-broker cluster in headless Chromium. Set CORELOG_SCREENSHOTS to a folder to keep a picture of each page."""
+
+import json
+import os
+import pathlib
+import re
+import signal
+import time
+import urllib.error
+import urllib.parse
+from typing import Any
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.browser import Browser
+from harness.command_line import CommandLine, kinds
+from harness.local_cluster import WAIT_S, LocalCluster, until
+
+SETTINGS = [
+    f"cores={min(os.sched_getaffinity(0))}",
+    "log.journal.bytes=4194304",
+    "offsets.topic.num.partitions=2",
+    "group.initial.rebalance.delay.ms=0",
+    "hot.keys.visible=true",
+    # A busy machine must not fence a broker.
+    "broker.session.timeout.ms=8000",
+]
+GROUP = "../\"'><script>alert(1)</script>&id=#%" + "w" * 120
+CLIENT = "<img src=//x.invalid onerror=alert(2)>"
+KEY = "</td><script>alert(3)</script>"
+GROUP_PAGE = "/group?" + urllib.parse.urlencode({"id": GROUP})
+RECORD_AGE_S = 7200
+
+# Null until the page has loaded with the data of its survey.
+INSPECT = """document.readyState == 'complete' && !document.body.innerText.includes('not answered yet') ? {
+    text: document.body.innerText,
+    url: location.href,
+    width: document.documentElement.scrollWidth,
+    isStyled: getComputedStyle(document.body).display == 'grid',
+    injected: document.querySelectorAll('script, main img, [onerror]').length,
+} : null"""
+
+
+class Console:
+    """The console of one node."""
+
+    def __init__(self, cluster: LocalCluster, browser: Browser, node: int) -> None:
+        self.cluster, self.browser, self.node = cluster, browser, node
+
+    def json(self, path: str) -> Any:
+        """Empty while the survey is running, or if it has failed."""
+        try:
+            page = json.loads(self.cluster.page(self.node, f"/api{path}"))
+        except urllib.error.HTTPError as error:
+            assert error.code == 503, error
+            return {}
+        return {} if page.get("survey", {}).get("age_seconds", 0) is None else page
+
+    def until(self, path: str, holds: Any = bool) -> Any:
+        return until(f"{path} shows the expected data", lambda: (page := self.json(path)) and holds(page) and page)
+
+    def status(self, path: str) -> int:
+        try:
+            self.cluster.page(self.node, path)
+        except urllib.error.HTTPError as error:
+            return error.code
+        return 200
+
+    def look(self, name: str, path: str, *expected: str) -> None:
+        """The page has the expected texts, fits a wide and a narrow window, and has no element that a client chose."""
+        self.browser.open(f"http://{self.cluster.admins[self.node]}{path}")
+        for width, scheme in ((1280, "light"), (400, "dark")):
+            self.browser.resize(width, scheme)
+            page = until(f"{path} has loaded", lambda: self.browser.evaluate(INSPECT))
+            if folder := os.environ.get("CORELOG_SCREENSHOTS"):
+                self.browser.screenshot(pathlib.Path(folder, f"{name}-{width}.png"))
+            assert page["isStyled"] and page["width"] <= width and not page["injected"], (width, page)
+            assert all(text in page["text"] for text in expected), (expected, page)
+
+    def click(self, script: str, url_end: str) -> str:
+        """Returns the text of the page to which the script leads."""
+        self.browser.evaluate(script)
+        return until(f"the URL ends in {url_end}", lambda: (page := self.browser.evaluate(INSPECT)) and page["url"].endswith(url_end) and page["text"])
+
+
+def fill(cli: CommandLine) -> Consumer:
+    """Returns a member of GROUP. The group is 70 old records behind in orders-0."""
+    cli.create_topic("orders", "-p 6 -r 3")
+    cli.create_topic("clicks", "-p 3 -r 3")
+    cli.create_topic("archive", "-p 1 -r 1")
+    producer = Producer({"bootstrap.servers": cli.cluster.bootstrap, "enable.idempotence": True})
+    for number in range(100):
+        producer.produce("orders", b"order", partition=0, timestamp=int(time.time() - RECORD_AGE_S) * 1000)
+        # Timestamps in the future stay within the last minute, however slow the test is.
+        producer.produce("clicks", b"click", KEY if number % 2 else f"user-{number}", timestamp=int(time.time() + 1800) * 1000)
+        producer.produce("archive", os.urandom(100_000))
+    assert producer.flush(WAIT_S) == 0
+    settings = {"group.id": GROUP, "client.id": CLIENT, "enable.auto.commit": False}
+    consumer = Consumer({"bootstrap.servers": cli.cluster.bootstrap, **settings})
+    consumer.subscribe(["orders"])
+    until("the consumer has joined", lambda: (consumer.poll(0.1), consumer.assignment())[1])
+    consumer.commit(offsets=[TopicPartition("orders", 0, 30)], asynchronous=False)
+    return consumer
+
+
+def healthy(console: Console) -> None:
+    cluster = console.cluster
+    console.until("/overview", lambda page: page["verdict"] == "healthy" and sum(bool(row["console_url"]) for row in page["nodes"]) == 2)
+    others = {row["node"]: row["console_url"] for row in console.until("/brokers")["nodes"]["rows"] if not row["is_this_node"]}
+    assert others == {node: f"http://{admin}" for node, admin in cluster.admins.items() if node != console.node}, others
+    [largest] = console.until("/topics?sort=size&limit=1", lambda page: page["topics"]["rows"][0]["size_bytes"])["topics"]["rows"]
+    assert largest["name"] == "archive" and largest["size_bytes"] > 10_000_000, largest
+    console.until("/topics/orders", lambda page: page["partitions"]["rows"][0]["end_offset"] == 100)
+    [group] = console.until("/groups", lambda page: any(row["lag_seconds"] for row in page["groups"]["rows"]))["groups"]["rows"]
+    for found in (group, console.until(GROUP_PAGE, lambda page: page["lag_seconds"])):
+        assert (found["group"], found["member_count"], found["lag"]) == (GROUP, 1, 70) and found["lag_seconds"] >= RECORD_AGE_S, found
+    assert console.until("/topics/clicks/hot")["keys"][0]["key"] == KEY
+    for path in ("/topics/missing", "/topics/missing/hot", "/node?shard=1", "/api/nothing"):
+        assert console.status(path) == 404, path
+
+    console.look("healthy", "/", "Healthy", "3 of 3")
+    console.look("brokers", "/brokers", "rack-3")
+    console.look("node", "/node", "Latency by stage", "time until full")
+    console.look("topic", "/topics/orders", "retention.ms")
+    console.look("hot", "/topics/clicks/hot", KEY)
+    console.look("group", GROUP_PAGE, GROUP, CLIENT, "2 h")
+    console.look("groups", "/groups", GROUP)
+    assert CLIENT in console.click("document.querySelector('td a').click()", "w" * 120)
+    console.look("search", "/groups?" + urllib.parse.urlencode({"q": CLIENT, "topic": KEY, GROUP: GROUP}), KEY, "No groups found")
+    console.look("topics", "/topics", "orders", "clicks")
+    found = console.click("document.forms[0].q.value = 'ORD'; document.forms[0].submit()", "?q=ORD")
+    assert "orders" in found and "clicks" not in found, found
+    console.look("partitions", "/partitions?limit=5", "page 1 of 3")
+    assert "page 2 of 3" in console.click("document.querySelector('[rel=next]').click()", "page=2")
+
+
+def the_console_shows_a_cluster_from_healthy_to_unavailable(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder / "cluster", 3, SETTINGS, racks=3) as cluster, Browser(folder) as browser:
+        cluster.await_whole()
+        cli = CommandLine(cluster)
+        consumer = fill(cli)
+        # The victim has no replica of `archive`. Each phase reads the console of another node, so no survey comes from a cache.
+        source = int(re.search(r'"leader": (\d)', cli.run("topic describe archive --json").stdout)[1])
+        target, victim = (node for node in cluster.clients if node != source)
+        try:
+            healthy(Console(cluster, browser, victim))
+        finally:
+            consumer.close()
+
+        cli.run(f"partition move archive 0 --to {target} --throttle 1kB --max-disk-usage 100 --no-wait --yes")
+        cluster.script("stop", victim)
+        console = Console(cluster, browser, target)
+        page = console.until("/overview", lambda page: page["verdict"] == "degraded" and {"under_replicated", "brokers_down"} <= kinds(page))
+        assert page["problems"][0]["nodes"] == [victim], page["problems"]
+        console.look("degraded", "/", "Degraded", "under-replicated", "orders", f"corelog cluster drain {victim} --yes")
+        console.look("under-replicated", "/partitions?state=under_replicated", "clicks")
+        [move] = console.until("/moves", lambda page: page["remaining_bytes"])["moves"]["rows"]
+        assert (move["topic"], move["from"], move["to"]) == ("archive", [source], [target]), move
+        console.look("moves", "/moves", "archive")
+
+        # Without a quorum the frozen broker is never fenced, so every survey waits for it.
+        cluster.freeze(target)
+        try:
+            console = Console(cluster, browser, source)
+            console.until("/overview", lambda page: page["verdict"] == "unavailable" and page["survey"]["silent_brokers"])
+            console.look("unavailable", "/", "Unavailable", "no controller", f"Broker {target} did not answer")
+            console.look("silent", "/topics", "orders", f"Broker {target} did not answer")
+        finally:
+            os.kill(cluster.pids[target], signal.SIGCONT)
+            for node in (source, target):
+                cluster.script("kill", node)
+
+        own = ("data:", *(f"http://{admin}/" for admin in cluster.admins.values()))
+        assert browser.requests and all(url.startswith(own) for url in browser.requests), browser.requests
+        assert not browser.violations, browser.violations
+
+
+CHECKS = [the_console_shows_a_cluster_from_healthy_to_unavailable]

@@ -43,8 +43,11 @@ impl HealthReport {
             self.problems.push(problem.with([restart]));
         }
         if !nearly_full.is_empty() {
-            let (brokers, percent) = (named("broker", &nearly_full), NEARLY_FULL_RATIO * 100.0);
-            let summary = format!("disk usage is {percent:.0} % or more on {brokers}");
+            let (brokers, percent) = (
+                named("broker", &nearly_full),
+                (1.0 - NEARLY_FULL_RATIO) * 100.0,
+            );
+            let summary = format!("{percent:.0} % or less of the disk is free on {brokers}");
             self.problems.push(disk_problem(
                 ProblemKind::DiskNearlyFull,
                 summary,

@@ -117,9 +117,14 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
             .await
         }
         ["moves"] => {
-            let logs = surveys.logs(context.view()?).await;
+            let view = context.view()?;
+            let logs = if moves::has_moves(&view.image) {
+                Some(surveys.logs(view).await)
+            } else {
+                None
+            };
             build(&context, format, move |context| {
-                moves::build(context, &logs)
+                moves::build(context, logs.as_ref())
             })
             .await
         }

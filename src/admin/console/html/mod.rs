@@ -74,6 +74,7 @@ pub(super) fn document(context: &Context, page: &impl Page) -> Markup {
                         h1 { (parts::name(&page.title())) }
                         span.links { a href=(context.query.json_link()) { "JSON" } a href="/metrics" { "Metrics" } }
                     }
+                    (page.headline())
                     @if let Some(coverage) = page.coverage() { (gaps(coverage)) }
                     (page.body(&context.query))
                     @if let Some(age) = page.coverage().and_then(|coverage| coverage.age_seconds) {

@@ -45,7 +45,7 @@ pub(super) struct NodeRow {
     quorum: &'static str,
     image_version: Option<u64>,
     peer_address: String,
-    /// Without a path. `null` for this node, and if the address is unknown.
+    /// Without a path. `null` if the address is unknown.
     console_url: Option<String>,
     /// `null` for a node that is only a controller.
     broker: Option<BrokerRow>,
@@ -55,6 +55,8 @@ pub(super) struct NodeRow {
 struct BrokerRow {
     /// `serving` or `fenced`.
     state: &'static str,
+    /// The broker is not fenced, but did not answer the survey.
+    is_silent: bool,
     listeners: Vec<String>,
     epoch: u64,
     last_shutdown: &'static str,
@@ -67,14 +69,15 @@ struct BrokerRow {
 
 #[derive(Clone, Copy, Serialize)]
 struct Disk {
+    /// The part that the broker cannot use. In a cluster it includes the blocks that the file system reserves.
     used_ratio: f64,
     free_bytes: u64,
     is_writable: bool,
 }
 
-pub fn build(context: &Context, others: &Surveyed<Nodes>) -> Result<Brokers, PageError> {
+pub fn build(context: &Context, survey: &Surveyed<Nodes>) -> Result<Brokers, PageError> {
     let (view, matches) = (context.view()?, context.query.search());
-    let mut nodes = rows(context, view, others.data());
+    let mut nodes = rows(context, view, survey);
     nodes.retain(|row| {
         let mut names = row
             .broker
@@ -87,12 +90,17 @@ pub fn build(context: &Context, others: &Surveyed<Nodes>) -> Result<Brokers, Pag
     Ok(Brokers {
         quorum: Quorum::of(view),
         nodes: context.query.page_of(nodes),
-        survey: others.coverage(),
+        survey: survey.coverage(),
     })
 }
 
-pub(super) fn rows(context: &Context, view: &ClusterView, others: Option<&Nodes>) -> Vec<NodeRow> {
-    let nodes = view.image.nodes();
+pub(super) fn rows(
+    context: &Context,
+    view: &ClusterView,
+    survey: &Surveyed<Nodes>,
+) -> Vec<NodeRow> {
+    let (nodes, answers) = (view.image.nodes(), survey.data());
+    let silent = survey.coverage().silent_brokers;
     let (mut leaders, mut replicas) = (BTreeMap::new(), BTreeMap::new());
     for partition in view
         .image
@@ -108,14 +116,17 @@ pub(super) fn rows(context: &Context, view: &ClusterView, others: Option<&Nodes>
     }
     let row = |member: &Member| {
         let (node, is_this_node) = (member.node, member.node == view.node);
-        let other = others
-            .and_then(|others| others.get(&node))
+        let answer = answers
+            .and_then(|answers| answers.get(&node))
             .filter(|_| nodes.serves(node));
-        let disk = if is_this_node {
-            Disk::of_this_node(&context.console.node.metrics)
-        } else {
-            other.and_then(|other| other.disk).map(Disk::of_other)
-        };
+        let reported = answer.and_then(|answer| answer.disk).map(Disk::reported);
+        let measured = is_this_node
+            .then(|| Disk::measured(&context.console.node.metrics))
+            .flatten();
+        let disk = reported.or(measured).map(|disk| Disk {
+            is_writable: measured.unwrap_or(disk).is_writable,
+            ..disk
+        });
         NodeRow {
             node: node.0,
             is_this_node,
@@ -126,13 +137,14 @@ pub(super) fn rows(context: &Context, view: &ClusterView, others: Option<&Nodes>
             },
             image_version: view.progress(node).map(|progress| progress.matched),
             peer_address: member.address.to_string(),
-            console_url: other.and_then(|other| other.console_url.clone()),
+            console_url: answer.and_then(|answer| answer.console_url.clone()),
             broker: nodes.broker(node).map(|broker| BrokerRow {
                 state: if broker.is_fenced {
                     "fenced"
                 } else {
                     "serving"
                 },
+                is_silent: !broker.is_fenced && silent.iter().any(|silent| silent.broker == node.0),
                 listeners: broker
                     .listeners
                     .iter()
@@ -152,8 +164,8 @@ pub(super) fn rows(context: &Context, view: &ClusterView, others: Option<&Nodes>
 }
 
 impl Disk {
-    /// `None` before the first measurement.
-    fn of_this_node(metrics: &MetricsRegistry) -> Option<Self> {
+    /// From this node's metrics. `None` before the first measurement.
+    fn measured(metrics: &MetricsRegistry) -> Option<Self> {
         let space = metrics.directory().space();
         let is_offline = metrics
             .shards()
@@ -166,7 +178,7 @@ impl Disk {
         })
     }
 
-    fn of_other(space: DiskSpace) -> Self {
+    fn reported(space: DiskSpace) -> Self {
         Self {
             used_ratio: 1.0 - space.usable_bytes as f64 / space.total_bytes.max(1) as f64,
             free_bytes: space.usable_bytes,
@@ -227,6 +239,7 @@ impl NodeRow {
             td {
                 @match &self.broker {
                     Some(broker) if broker.state == "fenced" => (badge(Tone::Bad, broker.state)),
+                    Some(broker) if broker.is_silent => (badge(Tone::Warn, "not answering")),
                     Some(broker) => (badge(Tone::Good, broker.state)),
                     None => (badge(Tone::Plain, "no broker")),
                 }
@@ -245,8 +258,8 @@ pub(super) fn short_table(nodes: &[NodeRow]) -> Markup {
         Text("Rack"),
         Number("Leaders"),
         Number("Replicas"),
-        Text("Disk used"),
-        Number("Disk free"),
+        Text("Disk free"),
+        Number("Free space"),
     ];
     table(&columns, nodes, "No node matches.", |row| {
         html! {
@@ -259,7 +272,7 @@ pub(super) fn short_table(nodes: &[NodeRow]) -> Markup {
                 td {
                     @match broker.disk {
                         Some(disk) if !disk.is_writable => (badge(Tone::Bad, "cannot write")),
-                        Some(disk) => (parts::share(Tone::Warn.when(disk.used_ratio >= NEARLY_FULL_RATIO), disk.used_ratio)),
+                        Some(disk) => (parts::share(Tone::Warn.when(disk.used_ratio >= NEARLY_FULL_RATIO), 1.0 - disk.used_ratio)),
                         None => (UNKNOWN),
                     }
                 }

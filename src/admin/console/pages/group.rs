@@ -164,7 +164,7 @@ impl Page for GroupPage {
                 td.n { (known(*lag_seconds, duration)) }
                 td.n { (known(offsets.committed, count)) }
                 td.n { (known(offsets.end_offset, count)) }
-                td { (name(offsets.member_id.as_deref().unwrap_or_default())) }
+                td.clipped { (name(offsets.member_id.as_deref().unwrap_or_default())) }
             }))
             (pager(query, &group.partitions))
         }

@@ -35,6 +35,8 @@ struct Measured {
     records: u64,
     keys_visible: bool,
     offline_partitions: Vec<i32>,
+    /// The partition whose keys are listed. `null`: the whole topic.
+    partition: Option<i32>,
     keys: Vec<HotKey>,
     partitions: Paged<PartitionLoad>,
     shards: Vec<ShardLoad>,
@@ -45,6 +47,7 @@ pub fn build(
     topic: &Topic,
     skew: &Surveyed<Result<Skew, String>>,
 ) -> Result<Hot, PageError> {
+    let partition = context.query.get("partition").parse().ok();
     let measured = match skew.data() {
         None => None,
         Some(Err(error)) => {
@@ -57,7 +60,8 @@ pub fn build(
             records: skew.records,
             keys_visible: skew.keys_visible,
             offline_partitions: skew.offline_partitions.clone(),
-            keys: skew.keys.clone(),
+            partition,
+            keys: top_keys(skew, partition).to_vec(),
             partitions: context
                 .query
                 .page_of(skew.partitions.iter().collect())
@@ -70,6 +74,17 @@ pub fn build(
         measured,
         survey: skew.coverage(),
     })
+}
+
+fn top_keys(skew: &Skew, partition: Option<i32>) -> &[HotKey] {
+    let Some(partition) = partition else {
+        return &skew.keys;
+    };
+    let found = skew
+        .partitions
+        .iter()
+        .find(|row| row.partition == partition);
+    found.map_or(&[], |row| &row.keys)
 }
 
 impl Page for Hot {
@@ -116,7 +131,12 @@ impl Page for Hot {
             @if !skew.offline_partitions.is_empty() {
                 p.notice.warn { "The results leave out " (counted(skew.offline_partitions.len(), "offline partition")) "." }
             }
-            h2 { "Top keys" }
+            h2 {
+                "Top keys"
+                @if let Some(partition) = skew.partition {
+                    " of partition " (partition) a href=(query.link_with("partition", "")) { "Show the whole topic" }
+                }
+            }
             @if !skew.keys_visible {
                 p.notice { "Keys are user data, so they are hidden. The broker config " code { (KEYS_VISIBLE_CONFIG) "=true" } " shows them." }
             }
@@ -129,7 +149,7 @@ impl Page for Hot {
             }))
             h2 { "Partitions" }
             (table(&partitions, &skew.partitions.rows, "No partition has a leader.", |row| html! {
-                td.n { (row.partition) }
+                td.n { a href=(query.link_with("partition", &row.partition.to_string())) { (row.partition) } }
                 (load_cells(&row.load, skew.partitions.total))
                 td.n { (row.broker) }
                 td.n { (known(row.shard, count)) }

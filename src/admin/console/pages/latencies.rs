@@ -110,6 +110,7 @@ impl Latencies {
                 }));
             }
         }
+        stages.retain(|row| row.latency.count > 0);
         let disk = Latency::ALL.iter().map(|&operation| DiskRow {
             operation: operation.name(),
             latency: Percentiles::of(shards.iter().map(|shard| shard.latency(operation))),

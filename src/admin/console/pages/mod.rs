@@ -38,6 +38,11 @@ use crate::model::NodeId;
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;
 
+    /// Stands above the notices about the survey.
+    fn headline(&self) -> Markup {
+        html! {}
+    }
+
     fn body(&self, query: &Query) -> Markup;
 
     /// `None` for a page without surveyed data.

@@ -11,14 +11,15 @@ use crate::admin::console::html::units::{UNKNOWN, known, length, size};
 use crate::admin::console::query::{Paged, Query};
 use crate::admin::console::survey::{Coverage, Logs, Surveyed};
 use crate::client::metadata::TopicPartition;
-use crate::metadata::Partition;
+use crate::metadata::{MetadataImage, Partition};
 
 #[derive(Serialize)]
 pub struct Moves {
     /// Over the moves that match the search. `null` if the size of one is unknown.
     remaining_bytes: Option<u64>,
     moves: Paged<MoveRow>,
-    survey: Coverage,
+    /// `null` without moves, because no survey is needed then.
+    survey: Option<Coverage>,
 }
 
 #[derive(Serialize)]
@@ -34,7 +35,13 @@ struct MoveRow {
     remaining_bytes: Option<u64>,
 }
 
-pub fn build(context: &Context, logs: &Surveyed<Logs>) -> Result<Moves, PageError> {
+pub fn has_moves(image: &MetadataImage) -> bool {
+    image
+        .topics()
+        .any(|topic| topic.partitions.iter().any(Partition::is_reassigning))
+}
+
+pub fn build(context: &Context, logs: Option<&Surveyed<Logs>>) -> Result<Moves, PageError> {
     let (mut moves, matches) = (Vec::new(), context.query.search());
     for topic in context
         .view()?
@@ -45,14 +52,14 @@ pub fn build(context: &Context, logs: &Surveyed<Logs>) -> Result<Moves, PageErro
         for (index, partition) in (0..).zip(topic.partitions.iter()) {
             if partition.is_reassigning() {
                 let name = TopicPartition::new(topic.name.as_str(), index);
-                moves.push(MoveRow::of(name, partition, logs.data()));
+                moves.push(MoveRow::of(name, partition, logs.and_then(Surveyed::data)));
             }
         }
     }
     Ok(Moves {
         remaining_bytes: moves.iter().map(|row| row.remaining_bytes).sum(),
         moves: context.query.page_of(moves),
-        survey: logs.coverage(),
+        survey: logs.map(Surveyed::coverage),
     })
 }
 
@@ -87,7 +94,7 @@ impl Page for Moves {
     }
 
     fn coverage(&self) -> Option<&Coverage> {
-        Some(&self.survey)
+        self.survey.as_ref()
     }
 
     fn body(&self, query: &Query) -> Markup {

@@ -72,33 +72,51 @@ impl Page for NodePage {
     }
 
     fn body(&self, _: &Query) -> Markup {
-        let numbers = [
+        let load = [
             "In",
             "Out",
             "Records",
             "Connections",
             "Partitions",
-            "In flight",
+            "Journal",
+            "Cache",
+        ]
+        .map(Number);
+        let load = [&[Text("Shard"), Text("CPU")], &load[..]].concat();
+        let queues = [
+            "Requests in flight",
             "Mesh queue",
             "Fetches waiting",
             "Acks waiting",
-            "Journal",
-            "Cache",
-        ];
-        let columns = [&[Text("Shard"), Text("CPU")], &numbers.map(Number)[..]].concat();
+        ]
+        .map(Number);
+        let queues = [&[Text("Shard")], &queues[..]].concat();
         html! {
             (self.summary.tiles())
             div.charts { (node_summary::main_charts(&self.history)) (node_summary::storage_charts(&self.history)) }
             h2 { "Shards" @if self.shard.is_some() { a href="/node" { "Show the whole node" } } }
-            (table(&columns, &self.shards, "This node has no shards.", ShardRow::cells))
+            (table(&load, &self.shards, "This node has no shards.", ShardRow::load_cells))
             (self.summary.details())
+            h2 { "Queues" }
+            (table(&queues, &self.shards, "This node has no shards.", ShardRow::queue_cells))
             (self.latencies.tables())
         }
     }
 }
 
 impl ShardRow {
-    fn cells(&self) -> Markup {
+    fn queue_cells(&self) -> Markup {
+        let activity = &self.activity;
+        html! {
+            td { "Shard " (self.shard) }
+            td.n { (size(activity.request_bytes_in_flight)) }
+            td.n { (count(activity.mesh_queue_messages)) }
+            td.n { (count(activity.fetches_waiting)) }
+            td.n { (count(activity.acks_waiting)) }
+        }
+    }
+
+    fn load_cells(&self) -> Markup {
         let (activity, latest) = (&self.activity, &self.activity.latest);
         let cpu_ratio = f64::from(latest.cpu_ratio);
         html! {
@@ -109,10 +127,6 @@ impl ShardRow {
             td.n { (rate(latest.records_per_second.into())) }
             td.n { (count(activity.connections)) }
             td.n { (count(activity.partitions)) }
-            td.n { (size(activity.request_bytes_in_flight)) }
-            td.n { (count(activity.mesh_queue_messages)) }
-            td.n { (count(activity.fetches_waiting)) }
-            td.n { (count(activity.acks_waiting)) }
             td.n { (size(activity.journal_used_bytes)) }
             td.n { (size(activity.cache_bytes)) }
         }

@@ -32,11 +32,11 @@ pub struct Overview {
     survey: Option<Coverage>,
 }
 
-pub fn build(context: &Context, others: Option<&Surveyed<Nodes>>) -> Result<Overview, PageError> {
-    let (cluster, nodes) = match &context.view {
-        Some(view) => (
+pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Overview, PageError> {
+    let (cluster, nodes) = match context.view.as_ref().zip(survey) {
+        Some((view, survey)) => (
             context.cluster_state()?,
-            brokers::rows(context, view, others.and_then(Surveyed::data)),
+            brokers::rows(context, view, survey),
         ),
         None => (ClusterState::default(), Vec::new()),
     };
@@ -49,7 +49,7 @@ pub fn build(context: &Context, others: Option<&Surveyed<Nodes>>) -> Result<Over
         nodes,
         this_node: NodeSummary::of(context, None),
         history,
-        survey: others.map(Surveyed::coverage),
+        survey: survey.map(Surveyed::coverage),
     })
 }
 
@@ -66,6 +66,10 @@ impl Page for Overview {
         Some(10)
     }
 
+    fn headline(&self) -> Markup {
+        verdict(self.health.verdict)
+    }
+
     fn body(&self, _: &Query) -> Markup {
         let health = &self.health;
         let affected = |tone: Tone, label, kind| {
@@ -75,7 +79,6 @@ impl Page for Overview {
         };
         let (serving, all) = (health.serving_broker_count, health.broker_count);
         html! {
-            (verdict(health.verdict))
             dl.tiles {
                 (toned_fact(Tone::Warn.when(serving < all), "brokers serving", format!("{serving} of {all}")))
                 (fact("topics", length(health.topic_count)))

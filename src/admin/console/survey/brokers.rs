@@ -47,7 +47,7 @@ pub(super) struct Peers {
 
 impl Peers {
     /// Uses a broker's first listener if it has none that is named `listener`.
-    pub(super) fn new(view: Arc<ClusterView>, listener: Option<&str>) -> Self {
+    pub(super) fn new(view: Arc<ClusterView>, listener: &str) -> Self {
         let serving = view
             .image
             .nodes()
@@ -55,7 +55,7 @@ impl Peers {
             .filter(|broker| !broker.is_fenced);
         let brokers = serving.filter_map(|broker| {
             let mut listeners = broker.listeners.iter();
-            let named = listeners.find(|(name, _)| Some(name.as_str()) == listener);
+            let named = listeners.find(|(name, _)| name == listener);
             let (_, address) = named.or(broker.listeners.first())?;
             Some(Broker {
                 node: broker.node,
@@ -74,7 +74,7 @@ impl Peers {
         &self.view.image
     }
 
-    pub(super) fn own_node(&self) -> NodeId {
+    fn own_node(&self) -> NodeId {
         self.view.node
     }
 

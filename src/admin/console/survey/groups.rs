@@ -114,6 +114,8 @@ fn groups_of(
                     committed = Some(offsets);
                 }
                 Err(error) if is_not_found(&error) => continue,
+                // The error concerns only this group.
+                Err(error @ ClientError::Refused { .. }) if error.is_final() => {}
                 Err(error) => {
                     peers.note_silent(broker.node, &error);
                     has_failed = true;

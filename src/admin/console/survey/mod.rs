@@ -40,7 +40,7 @@ const SKEW_REST: Duration = Duration::from_secs(3);
 
 pub(super) struct Surveys {
     /// The name of the inter-broker listener.
-    listener: Option<String>,
+    listener: String,
     nodes: Cached<Answers<Nodes>>,
     logs: Cached<Answers<Logs>>,
     groups: Cached<Answers<Vec<GroupSummary>>>,
@@ -93,10 +93,8 @@ impl<T> Surveyed<T> {
 
 impl Surveys {
     pub(super) fn new(config: &BrokerConfig) -> Self {
-        let mut settings = config.describe_broker(1).into_iter();
-        let listener = settings.find(|entry| entry.setting.name == "inter.broker.listener.name");
         Self {
-            listener: listener.and_then(|entry| entry.value),
+            listener: config.inter_broker_listener.clone(),
             nodes: Cached::new(Duration::ZERO),
             logs: Cached::new(Duration::ZERO),
             groups: Cached::new(Duration::ZERO),
@@ -157,7 +155,7 @@ impl Surveys {
     ) -> Surveyed<T> {
         let (view, listener) = (view.clone(), self.listener.clone());
         let work = move |previous: Option<Arc<Answers<T>>>| {
-            let peers = Peers::new(view, listener.as_deref());
+            let peers = Peers::new(view, &listener);
             let data = work(&peers, previous.as_ref().map(|answers| &answers.data));
             Answers {
                 data,

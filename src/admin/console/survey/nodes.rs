@@ -1,4 +1,4 @@
-//! Surveys the other brokers' disks and the addresses of their consoles.
+//! Surveys the brokers' disks and the addresses of their consoles.
 
 use std::collections::BTreeMap;
 
@@ -8,16 +8,18 @@ use crate::client::log_dirs::DiskSpace;
 use crate::config::HostPort;
 use crate::model::NodeId;
 
-pub type Nodes = BTreeMap<NodeId, OtherBroker>;
+pub type Nodes = BTreeMap<NodeId, BrokerAnswer>;
 
-pub struct OtherBroker {
+pub struct BrokerAnswer {
     pub disk: Option<DiskSpace>,
     pub console_url: Option<String>,
 }
 
+/// Asks this node too, because its own metrics count a disk's reserved blocks differently, and the rows must be comparable.
 pub(super) fn survey(peers: &Peers) -> Nodes {
+    let has_several_nodes = peers.image().nodes().members().count() > 1;
     peers.ask(
-        |node| node != peers.own_node(),
+        |_| has_several_nodes,
         |cluster, broker| {
             let disk = cluster.disk_space(broker)?;
             let configs = cluster.describe_configs(&Resource::Broker(broker.node))?;
@@ -25,7 +27,7 @@ pub(super) fn survey(peers: &Peers) -> Nodes {
                 .into_iter()
                 .find(|entry| entry.name == "admin.listener");
             let console_url = admin.and_then(|entry| console_url(&entry.value?, &broker.address));
-            Ok(OtherBroker { disk, console_url })
+            Ok(BrokerAnswer { disk, console_url })
         },
     )
 }

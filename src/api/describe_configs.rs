@@ -12,7 +12,7 @@ use kafka_protocol::messages::describe_configs_response::{
 use crate::api::admin_context::AdminContext;
 use crate::api::config_resource::config_resource;
 use crate::api::text::{message, text};
-use crate::config::{BrokerConfig, DescribedSetting, SHARD_COUNT};
+use crate::config::{BrokerConfig, DescribedSetting};
 use crate::controller::ConfigResource;
 use crate::metadata::MetadataImage;
 use crate::model::TopicName;
@@ -78,17 +78,7 @@ fn describe(
             Ok(config.describe_topic(&topic.overrides, topic.replication_factor()))
         }
         ConfigResource::Broker(node) if node == config.node_id => {
-            let mut described = config.describe_broker(image.nodes().brokers().count());
-            if let Some(entry) = described
-                .iter_mut()
-                .find(|entry| entry.setting.name == SHARD_COUNT)
-            {
-                entry.value = image
-                    .nodes()
-                    .broker(node)
-                    .map(|own| own.shard_count.to_string());
-            }
-            Ok(described)
+            Ok(config.describe_broker(image.nodes().brokers().count()))
         }
         ConfigResource::Broker(node) => Err(invalid(format!(
             "this is broker {}, but the request is for broker {node}",

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::admin::{Phase, Readiness};
 use crate::api::fetch_session_cache::SessionSlots;
-use crate::config::{BrokerConfig, HostPort};
+use crate::config::{BrokerConfig, HostPort, SHARD_COUNT};
 use crate::controller::{
     ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog,
     write_meta_properties,
@@ -313,6 +313,7 @@ impl Node {
         let rings = journal_start::restart(&log_dir, &recovered, &config, shard_count)?;
         let ring_bytes = rings.first().map_or(0, |first| first.ring.size_bytes());
         config.note_in_force("log.journal.bytes", ring_bytes);
+        config.note_in_force(SHARD_COUNT, shard_count);
         let (config, mut rings) = (Arc::new(config), rings.into_iter());
         log_dir.high_watermarks().load(log_dir.path())?;
         for partition in &mut recovered.partitions {

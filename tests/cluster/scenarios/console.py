@@ -166,6 +166,9 @@ def the_console_shows_a_cluster_from_healthy_to_unavailable(binary: str, folder:
         assert (move["topic"], move["from"], move["to"]) == ("archive", [source], [target]), move
         console.look("moves", "/moves", "archive")
 
+        cli.run("config alter --topic clicks --set min.insync.replicas=3")
+        console.look("below-min-isr", "/", "Unavailable", "3 partitions below min.insync.replicas", "--topic clicks")
+
         # Without a quorum the frozen broker is never fenced, so every survey waits for it.
         cluster.freeze(target)
         try:

@@ -237,10 +237,13 @@ groups:
     rules:
       # max, because two brokers can report a group for a moment while its coordinator moves.
       # last_over_time, because the series is absent while a partition has no leader, and a gap would restart the 15 minutes.
+      # unless, because a healthy group on a busy topic is many records behind between two commits.
       - alert: CorelogConsumerLagGrowing
         expr: >-
           max by (job, group, topic) (last_over_time(corelog_consumer_group_lag_records[3m])) > 10000
           and max by (job, group, topic) (deriv(corelog_consumer_group_lag_records[10m])) > 0
+          unless max by (job, group, topic) (last_over_time(corelog_consumer_group_lag_records[3m]))
+          < on (job, topic) group_left () 60 * sum by (job, topic) (rate(corelog_topic_records_in_total[10m]))
         for: 15m
         labels: {severity: warning}
         annotations:

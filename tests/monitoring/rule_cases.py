@@ -208,10 +208,14 @@ CASES = {
         "corelog: group billing is 80k records behind on orders, and the lag grows",
         CLUSTER | {"group": "billing", "topic": "orders"},
         # The lag is unknown in minute 33. Later the coordinator moves from a to b, and both report the group.
-        nodes("consumer_group_lag_records", "0+2000x32 stale 68000+2000x6", "_x38 76000+2000x2", group="billing", topic="orders"),
+        nodes("consumer_group_lag_records", "0+2000x32 stale 68000+2000x6", "_x38 76000+2000x2", group="billing", topic="orders")
+        + nodes("topic_records_in_total", "0+2000x40", topic="orders"),
         nodes("consumer_group_lag_records", "900000-2000x40", group="catching-up", topic="orders")
         + nodes("consumer_group_lag_records", "0+100x40", group="close", topic="orders")
-        + nodes("consumer_group_lag_records", 50000, group="steady", topic="orders"),
+        + nodes("consumer_group_lag_records", 50000, group="steady", topic="orders")
+        # A healthy group on a topic with 100,000 records a second. The scrapes drift against its commit interval of 5 s.
+        + nodes("consumer_group_lag_records", "20000+10000x40", group="fast", topic="clicks")
+        + nodes("topic_records_in_total", "0+3000000x40", "0+3000000x40", topic="clicks"),
     ),
 }
 

@@ -191,6 +191,16 @@ impl Fetched {
     pub fn size_bytes(&self) -> usize {
         self.records.len()
     }
+
+    /// The average over the whole batches. `None`: they have no record.
+    pub fn bytes_per_record(&self) -> Option<f64> {
+        let (mut size_bytes, mut record_count) = (0, 0);
+        while let Ok(Some(batch)) = whole_batch(&self.records[size_bytes..]) {
+            size_bytes += batch.len();
+            record_count += i64::from(RecordBatchHeader::parse(batch).ok()?.record_count);
+        }
+        (record_count > 0).then(|| size_bytes as f64 / record_count as f64)
+    }
 }
 
 /// Whether the offset that was asked for is not there any more, or not yet.

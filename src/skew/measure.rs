@@ -91,23 +91,23 @@ struct Extent {
 }
 
 pub fn measure(cluster: &mut Cluster, topic: &str, options: &Options) -> Result<Skew, ClientError> {
+    let (starts, period) = await_period(cluster, topic, options.period)?;
+    // Leaders may have changed during the period.
     let topic = cluster.topic(topic)?;
     let (mut led, mut offline_partitions) = (BTreeMap::new(), Vec::new());
     let brokers = cluster.brokers()?;
     for partition in &topic.partitions {
-        match brokers
+        let name = TopicPartition::new(&topic.name, partition.index);
+        let leader = brokers
             .iter()
-            .find(|broker| Some(broker.node) == partition.leader)
-        {
-            Some(broker) => drop(led.insert(
-                TopicPartition::new(&topic.name, partition.index),
-                broker.node,
-            )),
+            .find(|broker| Some(broker.node) == partition.leader);
+        match leader.filter(|_| starts.contains_key(&name)) {
+            Some(broker) => drop(led.insert(name, broker.node)),
             None => offline_partitions.push(partition.index),
         }
     }
     let names: Vec<TopicPartition> = led.keys().cloned().collect();
-    let (extents, period) = extents(cluster, &names, options.period)?;
+    let extents = extents(cluster, &names, &starts)?;
     let mut leaders = BTreeMap::new();
     for broker in brokers
         .iter()
@@ -127,33 +127,50 @@ pub fn measure(cluster: &mut Cluster, topic: &str, options: &Options) -> Result<
         records,
         keys_visible: leaders.values().all(|leader| leader.shows_keys),
         offline_partitions,
-        shards: ShardLoad::sum(&partitions),
+        shards: Vec::new(),
         partitions,
         keys: Vec::new(),
     };
     add_keys(cluster, &mut skew, &extents, options)?;
+    skew.shards = ShardLoad::sum(&skew.partitions);
     Ok(skew)
 }
 
-/// Also returns the real length of the period.
-fn extents(
+/// The first offset of the period in each partition that has a leader. `None`: no record is recent enough.
+type Starts = BTreeMap<TopicPartition, Option<Offset>>;
+
+/// Returns when the period is over, with its real length.
+fn await_period(
     cluster: &mut Cluster,
-    partitions: &[TopicPartition],
+    topic: &str,
     period: Period,
-) -> Result<(BTreeMap<TopicPartition, Extent>, Duration), ClientError> {
-    let (starts, period) = match period {
+) -> Result<(Starts, Duration), ClientError> {
+    let partitions: Vec<TopicPartition> = (cluster.topic(topic)?.partitions.iter())
+        .filter(|partition| partition.leader.is_some())
+        .map(|partition| TopicPartition::new(topic, partition.index))
+        .collect();
+    match period {
         Period::Last(period) => {
             let period_ms = i64::try_from(period.as_millis()).unwrap_or(i64::MAX);
             let since = TimestampMs(Timestamp::now().as_millisecond().saturating_sub(period_ms));
-            (cluster.offsets(partitions, OffsetAt::Time(since))?, period)
+            Ok((cluster.offsets(&partitions, OffsetAt::Time(since))?, period))
         }
         Period::Next(period) => {
+            let starts = cluster.offsets(&partitions, OffsetAt::Latest)?;
             let started = Instant::now();
-            let starts = cluster.offsets(partitions, OffsetAt::Latest)?;
             std::thread::sleep(period);
-            (starts, started.elapsed())
+            // Meanwhile a broker may have stopped, or closed the idle connection.
+            cluster.reconnect()?;
+            Ok((starts, started.elapsed()))
         }
-    };
+    }
+}
+
+fn extents(
+    cluster: &mut Cluster,
+    partitions: &[TopicPartition],
+    starts: &Starts,
+) -> Result<BTreeMap<TopicPartition, Extent>, ClientError> {
     let ends = cluster.offsets(partitions, OffsetAt::Latest)?;
     let log_starts = cluster.offsets(partitions, OffsetAt::Earliest)?;
     let extent = |partition: &TopicPartition| {
@@ -164,7 +181,7 @@ fn extents(
         };
         (partition.clone(), extent)
     };
-    Ok((partitions.iter().map(extent).collect(), period))
+    Ok(partitions.iter().map(extent).collect())
 }
 
 fn length(offsets: &Range<Offset>) -> u64 {
@@ -205,6 +222,7 @@ fn loads(
             },
             sampled_records: 0,
             keyless_share: None,
+            missing_share: None,
             keys: Vec::new(),
         }
     };
@@ -238,6 +256,11 @@ fn add_keys(
         let sample = KeySample::read(cluster, &name, offsets, Budget { bytes, deadline })?;
         partition.sampled_records = sample.record_count;
         partition.keyless_share = sample.keyless_share();
+        partition.missing_share = sample.missing_share();
+        // The log's size also includes older records, and deleted ones whose segment still exists.
+        if let Some(bytes) = sample.bytes_per_record() {
+            partition.load.bytes_per_s = Some(bytes * partition.load.records_per_s);
+        }
         let keys = sample
             .into_top(options.key_count)
             .map(|(key, share)| HotKey {

@@ -30,7 +30,8 @@ pub struct Load {
     /// Of the topic's records.
     pub share: f64,
     pub records_per_s: f64,
-    /// Estimated from the average record size of the whole log. `None`: the leader did not report the log's size.
+    /// Estimated from the average record size of the sample, or of the whole log if the partition was not sampled. `None`: the leader did
+    /// not report the log's size.
     pub bytes_per_s: Option<f64>,
 }
 
@@ -46,6 +47,8 @@ pub struct PartitionLoad {
     /// 0 if the partition was not sampled.
     pub sampled_records: u64,
     pub keyless_share: Option<f64>,
+    /// Offsets without a record, usually because compaction has removed it. They count for no key.
+    pub missing_share: Option<f64>,
     pub keys: Vec<HotKey>,
 }
 

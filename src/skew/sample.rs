@@ -1,8 +1,10 @@
 //! Reads evenly spread batches from a range of offsets, and counts their keys.
 //!
-//! The range is divided into equal slices, and the first records of each slice stand for the whole slice. A range that fits the budget is
-//! read completely.
+//! The range is divided into equal slices, and the first records of each slice stand for the whole slice. A range that needs less than half of
+//! the budget is read completely. One response may cover several slices, so that a large batch is not fetched again for each of them.
 
+use std::collections::BTreeMap;
+use std::mem;
 use std::ops::{ControlFlow, Range};
 use std::time::Instant;
 
@@ -32,9 +34,43 @@ pub(super) struct Budget {
 pub(super) struct KeySample {
     pub(super) record_count: u64,
     sketch: KeySketch,
-    /// A record's weight is the number of records that it stands for.
+    /// The offsets of the slices that were read. A record's weight is the number of offsets that it stands for.
     total_weight: f64,
     keyless_weight: f64,
+    /// Offsets that no longer have a record.
+    missing_weight: f64,
+    /// What the slices would take in the log if no record were missing.
+    weighted_bytes: f64,
+    cost_bytes: u64,
+    /// What responses had beyond `SLICE_BYTES`, because of large batches.
+    excess_bytes: u64,
+}
+
+/// The end of each slice that has not been read, by its start.
+type Unread = BTreeMap<Offset, Offset>;
+
+/// A slice that is being read. The weight is known only after its last record, so the keys wait here. `SLICE_BYTES` bounds them.
+struct Slice {
+    offsets: Range<Offset>,
+    next: Offset,
+    keys: Vec<Option<Vec<u8>>>,
+    cost_bytes: u64,
+}
+
+impl Slice {
+    fn new(offsets: Range<Offset>) -> Self {
+        Self {
+            next: offsets.start,
+            offsets,
+            keys: Vec::new(),
+            cost_bytes: 0,
+        }
+    }
+
+    /// The last few records of a batch must not stand for a whole slice, because a rare key among them would look hot.
+    fn has_enough(&self) -> bool {
+        self.next == self.offsets.end || self.cost_bytes >= SLICE_BYTES / 2
+    }
 }
 
 impl KeySample {
@@ -44,15 +80,19 @@ impl KeySample {
         offsets: &Range<Offset>,
         budget: Budget,
     ) -> Result<Self, ClientError> {
-        let (mut sample, mut spent_bytes) = (Self::default(), 0);
-        for slice in slices(offsets, budget.bytes / SLICE_BYTES) {
-            match cluster.fetch_at_most(partition, slice.start, SLICE_BYTES as i32) {
-                Ok(Some(fetched)) => spent_bytes += sample.count_slice(&fetched, &slice)?,
-                // The leader is changing, or retention has just deleted the slice.
-                Ok(None) => {}
-                Err(error) if is_out_of_range(&error) => {}
-                Err(error) => return Err(error),
+        // `None`: the leader is changing, or retention has just deleted the offset.
+        let mut fetch = |from| match cluster.fetch_at_most(partition, from, SLICE_BYTES as i32) {
+            Err(error) if is_out_of_range(&error) => Ok(None),
+            result => result,
+        };
+        let order: Vec<_> = slices(offsets, budget.bytes / SLICE_BYTES).collect();
+        let mut unread: Unread = order.iter().map(|slice| (slice.start, slice.end)).collect();
+        let mut sample = Self::default();
+        for slice in order {
+            if unread.contains_key(&slice.start) {
+                sample.read_slices(&mut fetch, slice, &mut unread, budget.deadline)?;
             }
+            let spent_bytes = sample.cost_bytes.max(sample.excess_bytes);
             if spent_bytes >= budget.bytes || Instant::now() >= budget.deadline {
                 break;
             }
@@ -60,42 +100,78 @@ impl KeySample {
         Ok(sample)
     }
 
-    /// Returns the cost in bytes.
-    fn count_slice(
+    /// Reads the slice `first`, and the unread slices after it as far as the last response reaches.
+    fn read_slices(
         &mut self,
-        fetched: &Fetched,
-        slice: &Range<Offset>,
-    ) -> Result<u64, ClientError> {
-        // The weight is known only after the last record, so the keys wait here. `SLICE_BYTES` bounds them.
-        let mut keys = Vec::new();
-        let mut cost_bytes = 0;
-        let next = fetched.records(|record, _| {
-            if record.offset >= slice.end {
-                return ControlFlow::Break(());
+        fetch: &mut impl FnMut(Offset) -> Result<Option<Fetched>, ClientError>,
+        first: Range<Offset>,
+        unread: &mut Unread,
+        deadline: Instant,
+    ) -> Result<(), ClientError> {
+        let (mut slice, mut record_bytes) = (Slice::new(first.clone()), 0.0);
+        while let Some(fetched) = fetch(slice.next)? {
+            self.excess_bytes += (fetched.size_bytes() as u64).saturating_sub(SLICE_BYTES);
+            record_bytes = fetched.bytes_per_record().unwrap_or(record_bytes);
+            let next = fetched.records(|record, _| {
+                while record.offset >= slice.offsets.end {
+                    slice.next = slice.offsets.end;
+                    let Some(&end) = unread.get(&slice.next) else {
+                        return ControlFlow::Break(());
+                    };
+                    let following = Slice::new(slice.next..end);
+                    self.add(mem::replace(&mut slice, following), record_bytes, unread);
+                }
+                slice.keys.push(record.key.map(<[u8]>::to_vec));
+                slice.cost_bytes += cost_of(record);
+                if slice.cost_bytes >= SLICE_BYTES {
+                    return ControlFlow::Break(());
+                }
+                ControlFlow::Continue(())
+            })?;
+            slice.next = next.min(slice.offsets.end);
+            let is_stalled = next == fetched.from || Instant::now() >= deadline;
+            if slice.offsets != first || slice.has_enough() || is_stalled {
+                break;
             }
-            keys.push(record.key.map(<[u8]>::to_vec));
-            cost_bytes += cost_of(record);
-            if cost_bytes >= SLICE_BYTES {
-                return ControlFlow::Break(());
-            }
-            ControlFlow::Continue(())
-        })?;
-        let covered = (next.min(slice.end).0 - slice.start.0).max(1);
-        let weight = (slice.end.0 - slice.start.0) as f64 / covered as f64;
-        for key in keys {
-            self.record_count += 1;
-            self.total_weight += weight;
+        }
+        if slice.offsets == first || slice.has_enough() {
+            self.add(slice, record_bytes, unread);
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, slice: Slice, record_bytes: f64, unread: &mut Unread) {
+        let Range { start, end } = slice.offsets;
+        unread.remove(&start);
+        if slice.next == start {
+            return;
+        }
+        let (length, covered) = (end.since(start) as f64, slice.next.since(start) as f64);
+        let weight = length / covered;
+        self.record_count += slice.keys.len() as u64;
+        self.cost_bytes += slice.cost_bytes;
+        self.total_weight += length;
+        self.missing_weight += weight * (covered - slice.keys.len() as f64);
+        self.weighted_bytes += length * record_bytes;
+        for key in slice.keys {
             match key {
                 Some(key) => self.sketch.add(&key, weight),
                 None => self.keyless_weight += weight,
             }
         }
-        // Small slices of one large batch fetch that batch again and again. Charging it in full would end an exact count early.
-        Ok(cost_bytes.max((fetched.size_bytes() as u64).saturating_sub(SLICE_BYTES)))
     }
 
     pub(super) fn keyless_share(&self) -> Option<f64> {
         (self.record_count > 0).then(|| self.keyless_weight / self.total_weight)
+    }
+
+    pub(super) fn missing_share(&self) -> Option<f64> {
+        (self.total_weight > 0.0).then(|| self.missing_weight / self.total_weight)
+    }
+
+    /// As stored in the log, with compression and batch headers.
+    pub(super) fn bytes_per_record(&self) -> Option<f64> {
+        (self.record_count > 0).then(|| self.weighted_bytes / self.total_weight)
     }
 
     /// The most frequent keys, each with its share of the partition's records.

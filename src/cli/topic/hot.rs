@@ -16,11 +16,14 @@ use crate::skew::{self, KEYS_VISIBLE_CONFIG, Load, Options, Period, Skew};
 /// The text output lists this many partitions and shards. The JSON has all.
 const ROWS_MAX: usize = 10;
 
+/// From this share of compacted offsets, the output warns that the keys' shares are too low.
+const MISSING_SHARE_REPORTED: f64 = 0.01;
+
 #[derive(Args, Debug)]
 pub(in crate::cli) struct HotArguments {
     #[arg(value_name = "TOPIC")]
     topic: String,
-    /// Measure the records whose timestamps are at most this old.
+    /// Measure from each partition's first record whose timestamp is at most this old.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = parse_timeout)]
     last: Duration,
     /// Wait this long and measure the records that arrive, whatever their timestamps.
@@ -32,11 +35,22 @@ pub(in crate::cli) struct HotArguments {
     /// Number of keys to show.
     #[arg(long, short = 'n', value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(1..=1000))]
     top: u16,
+    /// Stop sampling keys after this time, at most 1h.
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = parse_sample_time)]
+    sample_time: Duration,
     /// Print JSON.
     #[arg(long)]
     json: bool,
     #[command(flatten)]
     cluster: ClusterArguments,
+}
+
+fn parse_sample_time(text: &str) -> Result<Duration, String> {
+    let time = parse_timeout(text)?;
+    if time > Duration::from_secs(3600) {
+        return Err("the duration must be at most 1h".to_owned());
+    }
+    Ok(time)
 }
 
 pub(super) fn run(arguments: &HotArguments) -> Result<Outcome, CliError> {
@@ -55,6 +69,7 @@ pub(super) fn run(arguments: &HotArguments) -> Result<Outcome, CliError> {
             .map_or(Period::Last(arguments.last), Period::Next),
         partition: arguments.partition,
         key_count: arguments.top.into(),
+        sample_time: arguments.sample_time,
         ..Options::default()
     };
     let skew = skew::measure(&mut cluster, &arguments.topic, &options)?;
@@ -76,7 +91,7 @@ fn paragraphs(skew: &Skew, period: Period) -> Vec<String> {
     if !skew.offline_partitions.is_empty() {
         let indexes: Vec<String> = skew.offline_partitions.iter().map(i32::to_string).collect();
         paragraphs.push(format!(
-            "Not counted, because they have no leader: partitions {}.",
+            "Not counted, because they had no leader: partitions {}.",
             indexes.join(", ")
         ));
     }
@@ -91,6 +106,15 @@ fn paragraphs(skew: &Skew, period: Period) -> Vec<String> {
     }
     paragraphs.push(partition_table(skew).to_string());
     paragraphs.push(shard_table(skew).to_string());
+    let sampled: u64 = skew
+        .partitions
+        .iter()
+        .map(|partition| partition.sampled_records)
+        .sum();
+    if sampled == 0 {
+        paragraphs.push("The sample has no records, so there are no keys to show.".to_owned());
+        return paragraphs;
+    }
     if skew.keys.is_empty() {
         paragraphs.push(
             "The sample has no frequent key. The records have no keys, or each has its own."
@@ -99,11 +123,6 @@ fn paragraphs(skew: &Skew, period: Period) -> Vec<String> {
         return paragraphs;
     }
     paragraphs.push(key_table(skew).to_string());
-    let sampled: u64 = skew
-        .partitions
-        .iter()
-        .map(|partition| partition.sampled_records)
-        .sum();
     let mut note = format!(
         "The keys are from a sample of {}.",
         counted(sampled, "record")
@@ -114,6 +133,16 @@ fn paragraphs(skew: &Skew, period: Period) -> Vec<String> {
         );
     }
     paragraphs.push(note);
+    let missing_share: f64 = (skew.partitions.iter())
+        .filter_map(|partition| Some(partition.missing_share? * partition.load.share))
+        .sum();
+    if missing_share >= MISSING_SHARE_REPORTED {
+        paragraphs.push(format!(
+            "{} of the offsets have no record, usually because of compaction, so a key's true share can be much higher. \
+             Measure a shorter period.",
+            percent(missing_share)
+        ));
+    }
     paragraphs
 }
 

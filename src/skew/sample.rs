@@ -1,7 +1,7 @@
 //! Reads evenly spread batches from a range of offsets, and counts their keys.
 //!
-//! The range is divided into equal slices, and the first records of each slice stand for the whole slice. A range that needs less than half of
-//! the budget is read completely. One response may cover several slices, so that a large batch is not fetched again for each of them.
+//! The range is divided into equal slices, and the first records of each slice stand for the whole slice. A range that needs less than
+//! half of the budget is read completely. A response may cover several slices, so that a large batch is not fetched again for each.
 
 use std::collections::BTreeMap;
 use std::mem;

@@ -109,7 +109,8 @@ impl AdminServer {
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
         let pages = Arc::new(Pages::new(metrics, readiness, cluster, config));
-        let console = Console::start(pages.node()).map_err(AdminError::Thread)?;
+        let console =
+            Console::start(pages.node(), limits.connections_max).map_err(AdminError::Thread)?;
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
             let listener = LimitedListener::new(TcpListener::from_std(listener)?, limits);
@@ -361,10 +362,13 @@ mod tests {
         let (server, _) = start();
         for (path, status, part) in [
             ("/", 200, "content-security-policy: default-src 'none'"),
+            ("/", 200, "has not joined"),
+            ("/api/node", 200, r#""disk_used_ratio":null"#),
             ("/api/overview", 200, r#""verdict":"unavailable""#),
             ("/node?shard=0", 200, "time until full"),
             ("/api/node?shard=1", 404, "no such shard"),
             ("/topics", 503, "has not joined"),
+            ("/topics", 503, r#"http-equiv="refresh""#),
             ("/console.css", 200, "text/css"),
         ] {
             let reply = request(&server, &format!("GET {path}"));

@@ -139,7 +139,11 @@ pub fn ends(
 }
 
 /// The lag over all committed partitions that still exist. `None` if one of them has no leader, because a partial sum would hide lag.
+/// Also `None` without a committed offset: a consumer that is stuck on its first record has not caught up.
 pub fn total(committed: &BTreeMap<TopicPartition, Offset>, ends: &Ends) -> Option<i64> {
+    if committed.is_empty() {
+        return None;
+    }
     committed
         .iter()
         .filter_map(|(name, offset)| Some(ends.get(name)?.map(|end| end.since(*offset).max(0))))
@@ -160,5 +164,10 @@ mod tests {
         assert_eq!(total(&committed, &ends), Some(5));
         ends.insert(name("b"), None);
         assert_eq!(total(&committed, &ends), None);
+    }
+
+    #[test]
+    fn the_lag_of_a_group_without_committed_offsets_is_unknown() {
+        assert_eq!(total(&BTreeMap::new(), &Ends::new()), None);
     }
 }

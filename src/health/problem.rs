@@ -126,12 +126,8 @@ impl Problem {
         }
         // A move copies from the leader, so it cannot help a partition without one.
         if kind != ProblemKind::Offline {
-            remedies.extend(missing.iter().take(DRAIN_REMEDIES_MAX).map(|node| {
-                Remedy::new(
-                    format!("if broker {node} is lost, move its replicas to other brokers"),
-                    format!("corelog cluster drain {node} --yes"),
-                )
-            }));
+            let lost = missing.iter().take(DRAIN_REMEDIES_MAX);
+            remedies.extend(lost.map(|node| Remedy::drain(*node, cluster)));
         }
         Self {
             kind,
@@ -168,6 +164,23 @@ impl Remedy {
             description: description.into(),
             command: command.into(),
         }
+    }
+
+    /// A drain is rejected if a partition of `lost` has more replicas than there are serving brokers.
+    fn drain(lost: NodeId, cluster: &ClusterState) -> Self {
+        let serving = cluster.brokers.values().filter(|is_up| **is_up).count();
+        let lacks_brokers = cluster.partitions().any(|(_, partition)| {
+            partition.replicas.len() > serving && partition.replicas.contains(&lost)
+        });
+        let action = if lacks_brokers {
+            "first add a broker, then move the replicas there"
+        } else {
+            "move its replicas to other brokers"
+        };
+        Self::new(
+            format!("if broker {lost} is lost, {action}"),
+            format!("corelog cluster drain {lost} --yes"),
+        )
     }
 
     fn start(nodes: &[NodeId]) -> Option<Self> {

@@ -245,6 +245,18 @@ mod tests {
     }
 
     #[test]
+    fn a_drain_that_would_lack_brokers_is_offered_only_after_adding_one() {
+        let asks_for_a_broker = |replicas: &[i32], isr: &[i32]| {
+            let report = assess(&ClusterState::example(&[3], &[(replicas, isr, 1)]));
+            report.problems[0].remedies[1]
+                .description
+                .contains("add a broker")
+        };
+        assert!(asks_for_a_broker(ALL, &[1, 2]));
+        assert!(!asks_for_a_broker(&[1, 3], &[1]));
+    }
+
+    #[test]
     fn metadata_without_a_controller_is_never_healthy() {
         let mut cluster = ClusterState::example(&[], &[(ALL, ALL, 2)]);
         cluster.controller = None;

@@ -20,6 +20,7 @@ use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Instant;
 
+use tokio::sync::Semaphore;
 use tokio::time::MissedTickBehavior;
 
 use super::disk_growth::DiskGrowth;
@@ -48,14 +49,18 @@ pub(super) struct Console {
     history: Mutex<History>,
     surveys: Surveys,
     worker: Worker,
+    /// A request holds its connection while it waits for a survey or for the worker. Half of the listener's connections stay free for
+    /// `/healthz`, `/readyz` and `/metrics`.
+    requests: Semaphore,
 }
 
 impl Console {
-    pub(super) fn start(node: Node) -> io::Result<Arc<Self>> {
+    pub(super) fn start(node: Node, connections_max: usize) -> io::Result<Arc<Self>> {
         Ok(Arc::new(Self {
             history: Mutex::default(),
             surveys: Surveys::new(&node.config),
             worker: Worker::start()?,
+            requests: Semaphore::new(connections_max.div_ceil(2)),
             node,
         }))
     }

@@ -44,10 +44,15 @@ async fn serve(State(console): State<Arc<Console>>, uri: Uri) -> Response {
         query: Query::parse(path, uri.query().unwrap_or_default()),
         console,
     };
-    match dispatch(context.clone(), format).await {
-        Ok(response) => response,
-        Err(error) => render(&context, format, error.status, &error),
-    }
+    let response = match context.console.requests.try_acquire() {
+        Ok(_permit) => dispatch(context.clone(), format).await,
+        Err(_) => Err(busy()),
+    };
+    response.unwrap_or_else(|error| render(&context, format, error.status, &error))
+}
+
+fn busy() -> PageError {
+    PageError::unavailable("The console is busy. Try again.")
 }
 
 async fn dispatch(context: Context, format: Format) -> Result<Response, PageError> {
@@ -141,7 +146,7 @@ async fn build<P: Page>(
     let owned = context.clone();
     let work = move || Ok(render(&owned, format, StatusCode::OK, &page(&owned)?));
     let response = context.console.worker.run(work).await;
-    response.unwrap_or_else(|| Err(PageError::unavailable("The console is busy. Try again.")))
+    response.unwrap_or_else(|| Err(busy()))
 }
 
 fn render(context: &Context, format: Format, status: StatusCode, page: &impl Page) -> Response {

@@ -85,7 +85,8 @@ class Browser:
         until(f"{url} opens", lambda: (result := self.call("Page.navigate", url=url)) and "errorText" not in result)
 
     def resize(self, width: int, scheme: str) -> None:
-        self.call("Emulation.setDeviceMetricsOverride", width=width, height=800, deviceScaleFactor=1, mobile=False)
+        metrics = {"width": width, "height": 800, "deviceScaleFactor": 1, "mobile": False}
+        until("the window is resized", lambda: self.call("Emulation.setDeviceMetricsOverride", **metrics) is not None)
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
 
     def screenshot(self, path: pathlib.Path) -> None:

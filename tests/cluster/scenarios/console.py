@@ -1,10 +1,13 @@
 """The console of a three-broker cluster in headless Chromium. Set CORELOG_SCREENSHOTS to a folder to keep a picture of each page."""
 
+import contextlib
 import json
 import os
 import pathlib
 import re
+import select
 import signal
+import socket
 import time
 import urllib.error
 import urllib.parse
@@ -123,7 +126,7 @@ def healthy(console: Console) -> None:
         assert (found["group"], found["member_count"], found["lag"]) == (GROUP, 1, 70) and found["lag_seconds"] >= RECORD_AGE_S, found
     hottest = console.until("/topics/clicks/hot", lambda page: [hot["key"] for hot in page["keys"][:1]] == [KEY])["keys"][0]["partition"]
     console.until(f"/topics/clicks/hot?partition={(hottest + 1) % 3}", lambda page: page["keys"] and page["keys"][0]["key"] != KEY)
-    for path in ("/topics/missing", "/topics/missing/hot", "/node?shard=1", "/api/nothing"):
+    for path in ("/topics/missing", "/topics/missing/hot", "/node?shard=1", "/group", "/api/nothing"):
         assert console.status(path) == 404, path
 
     console.look("healthy", "/", "Healthy", "3 of 3")
@@ -140,6 +143,23 @@ def healthy(console: Console) -> None:
     assert "orders" in found and "clicks" not in found, found
     console.look("partitions", "/partitions?limit=5", "page 1 of 3")
     assert "page 2 of 3" in console.click("document.querySelector('[rel=next]').click()", "page=2")
+
+
+def waiting_pages_leave_connections_for_probes(cluster: LocalCluster, node: int) -> None:
+    """Surveys of groups run one at a time with a pause between them, so these requests wait."""
+    host, port = cluster.admins[node].rsplit(":", 1)
+
+    def some_are_rejected() -> bool:
+        with contextlib.ExitStack() as stack:
+            sockets = [stack.enter_context(socket.create_connection((host, int(port)), WAIT_S)) for _ in range(48)]
+            for connection in sockets:
+                connection.sendall(f"GET /api/group?id={os.urandom(8).hex()} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+            answered = select.select(sockets, [], [], WAIT_S)[0]
+            with contextlib.suppress(ConnectionError):
+                return any(b"The console is busy" in connection.recv(4096) for connection in answered)
+            return False
+
+    until("the console rejects requests before the listener's 64 connections are in use", some_are_rejected)
 
 
 def the_console_shows_a_cluster_from_healthy_to_unavailable(binary: str, folder: pathlib.Path) -> None:
@@ -176,6 +196,7 @@ def the_console_shows_a_cluster_from_healthy_to_unavailable(binary: str, folder:
             console.until("/overview", lambda page: page["verdict"] == "unavailable" and page["survey"]["silent_brokers"])
             console.look("unavailable", "/", "Unavailable", "no controller", f"Broker {target} did not answer")
             console.look("silent", "/topics", "orders", f"Broker {target} did not answer")
+            waiting_pages_leave_connections_for_probes(cluster, source)
         finally:
             os.kill(cluster.pids[target], signal.SIGCONT)
             for node in (source, target):

@@ -10,12 +10,16 @@ use crate::admin::console::html::table::{pager, search, table};
 use crate::admin::console::html::units::{count, duration, known, length};
 use crate::admin::console::query::{Paged, Query, link};
 use crate::admin::console::survey::{Coverage, GroupSummary, Surveyed};
+use crate::model::counted;
+use crate::model::internal_topic::OFFSETS_TOPIC;
 
 const TOPICS_NAMED_MAX: usize = 2;
 
 #[derive(Serialize)]
 pub struct Groups {
     groups: Paged<GroupSummary>,
+    /// Of the offsets topic. No broker lists the groups of such a partition.
+    offline_partition_count: usize,
     survey: Coverage,
 }
 
@@ -29,8 +33,20 @@ pub fn build(context: &Context, groups: &Surveyed<Vec<GroupSummary>>) -> Groups 
             .query
             .page_of(selected.collect())
             .map(GroupSummary::clone),
+        offline_partition_count: offline_partition_count(context).unwrap_or(0),
         survey: groups.coverage(),
     }
+}
+
+fn offline_partition_count(context: &Context) -> Option<usize> {
+    let image = &context.view.as_ref()?.image;
+    let partitions = image.topic(OFFSETS_TOPIC)?.partitions.iter();
+    let offline = partitions.filter(|partition| {
+        partition
+            .leader
+            .is_none_or(|leader| !image.nodes().serves(leader))
+    });
+    Some(offline.count())
 }
 
 pub(super) fn state_badge(state: &str) -> Markup {
@@ -63,6 +79,12 @@ impl Page for Groups {
             Number("Coordinator"),
         ];
         html! {
+            @if self.offline_partition_count > 0 {
+                p.notice.warn {
+                    "Groups may be missing from this list, because " (parts::topic_link(OFFSETS_TOPIC)) " has "
+                    (counted(self.offline_partition_count, "offline partition")) "."
+                }
+            }
             @if !query.get("topic").is_empty() {
                 p.notice {
                     "Only groups with a committed offset for " (parts::name(query.get("topic"))) ". "

@@ -124,6 +124,11 @@ impl Page for PageError {
     fn body(&self, _: &Query) -> Markup {
         html! { p.empty { (parts::name(&self.error)) } }
     }
+
+    /// Otherwise one failed reload would leave an unattended overview on the error page.
+    fn reload_seconds(&self) -> Option<u32> {
+        (self.status == StatusCode::SERVICE_UNAVAILABLE).then_some(10)
+    }
 }
 
 fn ids(nodes: &[NodeId]) -> Vec<i32> {

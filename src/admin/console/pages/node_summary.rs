@@ -24,7 +24,8 @@ pub(super) struct NodeSummary {
     phase: String,
     version: &'static str,
     uptime_seconds: f64,
-    disk_used_ratio: f64,
+    /// `null` before the first measurement, and on a node that is only a controller.
+    disk_used_ratio: Option<f64>,
     /// Until produce requests are rejected, at the growth of the last 5 minutes. `null`: the logs do not grow.
     seconds_until_full: Option<f64>,
     is_rejecting_produce: bool,
@@ -137,7 +138,8 @@ impl NodeSummary {
             phase: node.readiness.phase().to_string(),
             version: env!("CARGO_PKG_VERSION"),
             uptime_seconds: node.started.elapsed().as_secs_f64(),
-            disk_used_ratio: space.used_ratio(),
+            disk_used_ratio: (space.used_bytes > 0 || space.free_bytes > 0)
+                .then(|| space.used_ratio()),
             seconds_until_full: seconds_until_full.is_finite().then_some(seconds_until_full),
             is_rejecting_produce: space.guard_level > 0,
             memory_bytes: process.resident_memory_bytes,
@@ -156,6 +158,7 @@ impl NodeSummary {
                 Tone::Warn.when(seconds < FULL_SOON_SECONDS),
                 units::duration(seconds),
             ),
+            None if self.disk_used_ratio.is_none() => (Tone::Plain, units::UNKNOWN.to_owned()),
             None => (Tone::Plain, "not growing".to_owned()),
         };
         html! {
@@ -164,7 +167,7 @@ impl NodeSummary {
                 (fact("out", byte_rate(latest.bytes_out_per_second.into())))
                 (fact("connections", count(self.activity.connections)))
                 (fact("on disk", size(self.activity.disk_bytes)))
-                (fact("disk used", percent(self.disk_used_ratio)))
+                (fact("disk used", known(self.disk_used_ratio, percent)))
                 (toned_fact(tone, "time until full", time_left))
             }
         }

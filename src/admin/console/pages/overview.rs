@@ -67,7 +67,12 @@ impl Page for Overview {
     }
 
     fn headline(&self) -> Markup {
-        verdict(self.health.verdict)
+        html! {
+            (verdict(self.health.verdict))
+            @if self.quorum.is_none() {
+                p.notice.warn { "This node has not joined its cluster yet, so the cluster itself may be healthy. Ask another node." }
+            }
+        }
     }
 
     fn body(&self, _: &Query) -> Markup {

@@ -54,7 +54,7 @@ pub(super) struct Volume {
     pub(super) size_bytes: Option<u64>,
     pub(super) replicated_bytes: Option<u64>,
     pub(super) records_per_second: Option<f64>,
-    /// An estimate from the mean size of the stored records.
+    /// The growth of the leader's log, or an estimate if records were deleted between the two surveys.
     pub(super) bytes_per_second: Option<f64>,
 }
 
@@ -99,21 +99,11 @@ impl Volume {
                 .map(|partition| TopicPartition::new(topic, partition.index))
         };
         let size = logs.sizes().of(names());
-        let records_per_second: Option<f64> =
-            names().map(|name| logs.records_per_second(&name)).sum();
-        let records: Option<i64> = names()
-            .map(|name| Some(logs.end(&name)? - logs.start(&name)?))
-            .sum();
-        let record_bytes = size
-            .zip(records)
-            .map(|(size, records)| size.size_bytes as f64 / records.max(1) as f64);
         Self {
             size_bytes: size.map(|size| size.size_bytes),
             replicated_bytes: size.map(|size| size.replicated_bytes),
-            records_per_second,
-            bytes_per_second: records_per_second
-                .zip(record_bytes)
-                .map(|(rate, bytes)| rate * bytes),
+            records_per_second: names().map(|name| logs.records_per_second(&name)).sum(),
+            bytes_per_second: names().map(|name| logs.bytes_per_second(&name)).sum(),
         }
     }
 

@@ -42,7 +42,7 @@ pub struct GroupSummary {
     pub member_count: Option<usize>,
     /// The topics with a committed offset.
     pub topics: Vec<String>,
-    /// In records. `null` if the lag of any partition is unknown.
+    /// In records. `null` if the group has no committed offset, or if the lag of any partition is unknown.
     pub lag: Option<i64>,
     /// The age of the oldest unconsumed batch. `null` unless every lagging partition was measured.
     pub lag_seconds: Option<f64>,
@@ -154,7 +154,7 @@ impl GroupSummary {
 
 pub(super) fn survey_one(peers: &Peers, id: &str) -> Result<GroupDetail, Failure> {
     // FindCoordinator would create the offsets topic, and the console changes nothing.
-    if peers.image().topic(OFFSETS_TOPIC).is_none() {
+    if id.is_empty() || peers.image().topic(OFFSETS_TOPIC).is_none() {
         return Err(Failure::NotFound);
     }
     let mut cluster = peers.connect_to_any().map_err(Failure::Unanswered)?;
@@ -228,8 +228,11 @@ fn lagging(committed: &Committed, ends: &Ends) -> impl Iterator<Item = Position>
     behind.map(|(name, offset)| (name.clone(), *offset))
 }
 
-/// `None` if the age at any lagging position is unknown, because the maximum of the others could hide lag.
+/// `None` without a committed offset, or if the age at any lagging position is unknown, because the maximum of the others could hide lag.
 fn oldest(committed: &Committed, ends: &Ends, ages: &BTreeMap<Position, f64>) -> Option<f64> {
+    if committed.is_empty() {
+        return None;
+    }
     lagging(committed, ends).try_fold(0.0, |oldest, position| {
         Some(ages.get(&position)?.max(oldest))
     })
@@ -304,5 +307,6 @@ mod tests {
         assert_eq!(oldest(&committed, &ends, &ages), None);
         ages.insert((name(1), Offset(10)), 2.0);
         assert_eq!(oldest(&committed, &ends, &ages), Some(60.0));
+        assert_eq!(oldest(&Committed::new(), &ends, &ages), None);
     }
 }

@@ -8,21 +8,30 @@ use super::brokers::Peers;
 use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
 use crate::client::sizes::ReplicaSizes;
-use crate::model::Offset;
+use crate::model::{NodeId, Offset};
 
-/// Without a recent survey to compare with, the end offsets are read twice, at least this far apart.
+/// Without a recent survey to compare with, the logs are read twice, this far apart.
 const FIRST_RATE_INTERVAL: Duration = Duration::from_millis(500);
 
 pub struct Logs {
-    sizes: ReplicaSizes,
-    starts: BTreeMap<TopicPartition, Offset>,
-    ends: Ends,
-    records_per_second: BTreeMap<TopicPartition, f64>,
+    reading: Reading,
+    rates: BTreeMap<TopicPartition, Rate>,
 }
 
-struct Ends {
-    offsets: BTreeMap<TopicPartition, Offset>,
-    asked: Instant,
+/// What the brokers report at about one moment.
+struct Reading {
+    sizes: ReplicaSizes,
+    starts: BTreeMap<TopicPartition, Offset>,
+    ends: BTreeMap<TopicPartition, Offset>,
+    sizes_asked: Instant,
+    ends_asked: Instant,
+}
+
+/// Per second.
+#[derive(Clone, Copy, Debug, PartialEq)]
+struct Rate {
+    records: f64,
+    bytes: Option<f64>,
 }
 
 pub(super) fn survey(peers: &Peers, previous: Option<&Logs>) -> Logs {
@@ -33,82 +42,143 @@ pub(super) fn survey(peers: &Peers, previous: Option<&Logs>) -> Logs {
                 .map(|index| TopicPartition::new(topic.name.as_str(), index))
         })
         .collect();
-    let read_ends = || Ends {
-        asked: Instant::now(),
-        offsets: peers.offsets(&partitions, OffsetAt::Latest),
-    };
     let first;
     let earlier = if let Some(previous) = previous {
-        &previous.ends
+        &previous.reading
     } else {
-        first = read_ends();
+        first = Reading::take(peers, &partitions);
+        thread::sleep(FIRST_RATE_INTERVAL);
         &first
     };
-    let mut sizes = ReplicaSizes::default();
-    for (node, dirs) in peers.ask(
-        |_| true,
-        |cluster, broker| cluster.describe_log_dirs(broker),
-    ) {
-        sizes.add(node, dirs);
-    }
-    let starts = peers.offsets(&partitions, OffsetAt::Earliest);
-    thread::sleep(FIRST_RATE_INTERVAL.saturating_sub(earlier.asked.elapsed()));
-    let ends = read_ends();
+    let reading = Reading::take(peers, &partitions);
+    let rates = partitions.into_iter().filter_map(|name| {
+        let rate = reading.rate_since(earlier, &name, peers.leader_of(&name)?)?;
+        Some((name, rate))
+    });
     Logs {
-        sizes,
-        starts,
-        records_per_second: ends.rates_since(earlier),
-        ends,
+        rates: rates.collect(),
+        reading,
     }
 }
 
-impl Ends {
+impl Reading {
+    fn take(peers: &Peers, partitions: &[TopicPartition]) -> Self {
+        let (mut sizes, sizes_asked) = (ReplicaSizes::default(), Instant::now());
+        for (node, dirs) in peers.ask(
+            |_| true,
+            |cluster, broker| cluster.describe_log_dirs(broker),
+        ) {
+            sizes.add(node, dirs);
+        }
+        let starts = peers.offsets(partitions, OffsetAt::Earliest);
+        let ends_asked = Instant::now();
+        Self {
+            sizes,
+            starts,
+            ends: peers.offsets(partitions, OffsetAt::Latest),
+            sizes_asked,
+            ends_asked,
+        }
+    }
+
     /// A partition whose end has moved back, as after its topic was recreated, has no rate.
-    fn rates_since(&self, earlier: &Self) -> BTreeMap<TopicPartition, f64> {
-        let seconds = self.asked.duration_since(earlier.asked).as_secs_f64();
-        let rate = |(name, end): (&TopicPartition, &Offset)| {
-            let records = end.since(*earlier.offsets.get(name)?);
-            (records >= 0).then(|| (name.clone(), records as f64 / seconds))
+    fn rate_since(&self, earlier: &Self, name: &TopicPartition, leader: NodeId) -> Option<Rate> {
+        let added = self.ends.get(name)?.since(*earlier.ends.get(name)?);
+        if added < 0 {
+            return None;
+        }
+        let records = added as f64 / (self.ends_asked - earlier.ends_asked).as_secs_f64();
+        let bytes = if added == 0 {
+            Some(0.0)
+        } else {
+            self.growth_since(earlier, name, leader)
+                .or_else(|| Some(records * self.mean_record_bytes(name, leader)?))
         };
-        self.offsets.iter().filter_map(rate).collect()
+        Some(Rate { records, bytes })
+    }
+
+    /// In bytes per second. `None` if records were deleted meanwhile, because the growth then differs from the bytes appended.
+    fn growth_since(&self, earlier: &Self, name: &TopicPartition, leader: NodeId) -> Option<f64> {
+        let size = |reading: &Self| reading.sizes.of_replica(name, leader);
+        let grown = size(self)?.checked_sub(size(earlier)?)?;
+        let seconds = (self.sizes_asked - earlier.sizes_asked).as_secs_f64();
+        (self.starts.get(name)? == earlier.starts.get(name)?).then(|| grown as f64 / seconds)
+    }
+
+    /// Too high after DeleteRecords, whose records stay on disk until their whole segment is deleted. Too low after compaction.
+    fn mean_record_bytes(&self, name: &TopicPartition, leader: NodeId) -> Option<f64> {
+        let records = self.ends.get(name)?.since(*self.starts.get(name)?);
+        let size = self.sizes.of_replica(name, leader)?;
+        (records > 0).then(|| size as f64 / records as f64)
     }
 }
 
 impl Logs {
     pub fn sizes(&self) -> &ReplicaSizes {
-        &self.sizes
+        &self.reading.sizes
     }
 
     pub fn start(&self, name: &TopicPartition) -> Option<i64> {
-        Some(self.starts.get(name)?.0)
+        Some(self.reading.starts.get(name)?.0)
     }
 
     pub fn end(&self, name: &TopicPartition) -> Option<i64> {
-        Some(self.ends.offsets.get(name)?.0)
+        Some(self.reading.ends.get(name)?.0)
     }
 
     pub fn records_per_second(&self, name: &TopicPartition) -> Option<f64> {
-        self.records_per_second.get(name).copied()
+        Some(self.rates.get(name)?.records)
+    }
+
+    pub fn bytes_per_second(&self, name: &TopicPartition) -> Option<f64> {
+        self.rates.get(name)?.bytes
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::log_dirs::LogDirs;
+
+    /// The records and bytes per second between two readings 10 s apart. Each has a start offset, an end offset and a size.
+    fn rate(earlier: (i64, i64, u64), later: (i64, i64, u64)) -> Option<(f64, Option<f64>)> {
+        let (name, leader) = (TopicPartition::new("t", 0), NodeId(1));
+        let reading = |asked, (start, end, size)| {
+            let mut sizes = ReplicaSizes::default();
+            let dirs = LogDirs {
+                replica_sizes: [(name.clone(), size)].into(),
+                space: None,
+            };
+            sizes.add(leader, dirs);
+            Reading {
+                sizes,
+                starts: [(name.clone(), Offset(start))].into(),
+                ends: [(name.clone(), Offset(end))].into(),
+                sizes_asked: asked,
+                ends_asked: asked,
+            }
+        };
+        let now = Instant::now();
+        let later = reading(now + Duration::from_secs(10), later);
+        let rate = later.rate_since(&reading(now, earlier), &name, leader)?;
+        Some((rate.records, rate.bytes))
+    }
 
     #[test]
-    fn only_a_partition_with_two_ascending_end_offsets_has_a_rate() {
-        let name = |index| TopicPartition::new("t", index);
-        let ends = |asked, offsets: &[i64]| Ends {
-            asked,
-            offsets: (0..)
-                .zip(offsets)
-                .map(|(index, end)| (name(index), Offset(*end)))
-                .collect(),
-        };
-        let start = Instant::now();
-        let later = ends(start + Duration::from_secs(10), &[150, 3, 9]);
-        let rates = later.rates_since(&ends(start, &[100, 80]));
-        assert_eq!(rates, BTreeMap::from([(name(0), 5.0)]));
+    fn a_partition_whose_end_has_moved_back_has_no_rate() {
+        assert_eq!(rate((0, 80, 800), (0, 3, 30)), None);
+    }
+
+    #[test]
+    fn deleted_records_that_are_still_on_disk_do_not_raise_the_byte_rate() {
+        let rate = rate((9_000, 9_000, 90_000), (9_000, 9_050, 90_500));
+        assert_eq!(rate, Some((5.0, Some(50.0))));
+    }
+
+    #[test]
+    fn the_byte_rate_is_estimated_if_retention_has_deleted_a_segment_meanwhile() {
+        let earlier = (0, 100, 1_000);
+        assert_eq!(rate(earlier, (80, 150, 700)), Some((5.0, Some(50.0))));
+        assert_eq!(rate(earlier, (20, 150, 1_300)), Some((5.0, Some(50.0))));
     }
 }

@@ -58,7 +58,6 @@ impl<T> ClassicGroup<T> {
         self.membership.group()
     }
 
-    /// A group that is being deleted stays empty until its tombstones are committed.
     pub fn sample(&self) -> GroupSample {
         let offsets = self.offsets.iter().filter_map(|(_, partition, stored)| {
             let (topic, offset) = (stored?.topic_id, stored?.offset);
@@ -71,6 +70,7 @@ impl<T> ClassicGroup<T> {
         }
     }
 
+    /// A group that is being deleted stays empty until its tombstones are committed.
     pub fn state(&self) -> GroupState {
         self.membership.state()
     }

@@ -8,6 +8,9 @@ use serde::Serialize;
 
 use super::sketch::CountedKey;
 
+/// From this share of compacted offsets, the output warns that the keys' shares are too low.
+const MISSING_SHARE_REPORTED: f64 = 0.01;
+
 #[derive(Clone, Debug, Serialize)]
 pub struct Skew {
     pub topic: String,
@@ -71,6 +74,20 @@ pub struct HotKey {
     pub partition_share: f64,
     pub topic_share: f64,
     pub records_per_s: f64,
+}
+
+impl Skew {
+    pub fn compaction_warning(&self) -> Option<String> {
+        let missing_share: f64 = (self.partitions.iter())
+            .filter_map(|partition| Some(partition.missing_share? * partition.load.share))
+            .sum();
+        (missing_share >= MISSING_SHARE_REPORTED).then(|| {
+            format!(
+                "{:.1}% of the offsets have no record, usually because of compaction, so a key's true share can be much higher.",
+                100.0 * missing_share
+            )
+        })
+    }
 }
 
 impl ShardLoad {

@@ -153,7 +153,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::MetadataOutOfOrder => (1, &["are applied in order"]),
         Planted::LongPollSleepsOn => (0, &["slept over a record"]),
         Planted::DirectoryTakenOver => (0, &["belongs to partition"]),
-        Planted::FailedRollStays => (374, LOSS),
+        Planted::FailedRollStays => (198, LOSS),
         Planted::FullDiskIsBroken => (1, &["the disk had been full"]),
         Planted::TombstoneTooEarly => (2, &["the tombstone"]),
         Planted::MetadataBehindHole => (2, REFUSED_START),

@@ -16,9 +16,6 @@ use crate::skew::{self, KEYS_VISIBLE_CONFIG, Load, Options, Period, Skew};
 /// The text output lists this many partitions and shards. The JSON has all.
 const ROWS_MAX: usize = 10;
 
-/// From this share of compacted offsets, the output warns that the keys' shares are too low.
-const MISSING_SHARE_REPORTED: f64 = 0.01;
-
 #[derive(Args, Debug)]
 pub(in crate::cli) struct HotArguments {
     #[arg(value_name = "TOPIC")]
@@ -133,16 +130,10 @@ fn paragraphs(skew: &Skew, period: Period) -> Vec<String> {
         );
     }
     paragraphs.push(note);
-    let missing_share: f64 = (skew.partitions.iter())
-        .filter_map(|partition| Some(partition.missing_share? * partition.load.share))
-        .sum();
-    if missing_share >= MISSING_SHARE_REPORTED {
-        paragraphs.push(format!(
-            "{} of the offsets have no record, usually because of compaction, so a key's true share can be much higher. \
-             Measure a shorter period.",
-            percent(missing_share)
-        ));
-    }
+    paragraphs.extend(
+        skew.compaction_warning()
+            .map(|warning| warning + " Measure a shorter period."),
+    );
     paragraphs
 }
 

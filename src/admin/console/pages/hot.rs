@@ -35,6 +35,7 @@ struct Measured {
     records: u64,
     keys_visible: bool,
     offline_partitions: Vec<i32>,
+    warning: Option<String>,
     /// The partition whose keys are listed. `null`: the whole topic.
     partition: Option<i32>,
     keys: Vec<HotKey>,
@@ -60,6 +61,7 @@ pub fn build(
             records: skew.records,
             keys_visible: skew.keys_visible,
             offline_partitions: skew.offline_partitions.clone(),
+            warning: skew.compaction_warning(),
             partition,
             keys: top_keys(skew, partition).to_vec(),
             partitions: context
@@ -127,6 +129,7 @@ impl Page for Hot {
             p {
                 (parts::topic_link(&self.topic)) " received " (count(skew.records)) " records in the last "
                 (duration(skew.period_ms as f64 / 1e3)) ". The shares of keys are estimates from sampled batches."
+                @if let Some(warning) = &skew.warning { " " (warning) }
             }
             @if !skew.offline_partitions.is_empty() {
                 p.notice.warn { "The results leave out " (counted(skew.offline_partitions.len(), "offline partition")) "." }

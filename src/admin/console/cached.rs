@@ -19,9 +19,11 @@ const USABLE_FOR: Duration = Duration::from_secs(60);
 /// At this limit the oldest result is dropped.
 const KEYS_MAX: usize = 8;
 
+/// By key, the oldest first.
+type Results<T> = VecDeque<(String, Aged<T>)>;
+
 pub(super) struct Cached<T> {
-    /// The oldest first.
-    results: Arc<Mutex<VecDeque<(String, Aged<T>)>>>,
+    results: Arc<Mutex<Results<T>>>,
     running: Arc<Semaphore>,
     /// The pause after each run. It limits the work that requests for ever new keys can cause.
     rest: Duration,

@@ -126,6 +126,7 @@ fn group_label(id: &str) -> String {
     if id.len() <= GROUP_LABEL_BYTES_MAX {
         return id.to_owned();
     }
-    let head = &id[..id.floor_char_boundary(GROUP_LABEL_BYTES_MAX)];
+    let end = (0..=GROUP_LABEL_BYTES_MAX).rfind(|&end| id.is_char_boundary(end));
+    let head = &id[..end.unwrap_or(0)];
     format!("{head}~{:08x}", crc32c(id.as_bytes()))
 }

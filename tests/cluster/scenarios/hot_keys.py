@@ -35,7 +35,7 @@ def the_true_top_five_are_named(cli):
     assert 0 < sum(partition["sampled_records"] for partition in skew["partitions"]) < len(keys) / 2
     exact = collections.Counter(keys).most_common(5)
     assert [found["key"] for found in skew["keys"]] == [key for key, _ in exact], skew["keys"]
-    for found, (_, count) in zip(skew["keys"], exact):
+    for found, (_, count) in zip(skew["keys"], exact, strict=True):
         assert abs(found["topic_share"] * len(keys) / count - 1) < 0.2, (found, count)
 
     ends = {row["partition"]: row["end_offset"] for row in cli.json("topic describe zipf")[0]["partitions"]}

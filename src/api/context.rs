@@ -9,7 +9,7 @@ use crate::api::fetch_session_cache::ConnectionSession;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
-use crate::model::{NodeId, TopicId};
+use crate::model::{NodeId, Principal, TopicId};
 use crate::shard::runtime::Shard;
 
 use super::admin_context::AdminContext;
@@ -25,6 +25,8 @@ pub struct ApiContext {
     pub listener: Rc<str>,
     /// The client's address.
     pub client_host: IpAddr,
+    /// The authenticated user. It is set before the first request is dispatched and never changes.
+    pub principal: Principal,
     /// The connection's fetches have reached the end of their logs, so the next one will probably have to wait.
     pub is_tailing: Rc<Cell<bool>>,
     pub fetch_session: Rc<ConnectionSession>,

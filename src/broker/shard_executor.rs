@@ -20,6 +20,7 @@ use crate::io::net::BoundListener;
 use crate::io::{blocking, executor};
 use crate::metadata::MetadataImage;
 use crate::metrics::{Gauge, MetricsRegistry};
+use crate::model::Principal;
 use crate::model::ShardId;
 use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
@@ -131,6 +132,7 @@ pub async fn run(seat: ShardSeat) {
             cluster: seat.cluster.clone(),
             listener: Rc::from(configured.name.as_str()),
             client_host: IpAddr::V4(Ipv4Addr::UNSPECIFIED),
+            principal: Principal::anonymous(),
         };
         server.listen(listener.open(), context);
     }

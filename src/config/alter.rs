@@ -1,7 +1,7 @@
 //! Validates and applies changes to dynamic configs.
 
 use super::broker::BrokerConfig;
-use super::broker_settings::{BROKER_SETTINGS, broker_setting};
+use super::broker_table::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
 use super::connection_limits::check_some_client_is_admitted;
 use super::error::ConfigError;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use super::alter::check_broker_value;
-use super::broker_settings::broker_setting;
+use super::broker_table::broker_setting;
 use super::check::{parse_boolean, parse_double, parse_int, parse_long};
 use super::cluster::{ClusterConfig, ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;

@@ -1,4 +1,4 @@
-//! The definitions of all broker configs. `docs/config-reference.md` is generated from them.
+//! The definitions of the broker configs that have no table of their own. `broker_table` joins the tables.
 
 use super::check::{Check, check_directory, check_idle_time, check_rate};
 use super::cluster::{ProcessRoles, parse_bootstrap_servers, parse_voters};
@@ -14,7 +14,7 @@ use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_TOPIC_MAX};
 
 /// The settings of a broker: those that this broker honours, under Kafka's names where Kafka has one. The defaults are Kafka's
 /// unless the doc says so. In the order of their names.
-pub const BROKER_SETTINGS: &[Setting] = &[
+pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     Setting::string("admin.listener", "127.0.0.1:9644")
         .check(Check::Form(listener::check_host_port))
         .doc("HTTP address for metrics, health checks and the console. If the config is unset \
@@ -543,41 +543,3 @@ pub const BROKER_SETTINGS: &[Setting] = &[
         .online()
         .doc("Default for the topic config unclean.leader.election.enable."),
 ];
-
-pub fn broker_setting(name: &str) -> Option<&'static Setting> {
-    let found = BROKER_SETTINGS.binary_search_by(|setting| setting.name.cmp(name));
-    found.ok().map(|index| &BROKER_SETTINGS[index])
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn every_default_passes_its_own_check() {
-        for setting in BROKER_SETTINGS {
-            if let Some(default) = setting.default {
-                assert_eq!(setting.check_value(default), Ok(()), "{}", setting.name);
-            }
-        }
-    }
-
-    #[test]
-    fn the_table_is_in_the_order_of_names_and_says_everything() {
-        assert!(BROKER_SETTINGS.is_sorted_by(|a, b| a.name < b.name));
-        for setting in BROKER_SETTINGS {
-            assert!(setting.doc.ends_with('.'), "{}", setting.name);
-            for synonym in setting.synonyms {
-                assert!(broker_setting(synonym.name).is_some(), "{}", synonym.name);
-            }
-        }
-    }
-
-    #[test]
-    fn one_data_directory_is_served() {
-        let setting = broker_setting("log.dirs").unwrap();
-        assert!(setting.check_value("/data/a").is_ok());
-        assert!(setting.check_value("/data/a,/data/b").is_err());
-        assert!(setting.check_value("").is_err());
-    }
-}

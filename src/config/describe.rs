@@ -1,7 +1,7 @@
 //! Builds the entries that DescribeConfigs returns.
 
 use super::broker::BrokerConfig;
-use super::broker_settings::BROKER_SETTINGS;
+use super::broker_table::BROKER_SETTINGS;
 use super::layers::{Candidate, Source};
 use super::listener::inter_broker_listener;
 use super::overrides::Overrides;

@@ -272,7 +272,7 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::config::broker_settings::broker_setting;
+    use crate::config::broker_table::broker_setting;
 
     #[test]
     fn a_config_has_one_meaning() {

@@ -1,6 +1,6 @@
 //! The precedence of config sources, from the default to a topic override.
 
-use super::broker_settings::broker_setting;
+use super::broker_table::broker_setting;
 use super::listener::HostName;
 use super::overrides::Overrides;
 use super::setting::{Setting, Synonym};

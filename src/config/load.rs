@@ -7,7 +7,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use super::broker::BrokerConfig;
-use super::broker_settings::{BROKER_SETTINGS, broker_setting};
+use super::broker_table::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
 use super::cluster::ClusterConfig;
 use super::connection_limits::check_some_client_is_admitted;

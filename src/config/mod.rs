@@ -6,9 +6,12 @@
 //! Runs on: any core. Apart from reading the properties file at startup, the module is plain data and pure functions.
 //! After a crash: static configs are read from the file again, and dynamic configs are restored from the metadata log.
 
+mod acl_settings;
+mod admin_settings;
 mod alter;
 mod broker;
 mod broker_settings;
+mod broker_table;
 mod check;
 mod cluster;
 mod connection_limits;
@@ -25,16 +28,20 @@ mod load;
 mod overrides;
 mod peer_listener;
 mod properties;
+mod quota_settings;
 mod replication;
+mod sasl_settings;
 mod setting;
 mod suggestion;
 mod throttled_replicas;
+mod tls_settings;
 mod topic;
 mod topic_settings;
+mod transaction_settings;
 
 pub use alter::{AlterOperation, AlterScope, Alteration, alter, check_topic_overrides};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
-pub use broker_settings::BROKER_SETTINGS;
+pub use broker_table::BROKER_SETTINGS;
 pub use cluster::{ClusterConfig, ProcessRoles};
 pub use cores::{Cores, SHARD_COUNT};
 pub use describe::DescribedSetting;

@@ -295,7 +295,7 @@ pub fn topic_setting(name: &str) -> Option<&'static Setting> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::broker_settings::broker_setting;
+    use crate::config::broker_table::broker_setting;
 
     #[test]
     fn every_default_passes_its_own_check() {

@@ -13,6 +13,7 @@ pub mod internal_topic;
 pub mod limits;
 mod offset;
 pub mod placement;
+mod principal;
 mod producer;
 mod timestamp;
 
@@ -20,5 +21,6 @@ pub use counted::counted;
 pub use epoch::{AssignmentEpoch, BrokerEpoch, LeaderEpoch};
 pub use id::{NodeId, PartitionIndex, ShardId, TopicId, TopicName, TopicNameError, TopicPartition};
 pub use offset::{FilePosition, LogMark, Offset};
+pub use principal::Principal;
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use timestamp::TimestampMs;

@@ -14,6 +14,7 @@ use crate::io::executor::{self, Task};
 use crate::io::net::Listener;
 use crate::io::recv::RecvPool;
 use crate::metrics::{Counter, Gauge};
+use crate::model::Principal;
 use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
@@ -185,6 +186,7 @@ impl State {
                 is_tailing: Rc::default(),
                 fetch_session: context.fetch_session.for_new_connection(),
                 client_host: peer.ip().to_canonical(),
+                principal: Principal::anonymous(),
                 ..context.clone()
             };
             executor::spawn_local(async move {

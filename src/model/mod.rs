@@ -16,6 +16,7 @@ pub mod placement;
 mod principal;
 mod producer;
 mod timestamp;
+mod transaction;
 
 pub use counted::counted;
 pub use epoch::{AssignmentEpoch, BrokerEpoch, LeaderEpoch};
@@ -24,3 +25,6 @@ pub use offset::{FilePosition, LogMark, Offset};
 pub use principal::Principal;
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use timestamp::TimestampMs;
+pub use transaction::{
+    CoordinatorEpoch, IsolationLevel, Marker, TransactionFlow, TransactionOutcome, TransactionalId,
+};

@@ -8,7 +8,7 @@ use crate::config::ConfigError;
 use crate::controller::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
     LayoutError, LevelError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
-    ReassignmentError,
+    ReassignmentError, SecurityChangeError,
 };
 use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
@@ -173,6 +173,15 @@ pub fn of_reassignment(error: &ReassignmentError) -> ResponseError {
         ReassignmentError::UncleanCancellation => ResponseError::InvalidReplicaAssignment,
         ReassignmentError::Config(error) => of_config(error),
         ReassignmentError::NotStored(error) => of_not_stored(error),
+    }
+}
+
+pub fn of_security_change(error: &SecurityChangeError) -> ResponseError {
+    match error {
+        SecurityChangeError::LevelTooLow(_) => ResponseError::UnsupportedVersion,
+        SecurityChangeError::OverLimit { .. } => ResponseError::PolicyViolation,
+        SecurityChangeError::NoCredential => ResponseError::ResourceNotFound,
+        SecurityChangeError::NotStored(error) => of_not_stored(error),
     }
 }
 

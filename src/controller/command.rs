@@ -4,15 +4,20 @@ use std::sync::Arc;
 
 use super::error::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
-    LevelError, MemberError, NotStored, ProducerIdError, ReassignmentError,
+    LevelError, MemberError, NotStored, ProducerIdError, ReassignmentError, SecurityChangeError,
 };
 use super::followed::Followed;
 use crate::config::Alteration;
-use crate::metadata::{DirectoryId, Petition, Registration, Topic};
-use crate::model::{BrokerEpoch, NodeId, PartitionIndex, ProducerId, TopicId, TopicPartition};
+use crate::metadata::{Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, Topic};
+use crate::model::{
+    BrokerEpoch, NodeId, PartitionIndex, ProducerId, ScramCredential, ScramMechanism, TopicId,
+    TopicPartition,
+};
 
 /// A callback that delivers a result to the requester, on any core.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;
+
+type SecurityReply<T> = Reply<Vec<Result<T, SecurityChangeError>>>;
 
 /// A request to the controller. The reply to a list of items has one result per item, in the same order.
 pub enum ControllerCommand {
@@ -71,6 +76,24 @@ pub enum ControllerCommand {
         validate_only: bool,
         reply: Reply<Result<(), LevelError>>,
     },
+    CreateAcls {
+        acls: Vec<Acl>,
+        reply: SecurityReply<()>,
+    },
+    /// The result for a filter lists the ACLs that it deleted.
+    DeleteAcls {
+        filters: Vec<AclFilter>,
+        reply: SecurityReply<Vec<Arc<Acl>>>,
+    },
+    AlterScramCredentials {
+        changes: Vec<ScramChange>,
+        reply: SecurityReply<()>,
+    },
+    AlterClientQuotas {
+        changes: Vec<QuotaChange>,
+        validate_only: bool,
+        reply: SecurityReply<()>,
+    },
 }
 
 /// The maximum number of topics or resources in one command, as in Kafka. Larger commands are rejected because planning blocks Raft.
@@ -83,6 +106,10 @@ impl ControllerCommand {
             Self::DeleteTopics { topics, .. } => topics.len(),
             Self::CreatePartitions { topics, .. } => topics.len(),
             Self::AlterConfigs { changes, .. } => changes.len(),
+            Self::CreateAcls { acls, .. } => acls.len(),
+            Self::DeleteAcls { filters, .. } => filters.len(),
+            Self::AlterScramCredentials { changes, .. } => changes.len(),
+            Self::AlterClientQuotas { changes, .. } => changes.len(),
             // Partitions are cheap to plan, and the cluster's partition count bounds their number.
             Self::ElectLeaders { .. }
             | Self::Reassign { .. }
@@ -102,6 +129,10 @@ impl ControllerCommand {
             Self::DeleteTopics { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::CreatePartitions { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::AlterConfigs { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::CreateAcls { reply, .. }
+            | Self::AlterScramCredentials { reply, .. }
+            | Self::AlterClientQuotas { reply, .. } => reply(vec![Err(why.into()); count]),
+            Self::DeleteAcls { reply, .. } => reply(vec![Err(why.into()); count]),
             Self::ElectLeaders {
                 partitions, reply, ..
             } => reply(vec![Err(why.into()); partitions.len()]),
@@ -132,6 +163,9 @@ impl ControllerCommand {
                 validate_only: true,
                 ..
             } | Self::RaiseLevel {
+                validate_only: true,
+                ..
+            } | Self::AlterClientQuotas {
                 validate_only: true,
                 ..
             } | Self::AlterConfigs {
@@ -229,6 +263,22 @@ pub enum SettingsChange {
     Incremental(Vec<Alteration>),
     /// Replaces all configs, as the legacy AlterConfigs API does. Configs that are not listed revert to their defaults.
     ReplaceAll(Vec<(String, Option<String>)>),
+}
+
+/// An atomic change to the credentials of one user.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ScramChange {
+    pub user: String,
+    /// `None` deletes the credential, which must exist.
+    pub credentials: Vec<(ScramMechanism, Option<ScramCredential>)>,
+}
+
+/// An atomic change to the quotas of one entity.
+#[derive(Clone, Debug, PartialEq)]
+pub struct QuotaChange {
+    pub entity: QuotaEntity,
+    /// `None` removes the key.
+    pub values: Vec<(String, Option<f64>)>,
 }
 
 /// The pending reply to a command that the controller has finished.

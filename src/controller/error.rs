@@ -290,3 +290,19 @@ pub enum ReassignmentError {
     #[error("{0}")]
     NotStored(#[from] NotStored),
 }
+
+/// Why an ACL, a SCRAM credential or a client quota does not change.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum SecurityChangeError {
+    #[error(
+        "the change needs cluster level {needed}, but the cluster is at level {0}: upgrade all nodes, and raise the level if it is pinned",
+        needed = ClusterLevel::Security
+    )]
+    LevelTooLow(ClusterLevel),
+    #[error("the change would exceed the limit of {limit} {what}")]
+    OverLimit { what: &'static str, limit: usize },
+    #[error("the credential to delete does not exist")]
+    NoCredential,
+    #[error("{0}")]
+    NotStored(#[from] NotStored),
+}

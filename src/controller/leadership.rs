@@ -138,7 +138,7 @@ impl Leadership {
         }
     }
 
-    /// Returns the record that raises the cluster level by one step, if all members are ready for that level.
+    /// Returns the record that raises the cluster to the highest level for which all members are ready.
     fn next_level(
         &mut self,
         nodes: &Nodes,
@@ -149,7 +149,9 @@ impl Leadership {
         let next = ClusterLevel::from_number(level.number() + 1)?.number();
         let announcements = Announcements::collect(nodes, contacts, now);
         let Err(reason) = announcements.check_automatic(nodes, next) else {
-            return Some(NodeRecord::FeatureLevelFinalized(next));
+            let is_ready = |level: &u16| announcements.check_automatic(nodes, *level).is_ok();
+            let highest = (next..=ClusterLevel::NEWEST.number()).rfind(is_ready);
+            return highest.map(NodeRecord::FeatureLevelFinalized);
         };
         // A new leader has not heard from every member yet.
         if now.since(self.listening_since) >= PRESENCE && reason.to_string() != self.level_held_by {

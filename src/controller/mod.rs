@@ -36,13 +36,14 @@ pub use action::Action;
 pub use client::{ControllerClient, ControllerGone};
 pub use command::{
     ConfigChange, ConfigResource, ControllerCommand, Election, Execution, MemberChange,
-    NewPartitions, NewTopic, NewTopicLayout, Reassignment, Reply, SettingsChange, TopicSelector,
+    NewPartitions, NewTopic, NewTopicLayout, QuotaChange, Reassignment, Reply, ScramChange,
+    SettingsChange, TopicSelector,
 };
 pub use disconnects::{Disconnects, ELECTION_EXPECTED_WITHIN};
 pub use error::{
     AlterConfigError, ControllerError, CreatePartitionsError, CreateTopicError, DeleteTopicError,
     ElectionError, LayoutError, LevelError, MemberError, NotStored, ProducerIdError,
-    ReassignmentError,
+    ReassignmentError, SecurityChangeError,
 };
 pub use feed::MetadataFeed;
 pub use followed::{Followed, NotFollowed};

@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use super::acls::Acls;
+use super::client_quotas::ClientQuotas;
 use super::cluster_id::ClusterId;
 use super::delta::MetadataDelta;
 use super::level::ClusterLevel;
@@ -10,6 +12,8 @@ use super::nodes::{Nodes, UnfittingNode};
 use super::partition::{Loss, Partition};
 use super::record::{AssignmentRecord, CopiesRecord, MetadataRecord, PartitionRecord};
 use super::replica_counts::ReplicaCounts;
+use super::scram_credentials::ScramCredentials;
+use super::security::SecurityTables;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
 use crate::config::{BrokerConfig, ConfigError, Overrides};
@@ -44,6 +48,7 @@ pub struct MetadataImage {
     replica_counts: Arc<ReplicaCounts>,
     broker_settings: Arc<BTreeMap<Option<NodeId>, Overrides>>,
     next_producer_id: ProducerId,
+    security: SecurityTables,
 }
 
 /// Why a record cannot be applied to the image. Either another program wrote the log, or the log has corruption that its checksums do not
@@ -84,6 +89,7 @@ impl MetadataImage {
             replica_counts: Arc::default(),
             broker_settings: Arc::default(),
             next_producer_id: ProducerId(0),
+            security: SecurityTables::default(),
         }
     }
 
@@ -178,6 +184,24 @@ impl MetadataImage {
         self.next_producer_id
     }
 
+    /// Like the other two security tables, keeps its address from image to image until it changes.
+    pub fn acls(&self) -> &Arc<Acls> {
+        &self.security.acls
+    }
+
+    pub fn scram_credentials(&self) -> &Arc<ScramCredentials> {
+        &self.security.scram_credentials
+    }
+
+    /// Stays true after the last credential is deleted.
+    pub fn has_had_scram_credential(&self) -> bool {
+        self.security.has_had_scram_credential
+    }
+
+    pub fn client_quotas(&self) -> &Arc<ClientQuotas> {
+        &self.security.client_quotas
+    }
+
     /// Returns the image with `records` applied. Either all of the records apply or none does.
     pub fn apply(&self, records: &[MetadataRecord]) -> Result<Self, ApplyError> {
         let mut next = self.clone();
@@ -223,6 +247,7 @@ impl MetadataImage {
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
+        records.extend(self.security.to_records());
         records
     }
 
@@ -294,6 +319,10 @@ impl MetadataImage {
                 if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
                     self.follow_fencing(broker, loss);
                 }
+                Ok(())
+            }
+            MetadataRecord::Security(record) => {
+                self.security.apply(record);
                 Ok(())
             }
             MetadataRecord::TopicSettingsReplaced { topic_id, settings } => {

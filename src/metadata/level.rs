@@ -12,13 +12,15 @@ pub enum ClusterLevel {
     Replication = 1,
     /// Adds partition reassignment, and the configs for recompression, segment jitter and write caching.
     Reassignment = 2,
+    /// Adds ACLs, SCRAM credentials, client quotas and transactions.
+    Security = 3,
 }
 
 impl ClusterLevel {
     /// The name in ApiVersions and UpdateFeatures. Kafka has no feature of this name, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
-    pub const ALL: [Self; 2] = [Self::Replication, Self::Reassignment];
+    pub const ALL: [Self; 3] = [Self::Replication, Self::Reassignment, Self::Security];
     pub const OLDEST: Self = Self::ALL[0];
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
@@ -41,6 +43,7 @@ impl ClusterLevel {
         match self {
             Self::Replication => 3,
             Self::Reassignment => 4,
+            Self::Security => 5,
         }
     }
 }

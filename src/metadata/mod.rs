@@ -1,10 +1,13 @@
-//! The cluster's metadata: nodes, topics, partitions, dynamic configs and producer ids.
+//! The cluster's metadata: nodes, topics, partitions, dynamic configs, producer ids, ACLs, SCRAM credentials and client quotas.
 //!
 //! Owns: the immutable image, the records that change it, their archived form, and the delta that tells a shard what to do.
 //! Must never know: files, which component decides on a change, or which components react to it.
 //! Runs on: any core. The code is pure functions over plain data, which cores share by reference counting.
 //! After a crash: nothing here survives on its own. The controller's log holds the records.
 
+mod acl;
+mod acls;
+mod client_quotas;
 mod cluster_id;
 mod delta;
 mod image;
@@ -18,10 +21,15 @@ mod reassignment;
 mod record;
 mod registration;
 mod replica_counts;
+mod scram_credentials;
+mod security;
 mod topic;
 mod topic_table;
 mod update;
 
+pub use acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType};
+pub use acls::{Acls, PatternAcls};
+pub use client_quotas::{ClientQuotas, QuotaEntity, QuotaName, QuotaValue};
 pub use cluster_id::ClusterId;
 pub use delta::{MetadataDelta, PartitionChange, TopicChange};
 pub use image::{ApplyError, ImageVersion, MetadataImage};
@@ -38,5 +46,7 @@ pub use record::{
 };
 pub use registration::{Ending, Registration};
 pub use replica_counts::ReplicaCounts;
+pub use scram_credentials::ScramCredentials;
+pub use security::SecurityRecord;
 pub use topic::Topic;
 pub use update::{MetadataUpdate, MetadataVersion};

@@ -7,6 +7,7 @@ use super::level::ClusterLevel;
 use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
+use super::security::SecurityRecord;
 use crate::io::archive;
 use crate::model::{NodeId, Offset, TopicPartition};
 
@@ -69,6 +70,8 @@ pub enum MetadataRecord {
         index: i32,
         assignment: Box<AssignmentRecord>,
     },
+    /// Since layout version 5.
+    Security(Box<SecurityRecord>),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -116,6 +119,7 @@ impl MetadataRecord {
             Self::PartitionChanged { .. } => 2,
             Self::CopiesSet { .. } | Self::Node(_) => 3,
             Self::AssignmentSet { .. } => 4,
+            Self::Security(_) => 5,
         }
     }
 

@@ -15,6 +15,7 @@ mod offset;
 pub mod placement;
 mod principal;
 mod producer;
+mod scram;
 mod timestamp;
 mod transaction;
 
@@ -24,6 +25,7 @@ pub use id::{NodeId, PartitionIndex, ShardId, TopicId, TopicName, TopicNameError
 pub use offset::{FilePosition, LogMark, Offset};
 pub use principal::Principal;
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
+pub use scram::{ScramCredential, ScramMechanism};
 pub use timestamp::TimestampMs;
 pub use transaction::{
     CoordinatorEpoch, IsolationLevel, Marker, TransactionFlow, TransactionOutcome, TransactionalId,

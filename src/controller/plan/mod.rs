@@ -1,7 +1,7 @@
 //! Validates a command against one metadata image and turns it into metadata records and a reply.
 //!
-//! Owns: the rules for creating, deleting and configuring topics, placing and reassigning partitions and changing voters, and this node's block of producer
-//! ids.
+//! Owns: the rules for creating, deleting and configuring topics, placing and reassigning partitions, changing voters, and changing ACLs,
+//! credentials and quotas. Also this node's block of producer ids.
 //! Must never know: how records get committed.
 //! Runs on: the controller's executor on the node that received the command.
 //! After a crash: nothing here survives.
@@ -18,6 +18,7 @@ mod offsets_copies;
 mod placement;
 mod planner;
 mod reassign;
+mod security;
 mod upgrade_gate;
 
 #[cfg(test)]

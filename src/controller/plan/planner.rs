@@ -6,12 +6,14 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::reassign::plan_reassignments;
+use super::security::SecurityPlan;
 use super::{
     alter_configs, change_member, create_partitions, create_topics, delete_topics, elect_leaders,
+    security,
 };
 use crate::config::BrokerConfig;
 use crate::controller::command::{ControllerCommand, Execution, Reply};
-use crate::controller::error::{NotStored, ProducerIdError};
+use crate::controller::error::{NotStored, ProducerIdError, SecurityChangeError};
 use crate::controller::followed::{Followed, NotFollowed};
 use crate::controller::levels::Announcements;
 use crate::io::planted::Planted;
@@ -112,6 +114,18 @@ impl Planner {
             ControllerCommand::ChangeMember { node, change, .. } => {
                 change_member::plan(basis, *node, *change).unwrap_or_default()
             }
+            ControllerCommand::CreateAcls { acls, .. } => {
+                security::create_acls(image, acls).records
+            }
+            ControllerCommand::DeleteAcls { filters, .. } => {
+                security::delete_acls(image, filters).records
+            }
+            ControllerCommand::AlterScramCredentials { changes, .. } => {
+                security::alter_scram_credentials(image, changes).records
+            }
+            ControllerCommand::AlterClientQuotas { changes, .. } => {
+                security::alter_client_quotas(image, changes).records
+            }
         }
     }
 
@@ -203,6 +217,22 @@ impl Planner {
                 settle(change_member::plan(basis, node, change), outcome).map(drop),
                 reply,
             ),
+            ControllerCommand::CreateAcls { acls, reply } => with(
+                settle_each(security::create_acls(image, &acls), outcome),
+                reply,
+            ),
+            ControllerCommand::DeleteAcls { filters, reply } => with(
+                settle_each(security::delete_acls(image, &filters), outcome),
+                reply,
+            ),
+            ControllerCommand::AlterScramCredentials { changes, reply } => {
+                let plan = security::alter_scram_credentials(image, &changes);
+                with(settle_each(plan, outcome), reply)
+            }
+            ControllerCommand::AlterClientQuotas { changes, reply, .. } => {
+                let plan = security::alter_client_quotas(image, &changes);
+                with(settle_each(plan, outcome), reply)
+            }
         };
         Execution {
             awaits_shards,
@@ -265,6 +295,11 @@ fn settle<T, E: From<NotStored>>(plan: Result<T, E>, outcome: &Outcome) -> Resul
         Ok(_) => plan,
         Err(error) => plan.and(Err(error.clone().into())),
     }
+}
+
+fn settle_each<T>(plan: SecurityPlan<T>, outcome: &Outcome) -> Vec<Result<T, SecurityChangeError>> {
+    let results = plan.results.into_iter();
+    results.map(|result| settle(result, outcome)).collect()
 }
 
 fn topic_after<T, E: From<NotStored>>(

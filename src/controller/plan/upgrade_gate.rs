@@ -3,40 +3,68 @@
 use crate::config::{ConfigError, Overrides};
 use crate::metadata::{ClusterLevel, Nodes};
 
-/// The level that introduced the configs in `GATED`.
-const NEEDED: ClusterLevel = ClusterLevel::Reassignment;
-
-/// The gated configs, each with the only value that lower levels support. `None`: they reject the name itself.
-const GATED: &[(&str, Option<&str>)] = &[
-    ("compression.gzip.level", Some("-1")),
-    ("compression.lz4.level", Some("9")),
-    ("compression.type", Some("producer")),
-    ("compression.zstd.level", Some("3")),
-    ("cordoned.log.dirs", Some("")),
+/// The gated configs, each with the level that introduced it and the only value that lower levels support. `None`: they reject the
+/// name itself.
+const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
+    (
+        "compression.gzip.level",
+        ClusterLevel::Reassignment,
+        Some("-1"),
+    ),
+    (
+        "compression.lz4.level",
+        ClusterLevel::Reassignment,
+        Some("9"),
+    ),
+    (
+        "compression.type",
+        ClusterLevel::Reassignment,
+        Some("producer"),
+    ),
+    (
+        "compression.zstd.level",
+        ClusterLevel::Reassignment,
+        Some("3"),
+    ),
+    ("cordoned.log.dirs", ClusterLevel::Reassignment, Some("")),
     (
         "follower.replication.throttled.rate",
+        ClusterLevel::Reassignment,
         Some("9223372036854775807"),
     ),
-    ("follower.replication.throttled.replicas", Some("")),
-    ("hot.keys.visible", None),
+    (
+        "follower.replication.throttled.replicas",
+        ClusterLevel::Reassignment,
+        Some(""),
+    ),
+    ("hot.keys.visible", ClusterLevel::Reassignment, None),
     (
         "leader.replication.throttled.rate",
+        ClusterLevel::Reassignment,
         Some("9223372036854775807"),
     ),
-    ("leader.replication.throttled.replicas", Some("")),
-    ("log.roll.jitter.ms", Some("0")),
-    ("segment.jitter.ms", Some("0")),
-    ("self.healing.enable", Some("false")),
-    ("write.caching", None),
+    (
+        "leader.replication.throttled.replicas",
+        ClusterLevel::Reassignment,
+        Some(""),
+    ),
+    ("log.roll.jitter.ms", ClusterLevel::Reassignment, Some("0")),
+    ("segment.jitter.ms", ClusterLevel::Reassignment, Some("0")),
+    (
+        "self.healing.enable",
+        ClusterLevel::Reassignment,
+        Some("false"),
+    ),
+    ("write.caching", ClusterLevel::Reassignment, None),
 ];
 
 /// Checks that the cluster level allows these topic or broker configs.
 pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigError> {
     let level = nodes.level();
-    if level.allows(NEEDED) {
-        return Ok(());
-    }
-    for &(name, supported) in GATED {
+    for &(name, needed, supported) in GATED {
+        if level.allows(needed) {
+            continue;
+        }
         if let Some(value) = overrides
             .get(name)
             .filter(|value| Some(value.trim()) != supported)
@@ -45,7 +73,7 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
                 name: name.into(),
                 value: value.into(),
                 reason: format!(
-                    "needs cluster level {NEEDED}, but the cluster is at level {level}; upgrade all nodes first, \
+                    "needs cluster level {needed}, but the cluster is at level {level}; upgrade all nodes first, \
                      and remove any cluster.level.pin"
                 ),
             });

@@ -27,7 +27,7 @@ use super::machine::Machine;
 use super::stage::{RECOVERS_WITHIN_MS, Stage};
 use crate::wire::Client;
 
-/// A config of the newest level.
+/// A config that release e9d3564 does not support.
 const GATED_CONFIG: &str = "segment.jitter.ms";
 
 pub struct Upgrade {
@@ -146,7 +146,7 @@ async fn raise_level(brokers: Vec<SocketAddr>) {
     }
 }
 
-/// Completes when the cluster has accepted both a config and a reassignment, which need the newest level.
+/// Completes when the cluster has accepted both a config and a reassignment, which release e9d3564 lacks.
 async fn use_new_level(brokers: Vec<SocketAddr>, [first, second]: [BrokerId; 2]) {
     let (mut has_config, mut has_reassigned) = (false, false);
     for number in 0.. {
@@ -199,10 +199,10 @@ async fn create(client: &mut Client, topic: CreatableTopic) -> bool {
     response.is_ok_and(|response| response.topics[0].error_code == 0)
 }
 
-/// A cluster at the newest level has no member of the old release, and no pin that the operator has not overridden.
+/// A cluster above the oldest level has no member of the old release, and no pin that the operator has not overridden.
 fn check_rise(machines: &[Machine], is_pinned: bool) -> Result<(), String> {
     let mut views = machines.iter().filter_map(|machine| machine.broker.view());
-    let Some(view) = views.find(|view| view.image.level() == ClusterLevel::NEWEST) else {
+    let Some(view) = views.find(|view| view.image.level() > ClusterLevel::OLDEST) else {
         return Ok(());
     };
     if is_pinned {
@@ -232,6 +232,9 @@ pub fn check_level(before: &MetadataImage, after: &MetadataImage) -> Result<(), 
         return Err(format!(
             "written before its level: a record of layout {layout} at level {level}"
         ));
+    }
+    if level >= ClusterLevel::Reassignment {
+        return Ok(());
     }
     match after
         .topics()

@@ -1,0 +1,163 @@
+//! Plans changes to ACLs, SCRAM credentials and client quotas. The APIs validate the values. This file enforces the cluster level and the
+//! limits that keep a snapshot small enough to send.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use crate::controller::command::{QuotaChange, ScramChange};
+use crate::controller::error::SecurityChangeError;
+use crate::metadata::{
+    Acl, AclFilter, ClusterLevel, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord,
+};
+
+const ACLS_MAX: usize = 100_000;
+/// The total length of the names, principals and hosts of all ACLs.
+const ACLS_TEXT_BYTES_MAX: usize = 16 * 1024 * 1024;
+const SCRAM_USERS_MAX: usize = 10_000;
+const QUOTA_ENTITIES_MAX: usize = 10_000;
+/// The total length of the names in one ACL.
+const ACL_BYTES_MAX: usize = 4096;
+/// The length of a user's name plus a salt, or of the names in one quota entity.
+const ENTRY_BYTES_MAX: usize = 512;
+/// The number of ACLs that the filters of one request may read, because planning blocks Raft. A filter without a name reads all ACLs.
+const ACL_READS_MAX: usize = 10 * ACLS_MAX;
+
+/// The records for the valid items of a command, and one result per item.
+pub(super) struct SecurityPlan<T> {
+    pub records: Vec<MetadataRecord>,
+    pub results: Vec<Result<T, SecurityChangeError>>,
+}
+
+/// Creating an ACL that exists succeeds, as in Kafka.
+pub(super) fn create_acls(image: &MetadataImage, acls: &[Acl]) -> SecurityPlan<()> {
+    let existing = image.acls();
+    let mut added = BTreeSet::new();
+    let mut text_bytes = existing.text_bytes();
+    plan_each(image, acls, |acl| {
+        if existing.contains(acl) || added.contains(acl) {
+            return Ok(((), Vec::new()));
+        }
+        check_limit("bytes in one ACL", acl.text_bytes(), ACL_BYTES_MAX)?;
+        check_limit("ACLs", existing.count() + added.len() + 1, ACLS_MAX)?;
+        let total_bytes = text_bytes + acl.text_bytes();
+        check_limit("bytes in all ACLs", total_bytes, ACLS_TEXT_BYTES_MAX)?;
+        text_bytes = total_bytes;
+        added.insert(acl);
+        Ok(((), vec![SecurityRecord::AclAdded(acl.clone())]))
+    })
+}
+
+/// Each filter reports all ACLs that it matches, even those that an earlier filter also matches.
+pub(super) fn delete_acls(
+    image: &MetadataImage,
+    filters: &[AclFilter],
+) -> SecurityPlan<Vec<Arc<Acl>>> {
+    let acls = image.acls();
+    let mut removed = BTreeSet::new();
+    let mut read_count = 0;
+    plan_each(image, filters, |filter| {
+        check_limit("ACLs searched by one request", read_count, ACL_READS_MAX)?;
+        let matching = acls.matching(filter);
+        read_count += match filter.name {
+            Some(_) => matching.len(),
+            None => acls.count(),
+        };
+        let new = matching
+            .iter()
+            .filter(|acl| removed.insert(Arc::clone(acl)));
+        let records = new.map(|acl| SecurityRecord::AclRemoved(Acl::clone(acl)));
+        let records = records.collect();
+        Ok((matching, records))
+    })
+}
+
+pub(super) fn alter_scram_credentials(
+    image: &MetadataImage,
+    changes: &[ScramChange],
+) -> SecurityPlan<()> {
+    let existing = image.scram_credentials();
+    let mut user_count = existing.user_count();
+    plan_each(image, changes, |ScramChange { user, credentials }| {
+        let mut records = Vec::new();
+        for (mechanism, credential) in credentials {
+            let (user, mechanism) = (user.clone(), *mechanism);
+            records.push(match credential.clone() {
+                Some(credential) => {
+                    let bytes = user.len() + credential.salt.len();
+                    check_limit("bytes in a user name and salt", bytes, ENTRY_BYTES_MAX)?;
+                    SecurityRecord::ScramCredentialSet {
+                        user,
+                        mechanism,
+                        credential,
+                    }
+                }
+                None if existing.get(&user, mechanism).is_none() => {
+                    return Err(SecurityChangeError::NoCredential);
+                }
+                None => SecurityRecord::ScramCredentialRemoved { user, mechanism },
+            });
+        }
+        if existing.of_user(user).next().is_none() {
+            check_limit("SCRAM users", user_count + 1, SCRAM_USERS_MAX)?;
+            user_count += 1;
+        }
+        Ok(((), records))
+    })
+}
+
+/// Removing a quota that is not set succeeds, as in Kafka.
+pub(super) fn alter_client_quotas(
+    image: &MetadataImage,
+    changes: &[QuotaChange],
+) -> SecurityPlan<()> {
+    let existing = image.client_quotas();
+    let mut entity_count = existing.entity_count();
+    plan_each(image, changes, |QuotaChange { entity, values }| {
+        let sets_a_value = values.iter().any(|(_, value)| value.is_some());
+        if sets_a_value && existing.values(entity).next().is_none() {
+            check_limit(
+                "bytes in a quota entity",
+                entity.text_bytes(),
+                ENTRY_BYTES_MAX,
+            )?;
+            check_limit("quota entities", entity_count + 1, QUOTA_ENTITIES_MAX)?;
+            entity_count += 1;
+        }
+        let records = values
+            .iter()
+            .map(|(key, value)| SecurityRecord::ClientQuotaSet {
+                entity: entity.clone(),
+                key: key.clone(),
+                value: value.map(QuotaValue::new),
+            });
+        Ok(((), records.collect()))
+    })
+}
+
+fn plan_each<'a, Item, T>(
+    image: &MetadataImage,
+    items: &'a [Item],
+    mut plan_item: impl FnMut(&'a Item) -> Result<(T, Vec<SecurityRecord>), SecurityChangeError>,
+) -> SecurityPlan<T> {
+    let mut records = Vec::new();
+    let results = items.iter().map(|item| {
+        if !image.level().allows(ClusterLevel::Security) {
+            return Err(SecurityChangeError::LevelTooLow(image.level()));
+        }
+        let (result, item_records) = plan_item(item)?;
+        records.extend(item_records.into_iter().map(MetadataRecord::from));
+        Ok(result)
+    });
+    let results = results.collect();
+    SecurityPlan { records, results }
+}
+
+fn check_limit(what: &'static str, amount: usize, limit: usize) -> Result<(), SecurityChangeError> {
+    if amount > limit {
+        return Err(SecurityChangeError::OverLimit { what, limit });
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests;

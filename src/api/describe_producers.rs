@@ -59,13 +59,12 @@ pub fn dispatch(
     })
 }
 
-/// No transaction is ever open here, so its start offset is -1, as is the epoch of its coordinator.
 fn producer_state(producer: &ActiveProducer) -> ProducerState {
     ProducerState::default()
         .with_producer_id(producer.producer_id.0.into())
         .with_producer_epoch(producer.epoch.0.into())
         .with_last_sequence(producer.last_sequence.0)
         .with_last_timestamp(producer.last_timestamp.0)
-        .with_coordinator_epoch(-1)
-        .with_current_txn_start_offset(-1)
+        .with_coordinator_epoch(producer.coordinator_epoch.0)
+        .with_current_txn_start_offset(producer.transaction_start.map_or(-1, |offset| offset.0))
 }

@@ -14,6 +14,7 @@ use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
 use crate::record::InvalidBatch;
 use crate::shard::command::PartitionError;
+use crate::shard::verification::VerifyRefusal;
 
 /// The controller is stopping with this broker; a client looks for another controller and tries again.
 pub const CONTROLLER_GONE: ResponseError = ResponseError::NotController;
@@ -205,11 +206,23 @@ fn of_not_followed(error: &NotFollowed) -> ResponseError {
 /// Before this version of Produce a client reads KAFKA_STORAGE_ERROR as fatal.
 const STORAGE_ERROR_FROM_PRODUCE: i16 = 4;
 
+/// From this version of Produce on a client knows TRANSACTION_ABORTABLE.
+const ABORTABLE_FROM_PRODUCE: i16 = 11;
+
+/// Before this version of Produce a client does not retry after CONCURRENT_TRANSACTIONS.
+const CONCURRENT_FROM_PRODUCE: i16 = 12;
+
 /// What a producer is told.
 pub fn of_append(error: &PartitionError, version: i16) -> ResponseError {
     match of_partition(error) {
         ResponseError::KafkaStorageError if version < STORAGE_ERROR_FROM_PRODUCE => {
             ResponseError::NotLeaderOrFollower
+        }
+        ResponseError::TransactionAbortable if version < ABORTABLE_FROM_PRODUCE => {
+            ResponseError::InvalidTxnState
+        }
+        ResponseError::ConcurrentTransactions if version < CONCURRENT_FROM_PRODUCE => {
+            ResponseError::NotEnoughReplicas
         }
         code => code,
     }
@@ -224,6 +237,7 @@ pub fn of_partition(error: &PartitionError) -> ResponseError {
         PartitionError::OffsetOutOfRange { .. } => ResponseError::OffsetOutOfRange,
         PartitionError::InvalidBatch(invalid) => of_batch(invalid),
         PartitionError::Producer(refusal) => of_producer(refusal),
+        PartitionError::Unverified(refusal) => of_unverified(*refusal),
         PartitionError::NotEnoughReplicas { .. } => ResponseError::NotEnoughReplicas,
         PartitionError::NotEnoughReplicasAfterAppend => ResponseError::NotEnoughReplicasAfterAppend,
         PartitionError::TimedOut => ResponseError::RequestTimedOut,
@@ -312,5 +326,23 @@ fn of_producer(refusal: &ProducerRefusal) -> ResponseError {
         ProducerRefusal::DuplicateForgotten(_) => ResponseError::DuplicateSequenceNumber,
         ProducerRefusal::OutOfOrder { .. } => ResponseError::OutOfOrderSequenceNumber,
         ProducerRefusal::Fenced { .. } => ResponseError::InvalidProducerEpoch,
+        ProducerRefusal::CoordinatorFenced { .. } => ResponseError::TransactionCoordinatorFenced,
+        ProducerRefusal::NotInTransaction | ProducerRefusal::PlainInTransaction => {
+            ResponseError::InvalidTxnState
+        }
+        ProducerRefusal::NoTransactionalId => ResponseError::TransactionalIdAuthorizationFailed,
+        ProducerRefusal::TooManyTransactions => ResponseError::PolicyViolation,
+    }
+}
+
+fn of_unverified(refusal: VerifyRefusal) -> ResponseError {
+    match refusal {
+        VerifyRefusal::NotInTransaction => ResponseError::TransactionAbortable,
+        VerifyRefusal::Fenced => ResponseError::InvalidProducerEpoch,
+        VerifyRefusal::WrongProducerId => ResponseError::InvalidProducerIdMapping,
+        VerifyRefusal::Concurrent => ResponseError::ConcurrentTransactions,
+        // Producers do not expect a coordinator's errors from Produce, and they retry after this one.
+        VerifyRefusal::CoordinatorUnavailable => ResponseError::NotEnoughReplicas,
+        VerifyRefusal::TooManyPartitions => ResponseError::PolicyViolation,
     }
 }

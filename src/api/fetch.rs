@@ -17,7 +17,7 @@ use kafka_protocol::messages::fetch_request::FetchRequest;
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::fetch_reply::{encode, refuse, refuse_each, response_of};
-use crate::api::fetch_selection::Selection;
+use crate::api::fetch_selection::{Consumer, Selection};
 use crate::api::fetch_session_cache::Session;
 use crate::api::owners::{Asked, ByOwner};
 use crate::api::read_client;
@@ -121,10 +121,13 @@ impl Fetch {
         mut session: Option<Box<Session>>,
         held: HeldReply,
     ) -> Self {
-        let client = read_client::of_fetch(&context, id.version, &request);
+        let consumer = Consumer {
+            client: read_client::of_fetch(&context, id.version, &request),
+            isolation: read_client::isolation(request.isolation_level),
+        };
         let selection = match &mut session {
-            Some(session) => session.partitions.select(&context, id.version, client),
-            None => Selection::of_request(&context, id.version, client, request.topics),
+            Some(session) => session.partitions.select(&context, id.version, consumer),
+            None => Selection::of_request(&context, id.version, consumer, request.topics),
         };
         let room_bytes = match &session {
             Some(session) => session.partitions.room_bytes(),
@@ -169,10 +172,10 @@ impl Fetch {
         if let Some(session) = &mut self.session
             && session.partitions.take_changes(poll)
         {
-            let client = self.selection.client();
+            let consumer = self.selection.consumer();
             self.selection = session
                 .partitions
-                .select(&self.context, self.id.version, client);
+                .select(&self.context, self.id.version, consumer);
         }
     }
 
@@ -439,6 +442,7 @@ fn keep_within(max_bytes: usize, answers: &mut [Option<ReadReply>]) {
     for done in answers.iter_mut().flatten().flatten() {
         if done.records_bytes > left_bytes && !is_first {
             done.records.clear();
+            done.aborted.clear();
             done.records_bytes = 0;
         }
         is_first &= done.records_bytes == 0;
@@ -474,6 +478,8 @@ mod tests {
     fn answer(records_bytes: usize) -> Option<ReadReply> {
         let records = Bytes::from(vec![0; records_bytes]);
         Some(Ok(ReadDone {
+            last_stable_offset: crate::model::Offset::ZERO,
+            aborted: Vec::new(),
             high_watermark: Offset::ZERO,
             log_start: Offset::ZERO,
             records: [records].into_iter().collect(),

@@ -12,7 +12,7 @@ use crate::api::leader_hints::LeaderHints;
 use crate::api::reply::{Reply, RequestId};
 use crate::model::{PartitionIndex, TopicId, TopicPartition};
 use crate::protocol::fetch_response::{
-    self, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
+    self, AbortedTransaction, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
 };
 use crate::protocol::response;
 use crate::shard::command::{PartitionError, ReadReply};
@@ -71,9 +71,17 @@ fn fetched(index: PartitionIndex, answer: ReadReply, version: i16) -> FetchedPar
             index,
             error_code: 0,
             high_watermark: done.high_watermark,
-            last_stable_offset: done.high_watermark,
+            last_stable_offset: done.last_stable_offset,
             log_start_offset: done.log_start,
-            aborted_transactions: None,
+            aborted_transactions: (!done.aborted.is_empty()).then(|| {
+                done.aborted
+                    .iter()
+                    .map(|aborted| AbortedTransaction {
+                        producer_id: aborted.producer_id,
+                        first_offset: aborted.first_offset,
+                    })
+                    .collect()
+            }),
             diverging_epoch: done.diverging_epoch.map(|end| EpochEnd {
                 epoch: end.epoch,
                 end_offset: end.offset,

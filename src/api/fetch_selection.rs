@@ -5,7 +5,7 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::ApiContext;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use crate::model::{IsolationLevel, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use crate::protocol::fetch_response;
 use crate::shard::command::{ReadClient, ReadItem};
 
@@ -22,12 +22,19 @@ pub struct Position {
     last_fetched_epoch: LeaderEpoch,
 }
 
+/// Who fetches, and which records it may see.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Consumer {
+    pub client: ReadClient,
+    pub isolation: IsolationLevel,
+}
+
 #[derive(Default)]
 pub struct Selection {
     pub topics: Vec<TopicSlots>,
     /// One for each slot that is not refused, in the same order.
     pub asked: Vec<ReadItem>,
-    client: ReadClient,
+    consumer: Consumer,
     has_refusal: bool,
 }
 
@@ -54,7 +61,7 @@ impl Position {
         }
     }
 
-    fn read_item(self, topic: TopicId, client: ReadClient) -> ReadItem {
+    fn read_item(self, topic: TopicId, consumer: Consumer) -> ReadItem {
         ReadItem {
             partition: TopicPartition {
                 topic,
@@ -64,31 +71,32 @@ impl Position {
             max_bytes: self.max_bytes,
             current_epoch: self.current_epoch,
             last_fetched_epoch: self.last_fetched_epoch,
-            client,
+            client: consumer.client,
+            isolation: consumer.isolation,
         }
     }
 }
 
 impl Selection {
-    pub fn new(client: ReadClient) -> Self {
+    pub fn new(consumer: Consumer) -> Self {
         Self {
-            client,
+            consumer,
             ..Self::default()
         }
     }
 
-    pub fn client(&self) -> ReadClient {
-        self.client
+    pub fn consumer(&self) -> Consumer {
+        self.consumer
     }
 
     /// Every partition that a request names.
     pub fn of_request(
         context: &ApiContext,
         version: i16,
-        client: ReadClient,
+        consumer: Consumer,
         topics: Vec<FetchTopic>,
     ) -> Self {
-        let mut selection = Self::new(client);
+        let mut selection = Self::new(consumer);
         for topic in topics {
             let positions = topic.partitions.iter().map(Position::of);
             let id = TopicId(topic.topic_id);
@@ -121,7 +129,7 @@ impl Selection {
                     Some(ResponseError::UnknownTopicOrPartition)
                 }
                 Ok(topic) => {
-                    self.asked.push(position.read_item(topic.id, self.client));
+                    self.asked.push(position.read_item(topic.id, self.consumer));
                     None
                 }
             };

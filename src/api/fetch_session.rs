@@ -23,13 +23,13 @@ use kafka_protocol::protocol::StrBytes;
 use slab::Slab;
 
 use crate::api::context::ApiContext;
-use crate::api::fetch_selection::{Position, Selection, room_bytes};
+use crate::api::fetch_selection::{Consumer, Position, Selection, room_bytes};
 use crate::api::owners::{Asked, ByOwner};
 use crate::io::clock::Monotonic;
 use crate::metrics::Counter;
 use crate::model::{Offset, PartitionIndex, TopicId};
 use crate::protocol::fetch_response::{FetchedPartition, FetchedTopic};
-use crate::shard::command::{Command, ReadClient, ReadItem, WatchItem};
+use crate::shard::command::{Command, ReadItem, WatchItem};
 use crate::shard::long_poll::LongPoll;
 use crate::shard::session_watch::{SessionChanges, Watch};
 
@@ -51,11 +51,18 @@ struct SessionTopic {
     id: TopicId,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Marks {
+    high_watermark: Offset,
+    last_stable_offset: Offset,
+    log_start: Offset,
+}
+
 struct Entry {
     topic: Rc<SessionTopic>,
     position: Position,
-    /// The high watermark and the log start offset that the client knows. `None` at first and after an error.
-    told: Option<(Offset, Offset)>,
+    /// What the client knows. `None` at first and after an error.
+    told: Option<Marks>,
     /// Partitions are read in the order of their ranks.
     rank: u64,
     watch: Option<Arc<Watch>>,
@@ -166,12 +173,12 @@ impl SessionPartitions {
     }
 
     /// The active partitions, in the order in which they are read.
-    pub fn select(&mut self, context: &ApiContext, version: i16, client: ReadClient) -> Selection {
+    pub fn select(&mut self, context: &ApiContext, version: i16, consumer: Consumer) -> Selection {
         self.selected = self.active.values().copied().collect();
         let entries = &self.entries;
         let is_same_topic =
             |one: &usize, other: &usize| entries[*one].topic == entries[*other].topic;
-        let mut selection = Selection::new(client);
+        let mut selection = Selection::new(consumer);
         for keys in self.selected.chunk_by(is_same_topic) {
             let topic = &entries[keys[0]].topic;
             let positions = keys.iter().map(|key| entries[*key].position);
@@ -203,10 +210,10 @@ impl SessionPartitions {
                 if has_records {
                     has_any_records = true;
                     self.move_to_end(key);
-                } else if let Some((item, (high_watermark, log_start))) = item.zip(marks)
-                    && item.offset == high_watermark
+                } else if let Some((item, marks)) = item.zip(marks)
+                    && item.offset == marks.high_watermark
                 {
-                    idle.push((key, item, log_start));
+                    idle.push((key, item, marks.log_start));
                 }
                 has_records || marks.is_none() || marks != was_told
             });
@@ -296,11 +303,14 @@ impl SessionPartitions {
     }
 }
 
-/// The high watermark and the log start offset. `None` for an error, a diverging epoch or a preferred read replica, which
-/// every response repeats.
-fn marks_of(fetched: &FetchedPartition<Bytes>) -> Option<(Offset, Offset)> {
+/// `None` for an error, a diverging epoch or a preferred read replica, which every response repeats.
+fn marks_of(fetched: &FetchedPartition<Bytes>) -> Option<Marks> {
     (fetched.error_code == 0
         && fetched.diverging_epoch.is_none()
         && fetched.preferred_read_replica.is_none())
-    .then_some((fetched.high_watermark, fetched.log_start_offset))
+    .then_some(Marks {
+        high_watermark: fetched.high_watermark,
+        last_stable_offset: fetched.last_stable_offset,
+        log_start: fetched.log_start_offset,
+    })
 }

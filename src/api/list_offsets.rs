@@ -45,6 +45,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest
                         current_epoch: LeaderEpoch(asked.current_leader_epoch),
                         at,
                         client,
+                        isolation: read_client::isolation(request.isolation_level),
                     })
                 },
             );

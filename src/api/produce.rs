@@ -18,11 +18,13 @@ use crate::api::leader_hints::LeaderHints;
 use crate::api::owners::ByOwner;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::model::internal_topic::is_internal;
-use crate::model::{PartitionIndex, TopicId, TopicPartition};
+use crate::model::{PartitionIndex, TopicId, TopicPartition, TransactionFlow, TransactionalId};
 use crate::partition::leader::Acks;
 use crate::record::compression::Codec;
 use crate::record::header::RecordBatchHeader;
-use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, Command};
+use crate::shard::command::{
+    AppendDone, AppendItem, AppendReply, AppendRequest, Command, ProducerTransaction,
+};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -35,6 +37,9 @@ const RECORD_ERRORS_FROM: i16 = 8;
 
 /// From this version on a refusal names the leader.
 const LEADER_HINTS_FROM: i16 = 10;
+
+/// From this version on a transactional producer leaves it to the leader to add the partition to its transaction (KIP-890).
+const TRANSACTION_V2_FROM: i16 = 12;
 
 /// `acks`: answered once every in-sync replica has the batch.
 const ACKS_ALL: i16 = -1;
@@ -69,6 +74,16 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
         Acks::Leader
     };
     let timeout = Duration::from_millis(request.timeout_ms.try_into().unwrap_or(0));
+    let transaction = request
+        .transactional_id
+        .map(|transactional_id| ProducerTransaction {
+            id: TransactionalId::new(&transactional_id),
+            flow: if id.version >= TRANSACTION_V2_FROM {
+                TransactionFlow::V2
+            } else {
+                TransactionFlow::Classic
+            },
+        });
     for topic in request.topic_data {
         let mut slots = TopicSlots {
             name: topic.name,
@@ -128,6 +143,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
             Command::Append(
                 AppendRequest {
                     items,
+                    transaction: transaction.clone(),
                     acks: awaited,
                     timeout,
                     sent_at,
@@ -156,9 +172,6 @@ fn is_zstd_too_early(version: i16, records: Option<&[u8]>) -> bool {
 
 /// What makes every partition of the request fail.
 fn check_request(request: &ProduceRequest) -> Option<ResponseError> {
-    if request.transactional_id.is_some() {
-        return Some(ResponseError::TransactionalIdAuthorizationFailed);
-    }
     match request.acks {
         ACKS_ALL..=1 => None,
         _ => Some(ResponseError::InvalidRequiredAcks),

@@ -3,7 +3,7 @@
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
 use crate::api::context::ApiContext;
-use crate::model::NodeId;
+use crate::model::{IsolationLevel, NodeId};
 use crate::shard::command::ReadClient;
 
 /// The replica id with which tools such as `kafka-replica-verification` read from any replica.
@@ -20,6 +20,14 @@ pub fn of_fetch(context: &ApiContext, version: i16, request: &FetchRequest) -> R
     } else {
         broker_in_other_rack(context, &request.rack_id)
             .map_or(ReadClient::AnyReplica, ReadClient::InRackOf)
+    }
+}
+
+/// The `isolation_level` of Fetch and ListOffsets. An unknown level gets the stricter one.
+pub fn isolation(level: i8) -> IsolationLevel {
+    match level {
+        0 => IsolationLevel::ReadUncommitted,
+        _ => IsolationLevel::ReadCommitted,
     }
 }
 

@@ -9,7 +9,8 @@ use serde::Serialize;
 use crate::io::atomic_file;
 use crate::io::file_error::FileError;
 use crate::model::limits::INDEX_FILE_BYTES_MAX;
-use crate::model::{FilePosition, Offset};
+use crate::model::{FilePosition, Offset, TransactionOutcome};
+use crate::record::marker;
 use crate::record::records::{Record, RecordReader};
 use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
 use crate::storage::directory::partition_files::PartitionFiles;
@@ -18,6 +19,7 @@ use crate::storage::index::time_index::TimeIndex;
 use crate::storage::journal::overlay::SegmentOverlay;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::segment_walk::{Found, SegmentWalk};
+use crate::storage::transactions::index_file::{self, TransactionIndexDamage};
 
 use super::log_files::{LogFiles, LogFilesError};
 use super::log_journal::LogJournal;
@@ -39,6 +41,11 @@ pub(super) enum DumpError {
     Files(#[from] LogFilesError),
     #[error("{}: {damage}", path.display())]
     Index { path: PathBuf, damage: IndexDamage },
+    #[error("{}: {damage}", path.display())]
+    TransactionIndex {
+        path: PathBuf,
+        damage: TransactionIndexDamage,
+    },
     #[error("cannot write the output: {0}")]
     Output(#[source] io::Error),
 }
@@ -67,6 +74,8 @@ struct BatchLine<'a> {
     base_sequence: i32,
     is_transactional: bool,
     is_control: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    marker: Option<MarkerLine>,
     /// From when on compaction may drop its tombstones.
     #[serde(skip_serializing_if = "Option::is_none")]
     delete_horizon: Option<i64>,
@@ -79,6 +88,21 @@ struct BatchLine<'a> {
     /// Why not all records can be read.
     #[serde(skip_serializing_if = "Option::is_none")]
     records_problem: Option<String>,
+}
+
+#[derive(Serialize)]
+struct MarkerLine {
+    outcome: &'static str,
+    coordinator_epoch: i32,
+}
+
+#[derive(Serialize)]
+struct AbortedLine<'a> {
+    path: &'a str,
+    producer_id: i64,
+    first_offset: i64,
+    last_offset: i64,
+    last_stable_offset: i64,
 }
 
 #[derive(Serialize)]
@@ -137,6 +161,7 @@ pub(super) fn dump(
         LogFiles::Segment { dir, name } => match name.kind {
             SegmentFileKind::OffsetIndex => dump.offset_index(path, name)?,
             SegmentFileKind::TimeIndex => dump.time_index(path, name)?,
+            SegmentFileKind::TransactionIndex => dump.transaction_index(path)?,
             SegmentFileKind::Log | SegmentFileKind::Producers => {
                 let journal = LogJournal::around(&dir)?;
                 let overlay = journal.overlay(&dir)?.take(name.base_offset);
@@ -193,6 +218,7 @@ impl<Out: Write> Dump<'_, Out> {
                     let batch = self.options.records.then(|| walk.batch());
                     let line = BatchLine {
                         only_in_journal: walk.is_in_journal(),
+                        marker: MarkerLine::of(walk.batch()),
                         ..BatchLine::of(&shown_path, position, &header, crc.is_none(), batch)
                     };
                     self.all_good &= line.crc_fits && line.records_problem.is_none();
@@ -267,6 +293,31 @@ impl<Out: Write> Dump<'_, Out> {
             };
             self.line(&line, |line| {
                 format!("timestamp {} offset {}", line.timestamp, line.offset)
+            })?;
+        }
+        Ok(())
+    }
+
+    fn transaction_index(&mut self, path: &Path) -> Result<(), DumpError> {
+        let shown_path = path.display().to_string();
+        self.title(&shown_path)?;
+        let entries = index_file::read(path)?.map_err(|damage| DumpError::TransactionIndex {
+            path: path.to_owned(),
+            damage,
+        })?;
+        for entry in entries {
+            let line = AbortedLine {
+                path: &shown_path,
+                producer_id: entry.producer_id.0,
+                first_offset: entry.first_offset.0,
+                last_offset: entry.marker_offset.0,
+                last_stable_offset: entry.stable_offset.0,
+            };
+            self.line(&line, |line| {
+                format!(
+                    "aborted offsets {}..{} producer {} last-stable-offset {}",
+                    line.first_offset, line.last_offset, line.producer_id, line.last_stable_offset
+                )
             })?;
         }
         Ok(())
@@ -349,6 +400,7 @@ impl<'a> BatchLine<'a> {
             delete_horizon: header.delete_horizon().map(|horizon| horizon.0),
             crc: header.crc,
             crc_fits,
+            marker: None,
             only_in_journal: false,
             records,
             records_problem,
@@ -386,6 +438,13 @@ impl<'a> BatchLine<'a> {
         ] {
             text += if is_set { flag } else { "" };
         }
+        if let Some(MarkerLine {
+            outcome,
+            coordinator_epoch,
+        }) = &self.marker
+        {
+            text += &format!(" marker {outcome} coordinator-epoch {coordinator_epoch}");
+        }
         text += &format!(
             " crc {:08x} {}",
             self.crc,
@@ -416,6 +475,18 @@ fn read_records(batch: &[u8], records: &mut Vec<RecordLine>) -> Option<String> {
             Ok(None) => return None,
             Err(error) => return Some(error.to_string()),
         }
+    }
+}
+
+impl MarkerLine {
+    fn of(batch: &[u8]) -> Option<Self> {
+        marker::decode(batch).map(|marker| Self {
+            outcome: match marker.outcome {
+                TransactionOutcome::Abort => "ABORT",
+                TransactionOutcome::Commit => "COMMIT",
+            },
+            coordinator_epoch: marker.coordinator_epoch.0,
+        })
     }
 }
 

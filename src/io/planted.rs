@@ -116,10 +116,14 @@ pub enum Planted {
     StaleReplicaReused,
     /// A removed replica's journal entries stay valid.
     RemovedReplicaNotRevoked,
+    /// A `read_committed` fetch is not told of the aborted transactions in its records.
+    AbortedRecordRead,
+    /// A `read_committed` fetch reads up to the high watermark.
+    ReadBeyondLastStableOffset,
 }
 
 impl Planted {
-    pub const ALL: [Self; 56] = [
+    pub const ALL: [Self; 58] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -176,6 +180,8 @@ impl Planted {
         Self::CancellationLosesIsr,
         Self::StaleReplicaReused,
         Self::RemovedReplicaNotRevoked,
+        Self::AbortedRecordRead,
+        Self::ReadBeyondLastStableOffset,
     ];
 
     /// Whether it is planted in the world that asks.

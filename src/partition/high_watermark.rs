@@ -47,14 +47,20 @@ impl HighWatermark {
             self.end = next;
             self.unconfirmed.pop_front();
         }
-        let now = self.end;
-        if now.segment == before.segment {
-            now.position.0 - before.position.0
-        } else if now.segment == before.offset {
-            now.position.0
-        } else {
-            u64::MAX
-        }
+        bytes_between(before, self.end)
+    }
+}
+
+/// The bytes from `before` to the later mark `now`. `u64::MAX` if they span more than one segment.
+pub fn bytes_between(before: LogMark, now: LogMark) -> u64 {
+    if now.offset == before.offset {
+        0
+    } else if now.segment == before.segment {
+        now.position.0.saturating_sub(before.position.0)
+    } else if now.segment == before.offset {
+        now.position.0
+    } else {
+        u64::MAX
     }
 }
 

@@ -14,3 +14,4 @@ pub mod high_watermark;
 pub mod leader;
 pub mod pending_acks;
 pub mod replica;
+pub mod transaction_guard;

@@ -4,16 +4,20 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::LogEnd;
-use crate::model::{LeaderEpoch, LogMark, Offset, TimestampMs};
+use crate::model::{CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::durable_end::DurableEnd;
 use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::partition::follower::Follower;
 use crate::partition::high_watermark::HighWatermark;
 use crate::partition::leader::{Acks, Leader, Leadership, Progress};
+use crate::partition::transaction_guard::TransactionalAppend;
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::{Admission, Ahead, Extent, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
+use crate::storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
+
+mod transactions;
 
 /// How long a new leader expects its followers to report. By then the controller has fenced a silent one.
 const SETTLING_TIME_MAX: Duration = Duration::from_secs(3);
@@ -26,6 +30,12 @@ pub struct Replica<A, W> {
     confirmed_end: HighWatermark,
     role: Role<A>,
     waiters: FetchWaiters<W>,
+    /// The `read_committed` fetches, which wait for the last stable offset.
+    stable_waiters: FetchWaiters<W>,
+    /// The bytes up to here have been counted for `stable_waiters`.
+    counted_stable_end: LogMark,
+    /// The end of the last transactional batch or marker that was appended since the log was opened.
+    transactional_end: Offset,
 }
 
 /// The replica's current role. Pending acks belong to the role, not to the log.
@@ -82,6 +92,26 @@ pub enum ProducerRefusal {
         given: crate::model::ProducerEpoch,
         current: crate::model::ProducerEpoch,
     },
+    /// TRANSACTION_COORDINATOR_FENCED
+    #[error("coordinator epoch {given} is fenced by epoch {current}")]
+    CoordinatorFenced {
+        given: CoordinatorEpoch,
+        current: CoordinatorEpoch,
+    },
+    /// INVALID_TXN_STATE
+    #[error("the batch is not a part of the producer's ongoing transaction")]
+    NotInTransaction,
+    /// INVALID_TXN_STATE
+    #[error("the producer has an open transaction, but the batch is not transactional")]
+    PlainInTransaction,
+    /// TRANSACTIONAL_ID_AUTHORIZATION_FAILED
+    #[error("the batch is transactional, but the request has no transactional id")]
+    NoTransactionalId,
+    /// POLICY_VIOLATION
+    #[error(
+        "the partition has {OPEN_TRANSACTIONS_PER_PARTITION_MAX} open transactions, which is the limit"
+    )]
+    TooManyTransactions,
 }
 
 impl<A, W: WaitsForBytes> Replica<A, W> {
@@ -94,14 +124,20 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     ) -> Self {
         let mut confirmed_end = HighWatermark::new(high_watermark);
         confirmed_end.on_appended(log.end());
-        Self {
+        let mut replica = Self {
             role: Role::Resigned,
             waiters: FetchWaiters::default(),
+            stable_waiters: FetchWaiters::default(),
+            counted_stable_end: high_watermark,
+            transactional_end: Offset::ZERO,
             durable: DurableEnd::new(flush_messages, log.end().offset),
             confirmed_end,
             log,
             producers,
-        }
+        };
+        // No fetch waits yet. This brings the last stable offset up to date.
+        replica.wake_fetches(0);
+        replica
     }
 
     pub fn set_flush_messages(&mut self, flush_messages: u64) {
@@ -152,24 +188,35 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     pub fn give_up(&mut self) -> Progress<A, W> {
         Progress {
             acks: self.leader_mut().map(Leader::give_up).unwrap_or_default(),
-            waiters: self.waiters.fire_all().collect(),
+            waiters: self.take_fetches(),
             needs_sync: false,
         }
     }
 
+    fn take_fetches(&mut self) -> Vec<W> {
+        self.waiters
+            .fire_all()
+            .chain(self.stable_waiters.fire_all())
+            .collect()
+    }
+
     /// Registers a waiting fetch. Bytes that become visible to consumers from now on count towards `token`, up to `room_bytes`. The token
     /// is returned once the fetch has enough bytes.
-    pub fn wait_for_data(&mut self, token: W, room_bytes: u64) {
+    pub fn wait_for_data(&mut self, token: W, room_bytes: u64, isolation: IsolationLevel) {
         assert!(
             !matches!(self.role, Role::Resigned),
             "only a leader or a follower serves fetches"
         );
-        self.waiters.push(token, room_bytes);
+        match isolation {
+            IsolationLevel::ReadUncommitted => self.waiters.push(token, room_bytes),
+            IsolationLevel::ReadCommitted => self.stable_waiters.push(token, room_bytes),
+        }
     }
 
     /// Tells the fetch sessions that watch the partition to look at it again. Wakes no fetch.
     pub fn report_to_sessions(&mut self) {
         self.waiters.note_change();
+        self.stable_waiters.note_change();
     }
 
     pub fn log(&self) -> &Log {
@@ -286,7 +333,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         };
         follower.hear(subscription, high_watermark);
         let grown_bytes = self.raise_high_watermark();
-        self.waiters.on_grown(grown_bytes).collect()
+        self.wake_fetches(grown_bytes)
     }
 
     /// Records the end of a follower's subscription. Returns the waiting fetches, for which no more records will arrive.
@@ -295,7 +342,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         if let Role::Follower(follower) = &mut self.role
             && follower.on_unsubscribed(subscription)
         {
-            return self.waiters.fire_all().collect();
+            return self.take_fetches();
         }
         Vec::new()
     }
@@ -313,8 +360,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         if self.log.admission(run.extent(), now) != Admission::Now {
             return Err(run);
         }
+        let mut transactional = Vec::new();
         self.log.append_copied(run, now, |header, end| {
             self.confirmed_end.on_appended(end);
+            if header.attributes.is_transactional() {
+                transactional.push((*header, end));
+            }
             if follower.is_committed(header.base_offset) {
                 self.producers.record_replayed(header, now_ns);
             } else if let Some(producer) = ProducerBatch::of(header) {
@@ -327,6 +378,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
                 );
             }
         });
+        for (header, end) in transactional {
+            self.on_transactional(&header, end, now);
+        }
         Ok(())
     }
 
@@ -347,16 +401,38 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// Appends a checked batch, unless its producer's state refuses it or the log has no room yet.
-    pub fn append(&mut self, batch: &CheckedBatch, now: TimestampMs, now_ns: u64) -> Outcome {
-        let Role::Leader(leader) = &mut self.role else {
+    pub fn append(
+        &mut self,
+        batch: &CheckedBatch,
+        kind: TransactionalAppend,
+        now: TimestampMs,
+        now_ns: u64,
+    ) -> Outcome {
+        let Role::Leader(leader) = &self.role else {
             return Outcome::NotLeader;
         };
         if leader.holds_batches() {
             return Outcome::HandingOver;
         }
         let header = batch.header();
+        if kind
+            .guard()
+            .is_some_and(|guard| guard.leader_epoch != leader.epoch())
+        {
+            return Outcome::NotLeader;
+        }
+        if (header.producer_id.is_some() || header.attributes.is_transactional())
+            && let Err(why) = self.check_transaction(batch, kind)
+        {
+            return Outcome::Refused {
+                why,
+                confirm_at: Offset::ZERO,
+            };
+        }
         let producer = ProducerBatch::of(header);
-        if let Some(producer) = &producer {
+        if let Some(producer) = &producer
+            && !matches!(kind, TransactionalAppend::Own(_))
+        {
             let given = producer.first_sequence;
             match self.producers.check(producer, self.log.end().offset) {
                 Verdict::Append => {}
@@ -404,6 +480,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             .log
             .append(batch.valid(), batch.bytes(), leader.epoch(), now);
         self.confirmed_end.on_appended(self.log.end());
+        if header.attributes.is_transactional() {
+            self.on_transactional(header, self.log.end(), now);
+        }
         if let Some(producer) = &producer {
             let timestamp = header.max_timestamp;
             self.producers.record(
@@ -422,13 +501,13 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     }
 
     /// How much consumers may read, starting at the batch that contains `offset`.
-    pub fn ahead(&self, offset: Offset) -> Ahead {
-        self.log.ahead(offset, self.confirmed_end())
+    pub fn ahead(&self, offset: Offset, isolation: IsolationLevel) -> Ahead {
+        self.log.ahead(offset, self.visible_end(isolation))
     }
 
     /// Like `ahead`, but does not inspect the batches, so the result may be too high by up to one index interval.
-    pub fn ahead_at_most(&self, offset: Offset) -> Ahead {
-        self.log.ahead_at_most(offset, self.confirmed_end())
+    pub fn ahead_at_most(&self, offset: Offset, isolation: IsolationLevel) -> Ahead {
+        self.log.ahead_at_most(offset, self.visible_end(isolation))
     }
 
     /// Advances the durable end and the high watermark. Call this after any event that may have moved the high watermark.
@@ -443,7 +522,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             .map(|leader| leader.advance(durable.up_to, high_watermark));
         Progress {
             acks: acks.unwrap_or_default(),
-            waiters: self.waiters.on_grown(grown_bytes).collect(),
+            waiters: self.wake_fetches(grown_bytes),
             needs_sync: durable.needs_sync,
         }
     }

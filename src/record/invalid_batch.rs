@@ -56,7 +56,7 @@ pub enum InvalidBatch {
     #[error("clients must not write control batches")]
     Control,
     /// INVALID_TXN_STATE
-    #[error("the batch is transactional, and transactions are not supported")]
+    #[error("the batch is transactional but has no producer id")]
     Transactional,
     /// INVALID_RECORD
     #[error("clients must not set a delete horizon")]

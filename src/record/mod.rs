@@ -1,7 +1,7 @@
 //! Implements Kafka's record batch format, version 2: layout, validation and compression.
 //!
 //! Owns: the 61-byte header, CRC-32C, validation of produced batches, iteration over the records of a batch, compression, recompression,
-//! building batches, and rebuilding a batch from a subset of its records.
+//! building batches and transaction markers, and rebuilding a batch from a subset of its records.
 //! Must never know: files, sockets, requests, protocol versions or error codes.
 //! Runs on: whichever core holds the bytes. The code is plain functions over slices, with no state and no clock of its own.
 //! After a crash: batches survive in segment files. Nothing in this module survives.
@@ -15,6 +15,7 @@ mod inflated_walk;
 pub mod inflater;
 mod invalid_batch;
 pub mod kept_records;
+pub mod marker;
 mod members;
 mod metered;
 pub mod recompress;

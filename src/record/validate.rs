@@ -58,6 +58,18 @@ pub struct ValidBatch {
 }
 
 impl ValidBatch {
+    /// A batch that [`super::marker::encode`] has built. [`validate`] refuses control batches, because clients must not write them.
+    pub fn of_marker(batch: &[u8]) -> Self {
+        let header = RecordBatchHeader::parse(batch).expect("a marker has a header");
+        assert!(header.attributes.is_control(), "the batch is a marker");
+        Self {
+            header,
+            codec: Codec::None,
+            producer: None,
+            bytes: header.to_array(),
+        }
+    }
+
     /// The same batch with its records in another codec, which `header` describes.
     pub(super) fn recompressed(self, header: RecordBatchHeader, codec: Codec) -> Self {
         Self {
@@ -414,7 +426,7 @@ fn check_header(
     if header.attributes.is_control() {
         return Err(InvalidBatch::Control);
     }
-    if header.attributes.is_transactional() {
+    if header.attributes.is_transactional() && !header.producer_id.is_some() {
         return Err(InvalidBatch::Transactional);
     }
     if header.attributes.has_delete_horizon() {

@@ -12,7 +12,10 @@ use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
 use crate::metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
-use crate::model::{LeaderEpoch, NodeId, Offset, TimestampMs, TopicPartition};
+use crate::model::{
+    IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
+    TransactionFlow, TransactionalId,
+};
 use crate::partition::leader::Acks;
 use crate::partition::replica::{NotLeader, ProducerRefusal};
 use crate::record::InvalidBatch;
@@ -20,8 +23,10 @@ use crate::shard::call::{CallSlot, ReplyTo};
 use crate::shard::disk_guard::Room;
 use crate::shard::long_poll::LongPoll;
 use crate::shard::session_watch::Watch;
+use crate::shard::verification::VerifyRefusal;
 use crate::storage::producers::producer_state::ActiveProducer;
 use crate::storage::reading::reader::ReadError;
+use crate::storage::transactions::aborted_index::AbortedTransaction;
 
 /// What travels over the mesh.
 #[derive(Debug)]
@@ -38,6 +43,8 @@ pub enum Message {
 #[derive(Debug)]
 pub enum Command {
     Append(AppendRequest, ReplyTo<Vec<AppendReply>>),
+    /// Each item is answered when the whole ISR has its marker.
+    WriteMarkers(Vec<MarkerItem>, ReplyTo<Vec<AppendReply>>),
     Read(ReadRequest, ReplyTo<Vec<ReadReply>>),
     AwaitData(Vec<ReadItem>, Weak<LongPoll>),
     /// Answers for each item whether the owner keeps its watch.
@@ -89,6 +96,8 @@ pub enum PartitionError {
     InvalidBatch(InvalidBatch),
     #[error("{0}")]
     Producer(ProducerRefusal),
+    #[error("{0}")]
+    Unverified(VerifyRefusal),
     #[error("the ISR size is {in_sync_count}, below min.insync.replicas={needed_count}")]
     NotEnoughReplicas {
         in_sync_count: usize,
@@ -128,11 +137,27 @@ impl From<NotLeader> for PartitionError {
 #[derive(Debug)]
 pub struct AppendRequest {
     pub items: Vec<AppendItem>,
+    /// Set if the request has a transactional id.
+    pub transaction: Option<ProducerTransaction>,
     pub acks: Acks,
     /// How long to wait for followers.
     pub timeout: Duration,
     /// When it was dispatched, on the clock that all cores share.
     pub sent_at: Monotonic,
+}
+
+#[derive(Clone, Debug)]
+pub struct ProducerTransaction {
+    pub id: TransactionalId,
+    pub flow: TransactionFlow,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct MarkerItem {
+    pub partition: TopicPartition,
+    pub marker: Marker,
+    /// Under `V2` the marker's epoch must be above that of the open transaction (KIP-1228).
+    pub flow: TransactionFlow,
 }
 
 #[derive(Debug)]
@@ -186,6 +211,7 @@ pub struct ReadItem {
     /// The leader epoch of the last record that the client has read, if it says so (KIP-595).
     pub last_fetched_epoch: LeaderEpoch,
     pub client: ReadClient,
+    pub isolation: IsolationLevel,
 }
 
 /// Which replicas may answer a client (KIP-392).
@@ -213,7 +239,10 @@ pub struct WatchItem {
 #[derive(Debug)]
 pub struct ReadDone {
     pub high_watermark: Offset,
+    pub last_stable_offset: Offset,
     pub log_start: Offset,
+    /// For a `read_committed` consumer: the aborted transactions that overlap `records`.
+    pub aborted: Vec<AbortedTransaction>,
     /// Whole batches, in pieces that are not copied.
     pub records: SmallVec<[Bytes; 4]>,
     pub records_bytes: usize,
@@ -244,6 +273,7 @@ pub struct ListOffsetsItem {
     pub current_epoch: LeaderEpoch,
     pub at: OffsetAt,
     pub client: ReadClient,
+    pub isolation: IsolationLevel,
 }
 
 /// Which offset ListOffsets asks for.

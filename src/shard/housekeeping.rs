@@ -17,7 +17,7 @@ const HOUSEKEEPING_MS: u64 = 100;
 /// At most one line in this time tells that descriptors are short.
 const SHORTAGE_LOG_INTERVAL_MS: u64 = 10_000;
 
-/// How often a shard adds up what its partitions take on disk.
+/// How often a shard adds up what its partitions take on disk, and looks for their oldest open transaction.
 const DISK_BYTES_MS: u64 = 5_000;
 
 /// How often a shard adds up its groups and their members.
@@ -95,6 +95,7 @@ impl Housekeeping {
                 .into_iter()
                 .map(|it| it.replica.borrow().log().size_bytes());
             context.metrics().set_gauge(Gauge::DiskBytes, sizes.sum());
+            publish_transaction_age(parts);
         }
     }
 
@@ -150,6 +151,25 @@ pub async fn evict_on_demand(context: Rc<ShardContext>) {
         let _ = woken.await;
         Reached::CacheShrunkOnDemand.count();
     }
+}
+
+/// A transaction that stays open holds back `read_committed` consumers and compaction.
+fn publish_transaction_age(parts: &Parts) {
+    let now = parts.context.append_time();
+    let since = parts.table.all().into_iter().filter_map(|partition| {
+        let mut replica = partition.replica.borrow_mut();
+        let since = replica
+            .producers_mut()
+            .transactions_mut()
+            .oldest_open_since(now);
+        since.filter(|_| replica.leader().is_ok())
+    });
+    let age_ms = since.min().map_or(0, |since| now.0.saturating_sub(since.0));
+    let age_seconds = u64::try_from(age_ms).unwrap_or(0) / 1_000;
+    parts
+        .context
+        .metrics()
+        .set_gauge(Gauge::OldestOpenTransactionAgeSeconds, age_seconds);
 }
 
 fn publish_gauges(parts: &Parts) {

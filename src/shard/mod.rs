@@ -46,6 +46,7 @@ mod slots;
 mod test_shard;
 mod topic_traffic;
 pub mod upkeep;
+pub mod verification;
 mod write;
 
 pub use crate::model::placement;

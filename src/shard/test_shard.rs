@@ -280,6 +280,7 @@ impl TestShard {
         let (reply, replies) = ReplyTo::outside();
         self.parts.intake.append(
             AppendRequest {
+                transaction: None,
                 items,
                 acks,
                 timeout: Duration::MAX,
@@ -322,6 +323,7 @@ impl TestShard {
                     current_epoch: LeaderEpoch::UNKNOWN,
                     last_fetched_epoch: LeaderEpoch::UNKNOWN,
                     client: Default::default(),
+                    isolation: Default::default(),
                 }],
                 bounds: ReadBounds::Whole { max_bytes: 1 },
                 min_bytes: 0,

@@ -252,6 +252,12 @@ impl Log {
         self.sealed.size_bytes() + self.active.size().0
     }
 
+    /// Of all segments, in order.
+    pub fn base_offsets(&self) -> impl Iterator<Item = Offset> {
+        let sealed = self.sealed.iter().map(|segment| segment.base_offset());
+        sealed.chain([self.active.base_offset()])
+    }
+
     pub fn segment_count(&self) -> usize {
         self.sealed.len() + 1
     }

@@ -1,6 +1,6 @@
 //! Stores one partition's log on disk.
 //!
-//! Owns: segments, indexes, leader epochs, producer state, compaction and recovery.
+//! Owns: segments, indexes, leader epochs, producer and transaction state, compaction and recovery.
 //! Must never know: requests, replicas, or which callers are waiting for a write.
 //! Runs on: the core that owns the partition. File operations that use `io::fs` run on that core's blocking threads.
 //! After a crash: the log keeps everything up to the recovery point, and every complete batch after that point up to the first damaged
@@ -27,4 +27,5 @@ pub mod recovery;
 pub mod retention;
 pub mod segment;
 pub mod snapshot;
+pub mod transactions;
 pub mod verify;

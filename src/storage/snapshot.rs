@@ -13,6 +13,8 @@ use crate::storage::leader_epochs::LeaderEpochs;
 use crate::storage::log::Log;
 use crate::storage::producers::producer_snapshot;
 use crate::storage::producers::producer_state::ProducerState;
+use crate::storage::transactions::aborted_index::SavedFiles;
+use crate::storage::transactions::index_file::IndexChanges;
 
 pub struct Snapshot {
     checkpoint: PartitionCheckpoint,
@@ -20,6 +22,7 @@ pub struct Snapshot {
     index_tail: Option<IndexTail>,
     epochs: LeaderEpochs,
     producers: Option<Vec<u8>>,
+    aborted: IndexChanges,
 }
 
 impl Snapshot {
@@ -36,7 +39,7 @@ impl Snapshot {
         );
         let end = log.end();
         let active = log.active();
-        let producer_count = u32::try_from(producers.len()).expect("producers are bounded");
+        let producer_count = producers.snapshot_count();
         let recovery_point = RecoveryPoint {
             offset: end.offset,
             segment: end.segment,
@@ -60,6 +63,10 @@ impl Snapshot {
             epochs: log.epochs().clone(),
             producers: (producer_count > 0)
                 .then(|| producer_snapshot::encode(producers, end.offset)),
+            aborted: producers
+                .transactions()
+                .aborted()
+                .plan_save(log.base_offsets()),
         }
     }
 
@@ -75,6 +82,7 @@ impl Snapshot {
             index_tail: Some(index_tail),
             epochs,
             producers,
+            aborted: IndexChanges::default(),
         }
     }
 
@@ -82,7 +90,7 @@ impl Snapshot {
     pub fn take_producers_again(&mut self, producers: &ProducerState) {
         if self.producers.is_some() {
             self.producers = Some(producer_snapshot::encode(producers, self.offset()));
-            self.checkpoint.recovery_point.producer_count = producers.len() as u32;
+            self.checkpoint.recovery_point.producer_count = producers.snapshot_count();
         }
     }
 
@@ -106,6 +114,11 @@ impl Snapshot {
         self.checkpoint.log_start_offset
     }
 
+    /// The `.txnindex` files after the checkpoint, if it changes any.
+    pub fn transaction_indexes(&self) -> Option<SavedFiles> {
+        (!self.aborted.is_empty()).then(|| self.aborted.result())
+    }
+
     /// The segment whose index files it completes, and how far.
     pub fn saves(&self) -> (Offset, IndexLengths) {
         (
@@ -123,6 +136,7 @@ impl Snapshot {
             index_tail.write(directory)?;
         }
         self.epochs.write(directory)?;
+        self.aborted.write(directory)?;
         if let Some(producers) = &self.producers {
             producer_snapshot::write(directory, self.offset(), producers)?;
         }
@@ -130,6 +144,6 @@ impl Snapshot {
         if before != self.offset() {
             partition_files::remove_producers(directory, before)?;
         }
-        Ok(())
+        self.aborted.remove_unwanted(directory)
     }
 }

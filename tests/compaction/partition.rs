@@ -239,6 +239,7 @@ pub async fn clean(
     while from < until {
         let (files, pool) = (OpenFiles::new(16, Clock::system()), ChunkPool::new(1 << 20));
         let cleaning = Cleaning {
+            transactions: Default::default(),
             log: LOG,
             dir,
             files: &files,

@@ -479,6 +479,7 @@ fn refusal(error: &PartitionError) -> WriteRefused {
         | PartitionError::Shortage(_)
         | PartitionError::InvalidBatch(_)
         | PartitionError::Producer(_)
+        | PartitionError::Unverified(_)
         | PartitionError::NotEnoughReplicas { .. }
         | PartitionError::NotEnoughReplicasAfterAppend
         | PartitionError::TimedOut

@@ -88,8 +88,8 @@ impl Checkpoints {
 
     /// Whether a snapshot is still to be written. After a later one it would take the log's start and its recovery point back, and to
     /// segments that may have been replaced; and one that says the same is of no use.
-    pub fn is_news(&self, number: u64, point: SavedPoint) -> bool {
-        number > self.written.get() && self.on_disk.get() != Some(point)
+    pub fn is_news(&self, number: u64, point: SavedPoint, changes_files: bool) -> bool {
+        number > self.written.get() && (changes_files || self.on_disk.get() != Some(point))
     }
 
     pub fn on_written(&self, number: u64, point: SavedPoint, checkpointed: Checkpointed) {

@@ -17,6 +17,8 @@ pub enum BatchSource {
     Producer,
     /// The broker wrote it.
     Broker,
+    /// The broker wrote it, and it is a transaction marker.
+    Marker,
 }
 
 /// A batch of which nothing is known yet.

@@ -8,6 +8,7 @@ use crate::metrics::{Gauge, Stage};
 use crate::model::Offset;
 use crate::model::api_key::PRODUCE;
 use crate::partition::leader::Acks;
+use crate::partition::transaction_guard::TransactionalAppend;
 use crate::shard::command::{AppendReply, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::growth_budget::Growth;
@@ -30,6 +31,7 @@ pub struct AppendToken {
     /// The memory that recompression has added to its batch, until the batch is appended.
     growth: Option<Growth>,
     receipt: Option<AppendReceipt>,
+    transaction: TransactionalAppend,
 }
 
 impl AppendToken {
@@ -48,6 +50,7 @@ impl AppendToken {
             confirm_at: Offset::ZERO,
             deadline,
             receipt: None,
+            transaction: TransactionalAppend::None,
             growth: None,
         }
     }
@@ -63,6 +66,17 @@ impl AppendToken {
     pub fn with_receipt(mut self, receipt: AppendReceipt) -> Self {
         self.receipt = Some(receipt);
         self
+    }
+
+    pub fn with_transaction(self, transaction: TransactionalAppend) -> Self {
+        Self {
+            transaction,
+            ..self
+        }
+    }
+
+    pub fn transaction(&self) -> TransactionalAppend {
+        self.transaction
     }
 
     pub fn acks(&self) -> Acks {

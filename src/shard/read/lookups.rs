@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
-use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use crate::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use crate::shard::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
     OffsetAt, PartitionError, ProducersReply, ReadClient,
@@ -90,10 +90,13 @@ impl Lookups {
             partition.replica.borrow().settled_high_watermark()
         };
         let settled = knows_end.and(latest.ok_or(PartitionError::OffsetNotAvailable));
+        // `None`: the high watermark is the only bound.
+        let stable = (item.isolation == IsolationLevel::ReadCommitted && !is_debugging)
+            .then(|| partition.replica.borrow().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
-            OffsetAt::Latest => Some(without_time(settled?)),
+            OffsetAt::Latest => Some(without_time(settled.map(|end| stable.unwrap_or(end))?)),
             OffsetAt::Timestamp(timestamp) => {
                 match self.first_at(partition, timestamp).await?.record {
                     None => settled.map(|_| None)?,
@@ -107,6 +110,11 @@ impl Lookups {
         };
         let replica = partition.replica.borrow();
         let epochs = replica.log().epochs();
+        let is_hidden = |found: &TimestampedOffset| {
+            let is_record = matches!(item.at, OffsetAt::Timestamp(_) | OffsetAt::MaxTimestamp);
+            is_record && stable.is_some() && found.offset >= replica.last_stable_offset()
+        };
+        let found = found.filter(|found| !is_hidden(found));
         Ok(found.map(|found| ListedOffset {
             timestamp: found.timestamp,
             offset: found.offset,
@@ -280,6 +288,7 @@ mod tests {
                 partition: partition.partition,
                 current_epoch: LeaderEpoch(4),
                 at: OffsetAt::Latest,
+                isolation: Default::default(),
             };
             let latest = shard.parts.lookups.list_offset(item).await.unwrap();
             assert_eq!(latest.map(|it| it.leader_epoch), Some(LeaderEpoch(4)));
@@ -298,6 +307,7 @@ mod tests {
                 partition: partition.partition,
                 current_epoch: LeaderEpoch::UNKNOWN,
                 at,
+                isolation: Default::default(),
             };
             let found = shard.parts.lookups.list_offset(item).await.unwrap();
             assert_eq!(found.map(|it| it.offset), Some(Offset(1)));

@@ -69,7 +69,7 @@ impl Polls {
         }
         self.has_had_watches.set(true);
         let room_bytes = item.max_bytes.max(1) as u64;
-        replica.wait_for_data(DataWaiter::Watch(watched.watch), room_bytes);
+        replica.wait_for_data(DataWaiter::Watch(watched.watch), room_bytes, item.isolation);
         true
     }
 
@@ -99,7 +99,9 @@ impl Polls {
             let position = check_position(&partition, item, &self.context);
             let mut replica = partition.replica.borrow_mut();
             let bytes = match position {
-                Ok(None) => counted_bytes(replica.ahead(item.offset), item.max_bytes),
+                Ok(None) => {
+                    counted_bytes(replica.ahead(item.offset, item.isolation), item.max_bytes)
+                }
                 Err(PartitionError::OffsetNotAvailable) => 0,
                 Ok(Some(_)) | Err(_) => return self.replies.wake(waiter),
             };
@@ -108,7 +110,7 @@ impl Polls {
                 return;
             }
             let room_bytes = (item.max_bytes.max(1) as u64).saturating_sub(bytes);
-            replica.wait_for_data(waiter.clone(), room_bytes);
+            replica.wait_for_data(waiter.clone(), room_bytes, item.isolation);
         }
     }
 }
@@ -130,6 +132,7 @@ mod tests {
             current_epoch: LeaderEpoch::UNKNOWN,
             last_fetched_epoch: LeaderEpoch::UNKNOWN,
             client: Default::default(),
+            isolation: Default::default(),
         }
     }
 

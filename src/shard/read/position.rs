@@ -202,6 +202,7 @@ mod tests {
                     current_epoch: LeaderEpoch::UNKNOWN,
                     last_fetched_epoch: LeaderEpoch(epoch),
                     client: ReadClient::LeaderOnly,
+                    isolation: Default::default(),
                 };
                 match check_position(&partition, &item, &shard.parts.context) {
                     Ok(None) => Ok(None),

@@ -7,11 +7,12 @@ use std::sync::Arc;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metrics::{Counter, Stage};
+use crate::model::IsolationLevel;
 use crate::model::api_key::FETCH;
 use crate::model::limits::READ_BLOCK_BYTES;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
-    PartitionError, ReadBounds, ReadClient, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
+    PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
 };
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -20,7 +21,7 @@ use crate::shard::read::count::{Count, counted_bytes};
 use crate::shard::read::position::{
     await_new_leaders, check_position, confirm_rejections, needs_second_look,
 };
-use crate::shard::read::reply::{detoured, done, nothing};
+use crate::shard::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
 use crate::storage::log::{Ahead, ReadPlace, ReadPlan};
 use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
@@ -75,7 +76,9 @@ struct ReadProgress {
 /// A partition's read that goes on.
 struct PendingRead {
     partition: Rc<HostedPartition>,
-    client: ReadClient,
+    item: ReadItem,
+    /// Of the aborted-transaction index when the read was planned.
+    removal_count: u64,
     wanted: Wanted,
     plan: ReadPlan,
 }
@@ -204,11 +207,11 @@ impl Reader {
             Err(PartitionError::OffsetNotAvailable) => return,
             Ok(Some(_)) | Err(_) => return count.add_refusal(),
         }
-        let at_most = replica.ahead_at_most(item.offset);
+        let at_most = replica.ahead_at_most(item.offset, item.isolation);
         let is_exact = count.takes_estimates() || at_most == Ahead::Bytes(0);
         let ahead = match is_exact {
             true => at_most,
-            false => replica.ahead(item.offset),
+            false => replica.ahead(item.offset, item.isolation),
         };
         count.add(ahead, item.max_bytes);
     }
@@ -222,7 +225,7 @@ impl Reader {
         if let Some(detour) = check_position(&partition, item, &self.context)? {
             return Ok(detoured(&partition, detour));
         }
-        let bytes = counted_bytes(replica.ahead(item.offset), item.max_bytes);
+        let bytes = counted_bytes(replica.ahead(item.offset, item.isolation), item.max_bytes);
         let first_batch = match bytes {
             0 => None,
             _ => replica
@@ -277,7 +280,7 @@ impl Reader {
             below: if Planted::FollowerServesUncommitted.is_here() && replica.follower().is_some() {
                 replica.durable_end()
             } else {
-                replica.high_watermark()
+                replica.visible_end(item.isolation).offset
             },
         };
         let is_at_end = item.offset >= wanted.below || wanted.max_bytes == 0 && !wanted.first_whole;
@@ -296,14 +299,15 @@ impl Reader {
             plan @ (ReadPlan::Memory { .. } | ReadPlan::Disk(_) | ReadPlan::Corrupt { .. }) => {
                 drop(replica);
                 return Some(Box::new(PendingRead {
+                    removal_count: aborted_removal_count(&partition),
                     partition,
-                    client: item.client,
+                    item,
                     wanted,
                     plan,
                 }));
             }
         };
-        progress.add(Ok(done(&partition, run)));
+        progress.add(Ok(with_records(&partition, &item, run)));
         None
     }
 
@@ -311,7 +315,8 @@ impl Reader {
     async fn read_pending(&self, pending: PendingRead, progress: &mut ReadProgress) {
         let PendingRead {
             partition,
-            client,
+            item,
+            removal_count,
             mut wanted,
             mut plan,
         } = pending;
@@ -403,10 +408,19 @@ impl Reader {
         }
         match end {
             // The role has ended during the read, so there is no high watermark to report.
-            Ok(()) if !partition.serves(client) => progress.add(Err(PartitionError::NotLeader)),
+            Ok(()) if !partition.serves(item.client) => {
+                progress.add(Err(PartitionError::NotLeader))
+            }
+            // Retention or compaction has dropped aborted transactions, of which these may be records. The consumer fetches again.
+            Ok(())
+                if item.isolation == IsolationLevel::ReadCommitted
+                    && aborted_removal_count(&partition) != removal_count =>
+            {
+                progress.add(Ok(done(&partition, nothing())))
+            }
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
-                progress.add(Ok(done(&partition, got)));
+                progress.add(Ok(with_records(&partition, &item, got)));
             }
             Err(error)
                 if error.shortage().is_none()

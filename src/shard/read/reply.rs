@@ -2,9 +2,12 @@
 
 use smallvec::SmallVec;
 
+use crate::io::planted::Planted;
 use crate::io::reached::Reached;
-use crate::model::FilePosition;
-use crate::shard::command::{ReadDone, Unread};
+use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
+use crate::model::{FilePosition, IsolationLevel, Offset};
+use crate::record::RecordBatchHeader;
+use crate::shard::command::{ReadDone, ReadItem, Unread};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::read::position::Detour;
 use crate::storage::reading::byte_run::ByteRun;
@@ -19,6 +22,8 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
     partition.traffic.count_read(run.len());
     ReadDone {
         high_watermark: replica.high_watermark(),
+        last_stable_offset: replica.last_stable_offset(),
+        aborted: Vec::new(),
         log_start: replica.log().start(),
         records_bytes: run.len(),
         records: if run.is_empty() {
@@ -30,6 +35,37 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
         diverging_epoch: None,
         preferred_replica: None,
     }
+}
+
+/// Like `done`, with the aborted transactions that a `read_committed` consumer must filter out of `run`.
+pub fn with_records(partition: &HostedPartition, item: &ReadItem, run: ByteRun) -> ReadDone {
+    let replica = partition.replica.borrow();
+    let index = replica.producers().transactions().aborted();
+    let may_have_aborted = item.isolation == IsolationLevel::ReadCommitted
+        && index.reaches(item.offset)
+        && !Planted::AbortedRecordRead.is_here();
+    let end = may_have_aborted.then(|| end_offset(&run)).flatten();
+    ReadDone {
+        aborted: end.map_or_else(Vec::new, |end| index.overlapping(item.offset..end)),
+        ..done(partition, run)
+    }
+}
+
+/// The offset after the last batch of `run`.
+fn end_offset(run: &ByteRun) -> Option<Offset> {
+    let (mut cursor, mut position, mut end) = (run.cursor(), run.start(), None);
+    let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+    while cursor.copy_at(position, &mut bytes) {
+        let header = RecordBatchHeader::from_array(&bytes).expect("a read returns whole batches");
+        position = position.plus(header.size_bytes() as u64);
+        end = end.max(Some(header.next_offset()));
+    }
+    end
+}
+
+pub fn aborted_removal_count(partition: &HostedPartition) -> u64 {
+    let replica = partition.replica.borrow();
+    replica.producers().transactions().aborted().removal_count()
 }
 
 pub fn detoured(partition: &HostedPartition, detour: Detour) -> ReadDone {

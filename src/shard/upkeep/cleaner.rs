@@ -25,6 +25,7 @@ use crate::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use crate::storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::cleaner::segment_source::SegmentSource;
+use crate::storage::cleaner::transaction_filter::TransactionFilter;
 use crate::storage::log::LogId;
 use crate::storage::segment::sealed_segment::SealedSegment;
 
@@ -186,7 +187,7 @@ impl Cleaner {
         let bounds = CleaningBounds {
             first_dirty: first_dirty.unwrap_or(Offset::ZERO).max(log.start()),
             below: replica
-                .high_watermark()
+                .last_stable_offset()
                 .min(log.marks().durable_synced().offset),
             min_lag_ms: partition.config.get().min_compaction_lag_ms,
             now: self.context.judging_time(),
@@ -284,7 +285,12 @@ impl Cleaner {
         let mut supervisor = async |work: Work| self.supervise(partition, work).await;
         while first_dirty < dirtiness.first_uncleanable {
             let config = partition.config.get();
+            let transactions = TransactionFilter::new(
+                partition.replica.borrow().producers().transactions(),
+                dirtiness.first_uncleanable,
+            );
             let cleaning = Cleaning {
+                transactions,
                 log: partition.log_id(),
                 dir: partition.directory.path(),
                 files: self.context.files(),
@@ -326,11 +332,35 @@ impl Cleaner {
             }
             first_dirty = map.end();
             self.note_cleaned(partition, first_dirty).await?;
+            self.update_aborted(partition, &cleaning.transactions.take_emptied())
+                .await?;
         }
         Ok(())
     }
 
-    /// None is due while a copy is away: it may have the value, and would never learn that it was deleted.
+    /// Drops the aborted transactions that have no batch left, and gives the merged segments their `.txnindex` files. The next pass may
+    /// remove the markers, so it must not begin before this has completed.
+    async fn update_aborted(
+        &self,
+        partition: &Rc<HostedPartition>,
+        emptied: &[Offset],
+    ) -> Result<(), CleaningError> {
+        let has_index = {
+            let mut replica = partition.replica.borrow_mut();
+            let aborted = replica.producers_mut().transactions_mut().aborted_mut();
+            let has_index = !aborted.is_empty();
+            aborted.forget_markers(emptied);
+            has_index
+        };
+        if has_index {
+            let saved = self.checkpointer.checkpoint(partition).await;
+            saved.map_err(|_| CleaningError::Ended)?;
+        }
+        Ok(())
+    }
+
+    /// No tombstone or marker is due while a replica is out of sync. That replica may have the older records, and would never learn that
+    /// a key was deleted or that a transaction has ended.
     fn time_for_tombstones(&self, partition: &HostedPartition) -> TimestampMs {
         match self.context.newest_image().partition(partition.partition) {
             Some(state) if state.isr.len() < state.replicas.len() => TimestampMs::NONE,

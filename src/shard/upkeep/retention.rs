@@ -295,8 +295,13 @@ impl Retention {
             .log_mut()
             .drop_below(due.start());
         partition.report_to_sessions();
+        let has_forgotten = partition.replica.borrow_mut().forget_deleted_transactions();
         self.count_deleted(due.reasons(), &dropped);
         self.delete_files(partition, &dropped).await;
+        if has_forgotten {
+            // This removes their `.txnindex` files. If it fails, the next checkpoint does.
+            drop(self.checkpointer.checkpoint(partition).await);
+        }
         true
     }
 

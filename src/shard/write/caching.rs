@@ -40,6 +40,10 @@ impl Caching {
         if !is_enabled(partition) || partition.appends.is_paced() {
             return false;
         }
+        // A transaction is atomic only if none of its partitions can lose its records or its marker.
+        if partition.replica.borrow().has_unwritten_transactions() {
+            return false;
+        }
         let mark = partition.writes.caching_mark();
         if mark == CachingMark::Absent {
             partition.writes.set_caching_mark(CachingMark::BeingCreated);

@@ -62,7 +62,7 @@ impl Checker {
         partition: &HostedPartition,
         source: BatchSource,
     ) -> Result<(), PartitionError> {
-        let is_own = source == BatchSource::Broker;
+        let is_own = source != BatchSource::Producer;
         if self.context.is_stopping() && !is_own {
             return Err(PartitionError::Stopping);
         }
@@ -106,6 +106,9 @@ impl Checker {
         batch: &UncheckedBatch,
         at_once_bytes: &mut usize,
     ) -> Result<Option<ValidBatch>, PartitionError> {
+        if batch.source == BatchSource::Marker {
+            return Ok(Some(ValidBatch::of_marker(&batch.records)));
+        }
         let config = partition.config.get();
         if recompression_for(&config, batch.source, &batch.records).is_some() {
             return Ok(None);
@@ -127,6 +130,13 @@ impl Checker {
         records: Bytes,
         source: BatchSource,
     ) -> Result<(CheckedBatch, Option<Growth>), PartitionError> {
+        if source == BatchSource::Marker {
+            self.check_takes(partition, source)?;
+            return Ok((
+                CheckedBatch::of(ValidBatch::of_marker(&records), records),
+                None,
+            ));
+        }
         let config = partition.config.get();
         let target = recompression_for(&config, source, &records);
         let mut rules = rules_for(&config, source);

@@ -72,7 +72,8 @@ impl Checkpointer {
             high_watermark: snapshot
                 .raise_high_watermark(partition.replica.borrow().confirmed_end()),
         };
-        if !checkpoints.is_news(number, point) {
+        let transaction_indexes = snapshot.transaction_indexes();
+        if !checkpoints.is_news(number, point, transaction_indexes.is_some()) {
             return Ok(());
         }
         if !partition.replica.borrow().log().may_save_indexes(segment) {
@@ -85,6 +86,13 @@ impl Checkpointer {
             Ok(()) => {
                 let mut replica = partition.replica.borrow_mut();
                 replica.log_mut().on_indexes_saved(segment, saved);
+                if let Some(files) = transaction_indexes {
+                    replica
+                        .producers_mut()
+                        .transactions_mut()
+                        .aborted_mut()
+                        .on_saved(files);
+                }
                 let checkpointed = Checkpointed {
                     offset: point.offset,
                     high_watermark: point.high_watermark,

@@ -162,7 +162,7 @@ impl Flusher {
             }
             self.caching.cache(partition);
             self.syncer.advance(partition);
-        } else if is_stopping || self.journal.is_none() {
+        } else if is_stopping || self.journal.is_none() || transaction_follows_cached(partition) {
             let mut replica = partition.replica.borrow_mut();
             replica.log_mut().write_back(Urgency::Awaited);
         } else {
@@ -262,6 +262,12 @@ impl Flusher {
         })
         .detach();
     }
+}
+
+/// A journal entry would not count until the cached bytes before it are written, which may take `flush.ms`.
+fn transaction_follows_cached(partition: &HostedPartition) -> bool {
+    let replica = partition.replica.borrow();
+    replica.has_unwritten_transactions() && replica.log().marks().has_cached_writes()
 }
 
 fn uncovered_bytes(partition: &HostedPartition) -> u64 {

@@ -11,13 +11,13 @@ use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metrics::{Counter, Stage};
-use crate::model::Offset;
 use crate::model::api_key::PRODUCE;
+use crate::model::{Offset, TopicPartition};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
 use crate::partition::replica::{Outcome, ProducerRefusal};
 use crate::shard::call::{Call, ReplyTo};
-use crate::shard::command::{AppendDone, AppendItem, AppendReply, AppendRequest, PartitionError};
+use crate::shard::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::growth_budget::Growth;
 use crate::shard::hosted::parked::{BatchSource, Parked, UncheckedBatch};
@@ -31,6 +31,8 @@ use crate::shard::write::flusher::Flusher;
 use crate::shard::write::preparer::Preparer;
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::Admission;
+
+mod transactions;
 
 /// What the checks of one produce request's batches cost at once, in bytes of a CRC: less than a millisecond. What costs more, or cannot be
 /// known before, as with compressed batches, is checked in steps; the batches of its partition that come after it wait for it.
@@ -46,6 +48,7 @@ pub struct Intake {
     preparer: Rc<Preparer>,
     flusher: Rc<Flusher>,
     checker: Checker,
+    verifications: transactions::Verifications,
 }
 
 impl Intake {
@@ -63,12 +66,14 @@ impl Intake {
             preparer: preparer.clone(),
             flusher: flusher.clone(),
             checker: Checker::new(context),
+            verifications: transactions::Verifications::default(),
         })
     }
 
     pub fn append(self: &Rc<Self>, request: AppendRequest, reply: ReplyTo<Vec<AppendReply>>) {
         let AppendRequest {
             items,
+            transaction,
             acks,
             timeout,
             sent_at,
@@ -86,14 +91,24 @@ impl Intake {
                 let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
                 for (item, slot) in items.into_iter().zip(slots) {
                     let token = AppendToken::new(slot, acks, started + timeout, &self.context);
-                    match self.admit(&item, acks) {
+                    match self.admit(item.partition, acks) {
                         Ok(partition) => {
                             let batch = UncheckedBatch {
                                 records: item.records,
                                 source: BatchSource::Producer,
                                 token,
                             };
-                            self.append_unchecked(&partition, batch, &mut at_once_bytes);
+                            match &transaction {
+                                None => {
+                                    self.append_unchecked(&partition, batch, &mut at_once_bytes)
+                                }
+                                Some(transaction) => self.append_in_transaction(
+                                    &partition,
+                                    batch,
+                                    transaction,
+                                    &mut at_once_bytes,
+                                ),
+                            }
                         }
                         Err(why) => self.replies.refuse(token, why),
                     }
@@ -115,14 +130,28 @@ impl Intake {
     ) -> Call<Vec<AppendReply>> {
         let (reply, call) = self.context.router().open_call();
 
-        let token = AppendToken::new(
-            ReplySlot::of_one(reply),
-            Acks::All,
-            self.context.clock().monotonic() + OWN_BATCH_TIMEOUT,
-            &self.context,
-        )
-        .with_receipt(receipt);
-        let source = BatchSource::Broker;
+        let token = self.own_token(ReplySlot::of_one(reply));
+        self.append_of_broker(
+            partition,
+            records,
+            BatchSource::Broker,
+            token.with_receipt(receipt),
+        );
+        call
+    }
+
+    fn own_token(&self, slot: ReplySlot<AppendReply>) -> AppendToken {
+        let deadline = self.context.clock().monotonic() + OWN_BATCH_TIMEOUT;
+        AppendToken::new(slot, Acks::All, deadline, &self.context)
+    }
+
+    fn append_of_broker(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        records: Bytes,
+        source: BatchSource,
+        token: AppendToken,
+    ) {
         match self
             .checker
             .check_takes(partition, source)
@@ -139,7 +168,6 @@ impl Intake {
                 self.append_unchecked(partition, batch, &mut at_once_bytes);
             }
         }
-        call
     }
 
     /// Appends what continues a follower's log, now or when there is room. Where there will be none, the copy has a setback.
@@ -168,12 +196,12 @@ impl Intake {
         });
     }
 
-    /// The item's partition, if it takes a producer's batch at present.
-    fn admit(&self, item: &AppendItem, acks: Acks) -> Result<Rc<HostedPartition>, PartitionError> {
+    /// The partition, if it takes a producer's batch at present.
+    fn admit(&self, id: TopicPartition, acks: Acks) -> Result<Rc<HostedPartition>, PartitionError> {
         if self.context.is_stopping() {
             return Err(PartitionError::Stopping);
         }
-        let partition = self.table.led(item.partition)?;
+        let partition = self.table.led(id)?;
         self.checker
             .check_takes(&partition, BatchSource::Producer)?;
         if let Some(why) = partition.appends.shortage() {
@@ -228,7 +256,7 @@ impl Intake {
             replica
                 .producers_mut()
                 .forget_if_expired(batch.header(), || self.context.producer_expiry());
-            replica.append(&batch, wall, now.as_ns())
+            replica.append(&batch, token.transaction(), wall, now.as_ns())
         };
         let may_be_replaced = partition.may_be_replaced(&self.context);
         let mut replica = partition.replica.borrow_mut();

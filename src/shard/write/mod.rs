@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! intake          keeps a partition's batches in order, and appends them
+//!   transactions    holds a transaction's first batch until its coordinator has verified it; appends markers
 //!   checker         validates the batch
 //!   preparer        preallocates space in the segment, or creates the next segment
 //!     preallocation   limits that space

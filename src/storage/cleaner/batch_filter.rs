@@ -8,9 +8,11 @@ use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::model::{Offset, ProducerId, TimestampMs};
 use crate::record::kept_records::KeptRecords;
+use crate::record::marker;
 use crate::record::records::{RecordBody, RecordReader, RecordsError};
 use crate::record::{InflateBounds, RecordBatchHeader};
 use crate::storage::cleaner::offset_map::OffsetMap;
+use crate::storage::cleaner::transaction_filter::{MarkerUse, TransactionFilter};
 use crate::storage::reading::record_steps::inflate_next;
 
 /// How much compaction compresses at a time: half a millisecond with the slowest codec.
@@ -19,6 +21,7 @@ const COMPRESS_STEP_BYTES: usize = 32 * 1024;
 /// By what it is decided.
 pub struct BatchFilter<'a> {
     pub map: &'a OffsetMap,
+    pub transactions: &'a TransactionFilter,
     /// The last offset that each idempotent producer wrote: the batch that ends there has its last sequence.
     pub last_of_producers: &'a FxHashMap<ProducerId, Offset>,
     /// The time by which ages are judged, at the cleaning's start.
@@ -65,9 +68,59 @@ impl BatchFilter<'_> {
         batch: &[u8],
         is_last: bool,
     ) -> io::Result<Filtered> {
-        if header.attributes.is_control() || header.base_offset >= self.map.end() {
+        if header.base_offset >= self.map.end() {
             return Ok(Filtered::as_it_is());
         }
+        if header.attributes.is_control() {
+            return self.apply_to_control(header, batch, is_last).await;
+        }
+        let filtered = self.apply_to_records(header, batch, is_last).await?;
+        if filtered.kept != Kept::Nothing {
+            self.transactions.on_kept(header);
+        }
+        Ok(filtered)
+    }
+
+    async fn apply_to_control(
+        &self,
+        header: &RecordBatchHeader,
+        batch: &[u8],
+        is_last: bool,
+    ) -> io::Result<Filtered> {
+        if marker::decode(batch).is_none() {
+            return Ok(Filtered::as_it_is());
+        }
+        let kept = match (self.transactions.on_marker(header), header.delete_horizon()) {
+            (MarkerUse::EndsBatches, _) => Kept::AsItIs,
+            (_, None) => Kept::Rewritten(
+                self.rewrite(header, batch, Some(self.new_horizon()))
+                    .await?,
+            ),
+            (MarkerUse::Unused, Some(horizon)) if horizon <= self.judging && !is_last => {
+                Kept::Nothing
+            }
+            (MarkerUse::Unused | MarkerUse::Referenced, Some(_)) => Kept::AsItIs,
+        };
+        Ok(Filtered {
+            kept,
+            ..Filtered::as_it_is()
+        })
+    }
+
+    fn new_horizon(&self) -> TimestampMs {
+        TimestampMs(
+            self.stamping
+                .0
+                .saturating_add_unsigned(self.delete_retention_ms),
+        )
+    }
+
+    async fn apply_to_records(
+        &self,
+        header: &RecordBatchHeader,
+        batch: &[u8],
+        is_last: bool,
+    ) -> io::Result<Filtered> {
         if header.record_count == 0 {
             let kept = match self.stays_empty(header, is_last) {
                 true => Kept::AsItIs,
@@ -89,12 +142,7 @@ impl BatchFilter<'_> {
         };
         let removed_count = u64::from(header.record_count.unsigned_abs() - survey.kept_count);
         let new_horizon = (survey.keeps_tombstone && header.delete_horizon().is_none())
-            .then(|| {
-                self.stamping
-                    .0
-                    .saturating_add_unsigned(self.delete_retention_ms)
-            })
-            .map(TimestampMs);
+            .then(|| self.new_horizon());
         let kept = if removed_count == 0 && new_horizon.is_none() {
             Kept::AsItIs
         } else if survey.kept_count > 0 || self.stays_empty(header, is_last) {
@@ -165,8 +213,11 @@ impl BatchFilter<'_> {
 
     fn keeps(&self, header: &RecordBatchHeader, record: &RecordBody<'_>) -> bool {
         let offset = header.base_offset.plus(i64::from(record.offset_delta));
-        if offset >= self.map.end() {
+        if offset >= self.map.end() || header.attributes.is_control() {
             return true;
+        }
+        if self.transactions.is_aborted(header) {
+            return false;
         }
         // From a time when the topic was not compacted: nothing could ever replace it.
         let Some(key) = record.key else {
@@ -237,6 +288,7 @@ mod tests {
 
         fn apply(&self, batch: &[u8], is_last: bool) -> Filtered {
             let filter = BatchFilter {
+                transactions: &TransactionFilter::default(),
                 map: &self.map,
                 last_of_producers: &self.last_of_producers,
                 judging: self.judging,

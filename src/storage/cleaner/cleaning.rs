@@ -18,6 +18,7 @@ use crate::storage::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
 use crate::storage::cleaner::offset_map::OffsetMap;
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::cleaner::segment_source::SegmentSource;
+use crate::storage::cleaner::transaction_filter::TransactionFilter;
 use crate::storage::log::LogId;
 use crate::storage::reading::open_files::OpenFiles;
 use crate::storage::reading::record_steps::inflate_next;
@@ -79,6 +80,7 @@ pub struct Cleaning<'a> {
     pub delete_retention_ms: u64,
     /// A batch that inflates to more stays as it is.
     pub bounds: InflateBounds,
+    pub transactions: TransactionFilter,
 }
 
 impl Cleaning<'_> {
@@ -102,7 +104,8 @@ impl Cleaning<'_> {
             while let Some((header, batch)) = source.next_batch().await? {
                 if header.last_offset() >= from && !header.attributes.is_control() {
                     let is_first = map.end() == from;
-                    let has_room = self.put_keys(&mut map, from, &header, batch).await;
+                    let has_room = self.transactions.is_aborted(&header)
+                        || self.put_keys(&mut map, from, &header, batch).await;
                     if !has_room && !is_first {
                         return Ok(map);
                     }
@@ -132,6 +135,7 @@ impl Cleaning<'_> {
         supervisor: &mut impl AsyncFnMut(Work) -> Result<(), CleaningError>,
     ) -> Result<Option<CleanedSegment>, CleaningError> {
         let filter = BatchFilter {
+            transactions: &self.transactions,
             map,
             last_of_producers,
             judging: self.judging,

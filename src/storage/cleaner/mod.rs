@@ -21,7 +21,9 @@
 //! - The batch that holds a producer's last sequence number is kept, even if it becomes empty.
 //! - The last batch of each segment is kept in the same way. A segment therefore still ends where the next segment starts, and recovery can
 //!   distinguish a compaction gap from lost data.
-//! - Transaction markers are kept. A batch whose records cannot be parsed is kept unchanged.
+//! - Compaction stops at the last stable offset. The records of aborted transactions are removed, and their keys replace nothing.
+//! - A marker is kept until no batch of its transaction remains and its delete horizon has passed (see `transaction_filter`).
+//! - A batch whose records cannot be parsed is kept unchanged.
 
 pub mod batch_filter;
 pub mod checkpoint;
@@ -32,3 +34,4 @@ pub mod offset_map;
 pub mod segment_group;
 pub mod segment_source;
 pub mod swap;
+pub mod transaction_filter;

@@ -64,6 +64,8 @@ impl PartitionFiles {
     pub fn remove_strays(&self, dir: &Path, recovery_point: Offset) -> Result<(), FileError> {
         let is_stray = |name: &&SegmentFileName| match name.kind {
             SegmentFileKind::Producers => name.base_offset != recovery_point,
+            // The checkpoint may count its entries. The next checkpoint moves them to the right file.
+            SegmentFileKind::TransactionIndex => false,
             _ => !self.segments.contains_key(&name.base_offset),
         };
         for name in self.others.iter().filter(is_stray) {

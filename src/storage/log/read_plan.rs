@@ -4,6 +4,8 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::rc::Rc;
 
+use bytes::Bytes;
+
 use crate::io::planted::Planted;
 use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
 use crate::storage::cache::gather;
@@ -462,6 +464,13 @@ impl Log {
         let unwritten = self.unwritten(segment, in_file..end);
         assert_eq!(unwritten.end(), end, "unwritten bytes are in memory");
         Readable { unwritten }
+    }
+
+    /// The bytes from `start` to `end`, which have been appended since the last write was started.
+    pub fn just_appended(&self, start: LogMark, end: FilePosition) -> Bytes {
+        let run = self.unwritten(start.segment, start.position..end);
+        assert_eq!(run.end(), end, "unwritten bytes are in memory");
+        run.to_contiguous()
     }
 
     /// Bytes that the appender holds.

@@ -6,6 +6,9 @@ use smallvec::SmallVec;
 use crate::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::storage::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
 use crate::storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
+use crate::storage::transactions::aborted_index::IndexDigest;
+use crate::storage::transactions::index_file::{self, TransactionIndexDamage};
+use crate::storage::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
 
 use super::producer_state::{ProducerEntry, ProducerState, RememberedBatch};
 use crate::io::atomic_file;
@@ -18,9 +21,16 @@ const FRAME: ChecksumFrame = ChecksumFrame {
     version: 1,
 };
 
+/// Only for a partition that has transactional state, so that earlier releases can read all other snapshots.
+const TRANSACTIONAL_FRAME: ChecksumFrame = ChecksumFrame {
+    version: 2,
+    ..FRAME
+};
+
 /// More than the largest state takes, checked before anything is read.
-const FILE_BYTES_MAX: u64 =
-    1024 + PRODUCERS_PER_PARTITION_MAX as u64 * (64 + 48 * PRODUCER_BATCHES_REMEMBERED as u64);
+const FILE_BYTES_MAX: u64 = 1024
+    + STORED_BYTES_MAX
+    + PRODUCERS_PER_PARTITION_MAX as u64 * (64 + 48 * PRODUCER_BATCHES_REMEMBERED as u64);
 
 /// The producers' state after every batch below an offset, in `<20 digits of the offset>.producers`:
 ///
@@ -35,6 +45,13 @@ const FILE_BYTES_MAX: u64 =
 struct SnapshotBody {
     offset: i64,
     producers: Vec<ProducerRow>,
+}
+
+/// The body of version 2.
+#[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+struct TransactionalBody {
+    sequences: SnapshotBody,
+    transactions: StoredState,
 }
 
 #[derive(rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -63,6 +80,8 @@ pub enum SnapshotDamage {
     Frame(#[from] FrameDamage),
     #[error("the snapshot was taken at offset {found}")]
     OtherOffset { found: Offset },
+    #[error("aborted-transaction index: {0}")]
+    TransactionIndex(#[from] TransactionIndexDamage),
 }
 
 /// The bytes of the file for the state as it is, which must be the one after every batch below `offset`.
@@ -80,15 +99,42 @@ pub fn encode(state: &ProducerState, offset: Offset) -> Vec<u8> {
         offset: offset.0,
         producers: producers.collect(),
     };
-    let bytes = rkyv::to_bytes::<rancor::Error>(&body).expect("plain numbers always serialize");
-    FRAME.wrap(&bytes)
+    let (frame, bytes) = if state.transactions().is_empty() {
+        (FRAME, rkyv::to_bytes::<rancor::Error>(&body))
+    } else {
+        let body = TransactionalBody {
+            sequences: body,
+            transactions: StoredState::of(state.transactions()),
+        };
+        (TRANSACTIONAL_FRAME, rkyv::to_bytes(&body))
+    };
+    frame.wrap(&bytes.expect("plain numbers always serialize"))
 }
 
-/// Reads the bytes of a file that is named after `offset`. Every producer counts as replayed at `now_ns`.
+/// Reads the bytes of a file that is named after `offset`. Every producer counts as replayed at `now_ns`. The
+/// aborted-transaction index is left empty; [`read`] loads it too.
 pub fn decode(file: &[u8], offset: Offset, now_ns: u64) -> Result<ProducerState, SnapshotDamage> {
-    let body = FRAME.unwrap(file)?;
-    let body =
-        rkyv::from_bytes::<SnapshotBody, rancor::Error>(&body).map_err(|_| FrameDamage::Body)?;
+    decode_with_digest(file, offset, now_ns).map(|(state, _)| state)
+}
+
+fn decode_body(file: &[u8]) -> Result<(SnapshotBody, Option<StoredState>), FrameDamage> {
+    let decoded = match FRAME.unwrap(file) {
+        Err(FrameDamage::Version { .. }) => {
+            let body = TRANSACTIONAL_FRAME.unwrap(file)?;
+            rkyv::from_bytes::<TransactionalBody, rancor::Error>(&body)
+                .map(|body| (body.sequences, Some(body.transactions)))
+        }
+        body => rkyv::from_bytes::<SnapshotBody, rancor::Error>(&body?).map(|body| (body, None)),
+    };
+    decoded.map_err(|_| FrameDamage::Body)
+}
+
+fn decode_with_digest(
+    file: &[u8],
+    offset: Offset,
+    now_ns: u64,
+) -> Result<(ProducerState, IndexDigest), SnapshotDamage> {
+    let (body, transactions) = decode_body(file)?;
     if body.offset != offset.0 {
         return Err(SnapshotDamage::OtherOffset {
             found: Offset(body.offset),
@@ -108,7 +154,9 @@ pub fn decode(file: &[u8], offset: Offset, now_ns: u64) -> Result<ProducerState,
         );
         state.restore(ProducerId(row.producer_id), entry);
     }
-    Ok(state)
+    let (transactions, digest) = transactions.map(StoredState::restore).unwrap_or_default();
+    *state.transactions_mut() = transactions;
+    Ok((state, digest))
 }
 
 /// Writes the bytes of `encode` into their file; it survives a power cut when this returns.
@@ -125,10 +173,18 @@ pub fn read(
     now_ns: u64,
 ) -> Result<Result<ProducerState, SnapshotDamage>, FileError> {
     let path = dir.join(SegmentFileName::new(offset, SegmentFileKind::Producers).to_string());
-    Ok(match atomic_file::read(&path, FILE_BYTES_MAX)? {
-        Some(file) => decode(&file, offset, now_ns),
-        None => Err(SnapshotDamage::Missing),
-    })
+    let Some(file) = atomic_file::read(&path, FILE_BYTES_MAX)? else {
+        return Ok(Err(SnapshotDamage::Missing));
+    };
+    let (mut state, digest) = match decode_with_digest(&file, offset, now_ns) {
+        Ok(decoded) => decoded,
+        Err(damage) => return Ok(Err(damage)),
+    };
+    let loaded = index_file::load(dir, digest, offset)?.map(|index| {
+        *state.transactions_mut().aborted_mut() = index;
+        state
+    });
+    Ok(loaded.map_err(SnapshotDamage::from))
 }
 
 impl BatchRow {

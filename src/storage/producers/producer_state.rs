@@ -1,8 +1,9 @@
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
+use crate::model::{CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::record::RecordBatchHeader;
+use crate::storage::transactions::transaction_state::TransactionState;
 
 /// Idempotent producers that one partition remembers. At the limit the least recently written sixteenth is forgotten, as if
 /// `producer.id.expiration.ms` had passed: those may go on with any sequence, and a repeat of theirs is appended again.
@@ -92,6 +93,10 @@ pub struct ActiveProducer {
     pub epoch: ProducerEpoch,
     pub last_sequence: Sequence,
     pub last_timestamp: TimestampMs,
+    /// Of the producer's last marker.
+    pub coordinator_epoch: CoordinatorEpoch,
+    /// The first offset of its open transaction.
+    pub transaction_start: Option<Offset>,
 }
 
 #[derive(Clone, Debug)]
@@ -116,13 +121,27 @@ pub(in crate::storage) struct ProducerEntry {
 /// A producer expires by the timestamp of its last batch, as in Kafka, so that all replicas agree: compaction may then remove that batch,
 /// and a replica that is rebuilt afterwards must not hold the producer to the sequence of an older one. Two exceptions protect producers
 /// that write old timestamps from duplicates: a producer that was seen live must also have been silent for the expiration time, and a
-/// retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up.
+/// retry is still recognised for `RETRY_WINDOW_MS` after recovery or catch-up. A producer with an open transaction is never forgotten.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerState {
     producers: FxHashMap<ProducerId, ProducerEntry>,
+    transactions: TransactionState,
 }
 
 impl ProducerState {
+    pub fn transactions(&self) -> &TransactionState {
+        &self.transactions
+    }
+
+    pub fn transactions_mut(&mut self) -> &mut TransactionState {
+        &mut self.transactions
+    }
+
+    /// Whether the producer's last sequence is known.
+    pub fn knows(&self, producer_id: ProducerId) -> bool {
+        self.producers.contains_key(&producer_id)
+    }
+
     pub fn check(&self, batch: &ProducerBatch, log_end_offset: Offset) -> Verdict {
         let starts_at_zero = batch.first_sequence == Sequence::FIRST;
         let Some(entry) = self.producers.get(&batch.producer_id) else {
@@ -243,7 +262,10 @@ impl ProducerState {
         });
         let is_next = entry.last().last_sequence.plus(1) == batch.first_sequence;
         let continues = batch.epoch == entry.epoch && (is_retry || is_next);
-        if !continues && entry.has_expired(expiry()) {
+        if !continues
+            && !self.transactions.is_open(batch.producer_id)
+            && entry.has_expired(expiry())
+        {
             self.producers.remove(&batch.producer_id);
         }
     }
@@ -253,14 +275,22 @@ impl ProducerState {
         self.producers
             .get(&producer_id)
             .is_none_or(|entry| entry.has_expired(expiry))
+            && self
+                .transactions
+                .producer(producer_id)
+                .is_none_or(|producer| producer.has_expired(expiry))
     }
 
     /// Forgets the producers that have expired and from which no retry is expected; returns how many.
     pub fn expire(&mut self, expiry: Expiry) -> usize {
         let before = self.producers.len();
         let kept_ms = RETRY_WINDOW_MS.min(expiry.after_ms);
-        self.producers
-            .retain(|_, entry| !entry.has_expired(expiry) || entry.silent_ms(expiry) < kept_ms);
+        self.producers.retain(|id, entry| {
+            !entry.has_expired(expiry)
+                || entry.silent_ms(expiry) < kept_ms
+                || self.transactions.is_open(*id)
+        });
+        self.transactions.expire(expiry);
         if self.producers.is_empty() {
             self.producers = FxHashMap::default();
         }
@@ -286,18 +316,47 @@ impl ProducerState {
         self.producers.is_empty()
     }
 
+    /// What a checkpoint records as its producer count. 0 means that there is no snapshot.
+    pub fn snapshot_count(&self) -> u32 {
+        let count = self.len().max(usize::from(!self.transactions.is_empty()));
+        u32::try_from(count).expect("producers are bounded")
+    }
+
     /// By id.
     pub fn active_producers(&self) -> Vec<ActiveProducer> {
-        self.sorted()
-            .into_iter()
-            .filter(|(_, entry)| !entry.is_placeholder())
-            .map(|(producer_id, entry)| ActiveProducer {
-                producer_id,
-                epoch: entry.epoch,
-                last_sequence: entry.last().last_sequence,
-                last_timestamp: entry.last().timestamp,
-            })
+        let transactional = self.transactions.producers().map(|(id, _)| id);
+        let mut ids: Vec<_> = transactional
+            .chain(self.producers.keys().copied())
+            .collect();
+        ids.sort_unstable();
+        ids.dedup();
+        ids.into_iter()
+            .filter_map(|id| self.active_producer(id))
             .collect()
+    }
+
+    fn active_producer(&self, producer_id: ProducerId) -> Option<ActiveProducer> {
+        let entry = self
+            .producers
+            .get(&producer_id)
+            .filter(|entry| !entry.is_placeholder());
+        let row = self.transactions.producer(producer_id);
+        let epoch = entry
+            .map(|entry| entry.epoch)
+            .max(row.map(|row| row.epoch))?;
+        let last_batch = entry
+            .filter(|entry| entry.epoch == epoch)
+            .map(ProducerEntry::last);
+        let batch_time = last_batch.map(|batch| (batch.last_offset, batch.timestamp));
+        let marker_time = row.map(|row| (row.marker_offset, row.marker_timestamp));
+        Some(ActiveProducer {
+            producer_id,
+            epoch,
+            last_sequence: last_batch.map_or(Sequence::NONE, |batch| batch.last_sequence),
+            last_timestamp: batch_time.max(marker_time)?.1,
+            coordinator_epoch: row.map_or(CoordinatorEpoch::NONE, |row| row.coordinator_epoch),
+            transaction_start: row.and_then(|row| row.open).map(|open| open.start.offset),
+        })
     }
 
     /// Where each producer's last batch ends.
@@ -325,13 +384,18 @@ impl ProducerState {
     fn forget_least_recent(&mut self) {
         let mut last_offsets: Vec<Offset> = self
             .producers
-            .values()
-            .map(|entry| entry.last().last_offset)
+            .iter()
+            .filter(|(id, _)| !self.transactions.is_open(**id))
+            .map(|(_, entry)| entry.last().last_offset)
             .collect();
+        if last_offsets.len() <= PRODUCERS_PER_PARTITION_MAX / 16 {
+            return;
+        }
         let (_, &mut newest_forgotten, _) =
             last_offsets.select_nth_unstable(PRODUCERS_PER_PARTITION_MAX / 16);
-        self.producers
-            .retain(|_, entry| entry.last().last_offset > newest_forgotten);
+        self.producers.retain(|id, entry| {
+            entry.last().last_offset > newest_forgotten || self.transactions.is_open(*id)
+        });
     }
 }
 

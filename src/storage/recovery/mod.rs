@@ -11,6 +11,7 @@ mod recovery_start;
 mod replay;
 pub mod scan;
 pub mod sealed_scan;
+mod transaction_rewind;
 pub mod truncation;
 
 pub use recovery_start::Distrust;

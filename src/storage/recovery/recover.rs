@@ -6,6 +6,7 @@ use tracing::{debug, error, info, warn};
 use crate::io::fs::File;
 use crate::io::planted::Planted;
 use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
+use crate::storage::transactions::index_file;
 
 pub use super::recovered::{
     ActiveSegmentInfo, Cut, CutReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,
@@ -168,6 +169,9 @@ impl Recovery<'_> {
         let first_segment = sealed
             .first()
             .map_or(replay.last_segment, |it| it.base_offset);
+        let aborted = replay.producers.transactions_mut().aborted_mut();
+        index_file::listed(&self.files).for_each(|base_offset| aborted.note_file(base_offset));
+        aborted.forget_below(first_segment);
         let stored = checkpoint.as_ref().ok().map(|it| it.high_watermark);
         let high_watermark = stored
             .filter(|it| it.offset > first_segment)
@@ -547,12 +551,27 @@ impl Recovery<'_> {
     ) -> Result<(), FileError> {
         IndexTail::of(&replay.indexes, replay.saved).write(self.dir)?;
         replay.saved = replay.indexes.lengths();
-        if !replay.producers.is_empty() {
+        let sealed = self
+            .files
+            .segments
+            .range(..replay.last_segment)
+            .map(|(base_offset, _)| *base_offset);
+        let aborted = replay
+            .producers
+            .transactions()
+            .aborted()
+            .plan_save(sealed.chain([replay.last_segment]));
+        aborted.write(self.dir)?;
+        if replay.producers.snapshot_count() > 0 {
             let offset = checkpoint.recovery_point.offset;
             let snapshot = producer_snapshot::encode(&replay.producers, offset);
             producer_snapshot::write(self.dir, offset, &snapshot)?;
         }
-        checkpoint.write(self.dir)
+        checkpoint.write(self.dir)?;
+        aborted.remove_unwanted(self.dir)?;
+        let index = replay.producers.transactions_mut().aborted_mut();
+        index.on_saved(aborted.result());
+        Ok(())
     }
 
     fn truncate(

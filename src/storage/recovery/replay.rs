@@ -2,11 +2,14 @@ use std::path::Path;
 
 use crate::model::{FilePosition, Offset};
 use crate::record::RecordBatchHeader;
+use crate::storage::transactions::marker_reader::MarkerReader;
+use crate::storage::transactions::transaction_state::TransactionState;
 
 use super::recover::{RecoveryRules, SealedSegmentInfo};
 use super::recovery_start::RecoveryStart;
 use super::scan::{ScanEnd, ScanStart, ScanStop, scan_file};
 use super::sealed_scan::scan_sealed;
+use super::truncation::log_path;
 use crate::io::file_error::FileError;
 use crate::storage::checkpoint::RecoveryPoint;
 use crate::storage::directory::partition_files::{PartitionFiles, written_at};
@@ -14,7 +17,6 @@ use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::leader_epochs::LeaderEpochs;
 use crate::storage::producers::producer_state::ProducerState;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// The log as reading it forward from a start shows it. Nothing is cut or removed yet: the whole indexes of segments that
 /// are complete are all that is written.
@@ -65,14 +67,24 @@ impl Replay {
         loop {
             let next_segment = following.peek().copied();
             let size_bytes = files.segments.get(&scan.segment).copied().unwrap_or(0);
+            let (mut markers, mut markers_read) = (None, Ok(()));
             let on_batch = |header: &RecordBatchHeader, position: FilePosition| {
                 indexes.on_batch(header.last_offset(), header.newest_record(), position);
                 epochs.assign(header.leader_epoch, header.base_offset);
                 if header.base_offset >= producers_known_to {
                     producers.record_replayed(header, rules.now_ns);
+                    if header.attributes.is_transactional() && markers_read.is_ok() {
+                        let segment = scan.segment;
+                        markers_read = markers
+                            .get_or_insert_with(|| {
+                                MarkerReader::new(segment, log_path(dir, segment))
+                            })
+                            .replay(header, position, producers.transactions_mut());
+                    }
                 }
             };
             let end = scan_segment(dir, scan, size_bytes, next_segment, on_batch)?;
+            markers_read?;
             bytes_read += end.bytes_read;
             if next_segment != Some(end.next_offset) {
                 let unreachable = following.collect();
@@ -115,7 +127,7 @@ impl Replay {
             leader_epoch: self.end.leader_epoch,
             index_lengths: self.indexes.lengths(),
             latest: self.indexes.latest(),
-            producer_count: self.producers.len() as u32,
+            producer_count: self.producers.snapshot_count(),
         }
     }
 
@@ -128,6 +140,8 @@ impl Replay {
 
     /// Nothing of the log is left; it goes on, empty, at `base_offset`.
     pub fn start_over(&mut self, base_offset: Offset, rules: &RecoveryRules) {
+        // The markers of the open transactions may lie in the offsets that are skipped.
+        *self.producers.transactions_mut() = TransactionState::default();
         self.last_segment = base_offset;
         self.end = ScanEnd {
             position: FilePosition::ZERO,
@@ -156,7 +170,7 @@ fn scan_segment(
             bytes_read: 0,
         });
     }
-    let path = dir.join(SegmentFileName::new(start.segment, SegmentFileKind::Log).to_string());
+    let path = log_path(dir, start.segment);
     match next_segment {
         Some(segment_end) => scan_sealed(&path, start, segment_end, on_batch),
         None => scan_file(&path, start, None, on_batch),

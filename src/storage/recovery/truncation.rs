@@ -34,6 +34,7 @@ use crate::storage::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
 use crate::storage::producers::producer_snapshot;
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState};
 use crate::storage::recovery::sealed_scan::has_compaction_gaps;
+use crate::storage::recovery::transaction_rewind::rewind;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 
 /// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
@@ -117,12 +118,12 @@ pub fn truncate_to(
         });
     };
 
-    let later = files.segments.range(segment.plus(1)..);
     let first_dirty = cleaner::checkpoint::read(dir)?;
     // The cleaner stores the high watermark before it begins, and stays below it.
     let committed_end = checkpoint.and_then(|it| {
-        let next = later
-            .clone()
+        let next = files
+            .segments
+            .range(segment.plus(1)..)
             .next()
             .map_or(it.recovery_point.segment, |(base_offset, _)| *base_offset);
         (segment < next && next <= it.high_watermark.offset).then_some(next)
@@ -134,8 +135,23 @@ pub fn truncate_to(
     };
     let to = if may_have_gaps { segment } else { to };
     let point = checkpoint.map(|it| it.recovery_point);
-    let indexes = saved_indexes_below(dir, &files, point, segment, to, rules)?;
-    let end = find_end(dir, files.segments[&segment], to, indexes)?;
+    let end_at = |segment: Offset, to: Offset| -> Result<End, TruncationError> {
+        let indexes = saved_indexes_below(dir, &files, point, segment, to, rules)?;
+        find_end(dir, files.segments[&segment], to, indexes)
+    };
+    let mut end = end_at(segment, to)?;
+    let transactions = producers.transactions_mut();
+    if transactions.can_undo_from(end.mark.offset) {
+        transactions.undo_from(end.mark.offset);
+    } else if !transactions.is_empty() {
+        let may_lack_markers = rules.is_compacted || first_dirty.is_some();
+        let rewound = rewind(dir, &files, end.mark.offset, may_lack_markers)?;
+        if rewound.end < end.mark.offset {
+            end = end_at(rewound.end, rewound.end)?;
+        }
+        transactions.replace_with(rewound.state, rewound.end);
+    }
+    let segment = end.mark.segment;
     let end_offset = end.mark.offset;
     create_empty(&dir.join(UNDER_WAY_FILE))?;
     let mut epochs = LeaderEpochs::read(dir)?.and_then(Result::ok);
@@ -165,7 +181,7 @@ pub fn truncate_to(
         )?;
     }
 
-    for (&base_offset, _) in later.rev() {
+    for (&base_offset, _) in files.segments.range(segment.plus(1)..).rev() {
         partition_files::remove_segment(dir, base_offset)?;
         dir::sync_dir(dir)?;
     }
@@ -321,7 +337,7 @@ fn first_lost(
 }
 
 /// `None` at the file's end, in prepared space, and where the bytes are damaged.
-fn header_at(
+pub(super) fn header_at(
     file: &File,
     path: &Path,
     position: FilePosition,
@@ -363,7 +379,7 @@ fn lower_point(
         partition_files::remove_indexes(dir, segment)?;
         dir::sync_dir(dir)?;
     }
-    let producer_count = u32::try_from(producers.len()).expect("producers are bounded");
+    let producer_count = producers.snapshot_count();
     if producer_count > 0 {
         let written =
             producer_snapshot::write(dir, offset, &producer_snapshot::encode(producers, offset));
@@ -401,6 +417,6 @@ fn cut(path: &Path, end: FilePosition) -> Result<(), FileError> {
     fault_point::change(|| file.sync_all()).map_err(FileError::of(SYNC_LOG, path))
 }
 
-fn log_path(dir: &Path, segment: Offset) -> PathBuf {
+pub(super) fn log_path(dir: &Path, segment: Offset) -> PathBuf {
     dir.join(SegmentFileName::new(segment, SegmentFileKind::Log).to_string())
 }

@@ -26,16 +26,19 @@ pub enum SegmentFileKind {
     OffsetIndex,
     /// Timestamps to offsets, sparse.
     TimeIndex,
+    /// The aborted transactions whose markers are in the segment. Checkpoints create and remove these files.
+    TransactionIndex,
     /// The producers' state at exactly this offset. Not Kafka's `.snapshot`: that one keeps a single batch per producer, and
     /// its tool would misread ours.
     Producers,
 }
 
 impl SegmentFileKind {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::Log,
         Self::OffsetIndex,
         Self::TimeIndex,
+        Self::TransactionIndex,
         Self::Producers,
     ];
 
@@ -44,6 +47,7 @@ impl SegmentFileKind {
             Self::Log => ".log",
             Self::OffsetIndex => ".index",
             Self::TimeIndex => ".timeindex",
+            Self::TransactionIndex => ".txnindex",
             Self::Producers => ".producers",
         }
     }

@@ -45,6 +45,7 @@ fn item(partition: &HostedPartition, offset: i64) -> ReadItem {
         current_epoch: LeaderEpoch::UNKNOWN,
         last_fetched_epoch: LeaderEpoch::UNKNOWN,
         client: ReadClient::AnyReplica,
+        isolation: Default::default(),
     }
 }
 
@@ -223,6 +224,7 @@ fn only_a_debugging_client_lists_the_offsets_of_a_follower() {
                 current_epoch: LeaderEpoch::UNKNOWN,
                 at,
                 client,
+                isolation: Default::default(),
             };
             let listed = shard.parts.lookups.list_offset(item).await.ok()??;
             Some(listed.offset.0)

@@ -147,6 +147,7 @@ fn without_a_lease_acks_1_waits_for_the_whole_isr() {
     TestShard::run(async |shard| {
         let (partition, connection) = followed(&shard).await;
         let request = AppendRequest {
+            transaction: None,
             items: vec![AppendItem {
                 partition: partition.partition,
                 records: batch(10),
@@ -224,6 +225,7 @@ fn without_a_lease_a_silent_follower_ends_the_watch_of_a_fetch_session() {
                 current_epoch: LeaderEpoch::UNKNOWN,
                 last_fetched_epoch: LeaderEpoch::UNKNOWN,
                 client: Default::default(),
+                isolation: Default::default(),
             },
             log_start: Offset(0),
             watch: Arc::downgrade(&watch),

@@ -1,0 +1,131 @@
+//! The part of a replica that concerns transactions: their checks at an append, and the last stable offset.
+
+use crate::io::planted::Planted;
+use crate::model::{
+    FilePosition, IsolationLevel, LogMark, Offset, Sequence, TimestampMs, TransactionFlow,
+};
+use crate::partition::checked_batch::CheckedBatch;
+use crate::partition::fetch_waiters::WaitsForBytes;
+use crate::partition::high_watermark::bytes_between;
+use crate::partition::transaction_guard::{self, TransactionalAppend};
+use crate::record::{RecordBatchHeader, marker};
+
+use super::{ProducerRefusal, Replica};
+
+impl<A, W: WaitsForBytes> Replica<A, W> {
+    /// The end of what `read_committed` consumers may see. Retention does not wait for a transaction, so the offset is at least the log start.
+    pub fn last_stable_offset(&self) -> Offset {
+        let start = self.log.start().min(self.high_watermark());
+        self.stable_end().offset.max(start)
+    }
+
+    fn stable_end(&self) -> LogMark {
+        let (unstable, end) = (
+            self.producers.transactions().first_unstable(),
+            self.confirmed_end(),
+        );
+        unstable.map_or(end, |start| start.at_most(end))
+    }
+
+    /// The end of what a consumer with this isolation level may read. It may lie below the log start offset.
+    pub fn visible_end(&self, isolation: IsolationLevel) -> LogMark {
+        if isolation == IsolationLevel::ReadCommitted
+            && !Planted::ReadBeyondLastStableOffset.is_here()
+        {
+            self.stable_end()
+        } else {
+            self.confirmed_end()
+        }
+    }
+
+    /// Whether a transactional batch or a marker waits to be written, so that the log may not acknowledge from memory.
+    pub fn has_unwritten_transactions(&self) -> bool {
+        self.transactional_end > self.log.durable().offset
+    }
+
+    /// Call this after segments have left the start of the log. Returns whether one of them had abort markers.
+    pub fn forget_deleted_transactions(&mut self) -> bool {
+        let aborted = self.producers.transactions_mut().aborted_mut();
+        let before = aborted.removal_count();
+        aborted.forget_below(self.log.base());
+        aborted.removal_count() != before
+    }
+
+    /// Call this after the high watermark has advanced by `grown_bytes`, which may be 0. Returns the fetches that now have enough bytes.
+    pub(super) fn wake_fetches(&mut self, grown_bytes: u64) -> Vec<W> {
+        let high_watermark = self.high_watermark();
+        self.producers
+            .transactions_mut()
+            .on_committed(high_watermark);
+        let stable_end = self.stable_end();
+        let before = std::mem::replace(&mut self.counted_stable_end, stable_end);
+        let stable_bytes = bytes_between(before, stable_end);
+        if grown_bytes > 0 && stable_bytes == 0 {
+            self.stable_waiters.note_change();
+        }
+        let woken = self.waiters.on_grown(grown_bytes);
+        woken
+            .chain(self.stable_waiters.on_grown(stable_bytes))
+            .collect()
+    }
+
+    /// The checks that come before those of the sequence. A fenced producer must not be told that its batch is a duplicate.
+    pub(super) fn check_transaction(
+        &self,
+        batch: &CheckedBatch,
+        kind: TransactionalAppend,
+    ) -> Result<(), ProducerRefusal> {
+        let (state, header) = (self.producers.transactions(), batch.header());
+        let (id, epoch) = (header.producer_id, header.producer_epoch);
+        match kind {
+            TransactionalAppend::Marker(flow) => {
+                let marker = marker::decode(batch.bytes()).expect("the broker built the marker");
+                transaction_guard::check_marker(state, &marker, flow)
+            }
+            TransactionalAppend::None if header.attributes.is_transactional() => {
+                Err(ProducerRefusal::NoTransactionalId)
+            }
+            TransactionalAppend::None => {
+                transaction_guard::check_epoch(state, id, epoch)?;
+                if state.is_open(id) {
+                    return Err(ProducerRefusal::PlainInTransaction);
+                }
+                Ok(())
+            }
+            TransactionalAppend::Produced(guard) | TransactionalAppend::Own(guard) => {
+                transaction_guard::check_epoch(state, id, epoch)?;
+                transaction_guard::check_batch(state, id, epoch, guard)?;
+                let is_new_epoch = state.producer(id).is_some_and(|row| row.epoch < epoch);
+                let must_start_at_zero = matches!(kind, TransactionalAppend::Produced(_))
+                    && !self.producers.knows(id)
+                    && (is_new_epoch || guard.flow == TransactionFlow::V2);
+                let (given, expected) = (header.base_sequence, Sequence::FIRST);
+                if must_start_at_zero && given != expected {
+                    return Err(ProducerRefusal::OutOfOrder { given, expected });
+                }
+                Ok(())
+            }
+        }
+    }
+
+    /// Applies a transactional batch or a marker that has just been appended and ends at `end`.
+    pub(super) fn on_transactional(
+        &mut self,
+        header: &RecordBatchHeader,
+        end: LogMark,
+        now: TimestampMs,
+    ) {
+        self.transactional_end = end.offset;
+        let start = LogMark {
+            segment: end.segment,
+            position: FilePosition(end.position.0 - header.size_bytes() as u64),
+            offset: end.offset.plus(-1 - i64::from(header.last_offset_delta)),
+        };
+        let state = self.producers.transactions_mut();
+        if !marker::may_be_marker(header) {
+            state.on_batch(header, start, now);
+        } else if let Some(marker) = marker::decode(&self.log.just_appended(start, end.position)) {
+            state.on_marker(&marker, start.offset, header.max_timestamp);
+        }
+    }
+}

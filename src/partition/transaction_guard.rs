@@ -1,0 +1,104 @@
+//! Decides whether a leader may append a transactional batch or a marker.
+//!
+//! A batch that lands after its transaction's marker would open a transaction that no coordinator ends. So the coordinator verifies a
+//! transaction before its first batch (KIP-890), and the append checks that no marker has arrived since the verification began.
+
+use crate::model::{LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow};
+use crate::partition::replica::ProducerRefusal;
+use crate::storage::transactions::transaction_state::{
+    OPEN_TRANSACTIONS_PER_PARTITION_MAX, TransactionState,
+};
+
+/// Permits the batches of one producer epoch to be appended in one leader epoch.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionGuard {
+    pub leader_epoch: LeaderEpoch,
+    pub flow: TransactionFlow,
+    /// The log end offset when the verification began. `None` if there was none, because the transaction was open already.
+    pub verified_at: Option<Offset>,
+}
+
+/// What a batch has to do with transactions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum TransactionalAppend {
+    #[default]
+    None,
+    Produced(TransactionGuard),
+    /// A group coordinator wrote the batch, so its sequence means nothing.
+    Own(TransactionGuard),
+    Marker(TransactionFlow),
+}
+
+impl TransactionalAppend {
+    pub fn guard(self) -> Option<TransactionGuard> {
+        match self {
+            Self::Produced(guard) | Self::Own(guard) => Some(guard),
+            Self::None | Self::Marker(_) => None,
+        }
+    }
+}
+
+/// Refuses an epoch that a marker or a transactional batch has fenced.
+pub fn check_epoch(
+    state: &TransactionState,
+    id: ProducerId,
+    given: ProducerEpoch,
+) -> Result<(), ProducerRefusal> {
+    match state.producer(id).map(|producer| producer.epoch) {
+        Some(current) if given < current => Err(ProducerRefusal::Fenced { given, current }),
+        _ => Ok(()),
+    }
+}
+
+/// Whether the producer has an open transaction in this epoch, so that its batches need no verification.
+pub fn continues(state: &TransactionState, id: ProducerId, epoch: ProducerEpoch) -> bool {
+    state
+        .producer(id)
+        .is_some_and(|producer| producer.open.is_some() && producer.epoch == epoch)
+}
+
+/// For a transactional batch that has passed [`check_epoch`].
+pub fn check_batch(
+    state: &TransactionState,
+    id: ProducerId,
+    epoch: ProducerEpoch,
+    guard: TransactionGuard,
+) -> Result<(), ProducerRefusal> {
+    if continues(state, id, epoch) {
+        return Ok(());
+    }
+    // An open transaction of an older epoch must end first, or the next commit would cover its records.
+    let Some(verified_at) = guard.verified_at.filter(|_| !state.is_open(id)) else {
+        return Err(ProducerRefusal::NotInTransaction);
+    };
+    // Under V2 the marker of this transaction has a higher epoch and fences the batch. Any other marker ends an earlier transaction.
+    let marker_offset = state.producer(id).map(|producer| producer.marker_offset);
+    if guard.flow == TransactionFlow::Classic && marker_offset >= Some(verified_at) {
+        return Err(ProducerRefusal::NotInTransaction);
+    }
+    if state.open_transactions().len() >= OPEN_TRANSACTIONS_PER_PARTITION_MAX {
+        return Err(ProducerRefusal::TooManyTransactions);
+    }
+    Ok(())
+}
+
+pub fn check_marker(
+    state: &TransactionState,
+    marker: &Marker,
+    flow: TransactionFlow,
+) -> Result<(), ProducerRefusal> {
+    let (id, given) = (marker.producer_id, marker.producer_epoch);
+    check_epoch(state, id, given)?;
+    // KIP-1228: a V2 marker bumps the epoch, so one with the epoch of the open transaction is a late duplicate of the previous marker.
+    if flow == TransactionFlow::V2 && continues(state, id, given) && given.0 < i16::MAX {
+        let current = given;
+        return Err(ProducerRefusal::Fenced { given, current });
+    }
+    let given = marker.coordinator_epoch;
+    match state.producer(id).map(|row| row.coordinator_epoch) {
+        Some(current) if given < current => {
+            Err(ProducerRefusal::CoordinatorFenced { given, current })
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,338 @@
+//! The intake of transactional batches and markers.
+//!
+//! A transaction's first batch waits until its coordinator has verified it. Later batches of that producer queue up after it. Other
+//! producers and markers pass, because a coordinator may hold its answer until the previous transaction's markers are written.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rustc_hash::FxHashMap;
+
+use crate::io::executor;
+use crate::model::{Marker, ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
+use crate::partition::leader::Acks;
+use crate::partition::replica::ProducerRefusal;
+use crate::partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
+use crate::record::{RecordBatchHeader, marker};
+use crate::shard::call::{Call, ReplyTo};
+use crate::shard::command::{AppendReply, MarkerItem, PartitionError, ProducerTransaction};
+use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::token::{AppendReceipt, AppendToken};
+use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
+use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+
+use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
+
+/// Batches of one shard that wait for a verification. Further ones get a retriable error. Their bytes count towards the limits of their
+/// connections.
+const WAITING_BATCHES_MAX: usize = 16 * 1024;
+
+/// Producers whose refused batch a shard remembers. At the limit it forgets them all.
+const REFUSED_BATCHES_MAX: usize = 16 * 1024;
+
+/// The pauses before a V2 verification is repeated while the producer's previous transaction completes. After them the client retries.
+const CONCURRENT_RETRY_MS: [u64; 7] = [1, 2, 4, 8, 16, 32, 37];
+
+type ProducerKey = (TopicPartition, ProducerId);
+
+#[derive(Default)]
+pub(super) struct Verifications {
+    verifier: OnceCell<Rc<dyn TransactionVerifier>>,
+    /// A producer has a queue exactly while a task verifies its batches.
+    waiting: RefCell<FxHashMap<ProducerKey, VecDeque<WaitingBatch>>>,
+    waiting_count: Cell<usize>,
+    /// The first batch that a producer has to send again. A partition accepts any sequence from a producer that it does not know, so a
+    /// later batch that is already in flight would otherwise leave a gap.
+    refused: RefCell<FxHashMap<ProducerKey, (ProducerEpoch, Sequence)>>,
+}
+
+struct WaitingBatch {
+    request: VerifyRequest,
+    sequence: Sequence,
+    batch: UncheckedBatch,
+}
+
+impl Verifications {
+    fn note_refused(&self, key: ProducerKey, epoch: ProducerEpoch, sequence: Sequence) {
+        let mut refused = self.refused.borrow_mut();
+        if refused.len() >= REFUSED_BATCHES_MAX {
+            refused.clear();
+        }
+        let first = refused.entry(key).or_insert((epoch, sequence));
+        if first.0 < epoch || first.0 == epoch && first.1.0 > sequence.0 {
+            *first = (epoch, sequence);
+        }
+    }
+
+    /// For a verified batch of a producer that is unknown to its partition.
+    fn check_no_gap(
+        &self,
+        key: ProducerKey,
+        epoch: ProducerEpoch,
+        given: Sequence,
+    ) -> Result<(), PartitionError> {
+        match self.refused.borrow().get(&key) {
+            Some(&(refused_epoch, expected)) if refused_epoch == epoch && given.0 > expected.0 => {
+                let gap = ProducerRefusal::OutOfOrder { given, expected };
+                Err(PartitionError::Producer(gap))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Intake {
+    /// Until this is called, every verification fails with `CoordinatorUnavailable`.
+    pub fn set_verifier(&self, verifier: Rc<dyn TransactionVerifier>) {
+        let is_first = self.verifications.verifier.set(verifier).is_ok();
+        assert!(is_first, "a shard has one verifier");
+    }
+
+    /// Returns the guard with which the producer's batches may be appended. Asks the coordinator unless the transaction is open here.
+    pub async fn verify(
+        &self,
+        partition: &Rc<HostedPartition>,
+        request: VerifyRequest,
+    ) -> Result<TransactionGuard, PartitionError> {
+        let (id, epoch) = (request.producer_id, request.producer_epoch);
+        let guard = guard_for(partition, id, epoch, request.flow)?;
+        if guard.verified_at.is_none() {
+            return Ok(guard);
+        }
+        let verifier = self.verifications.verifier.get();
+        let unavailable = PartitionError::Unverified(VerifyRefusal::CoordinatorUnavailable);
+        let verifier = verifier.ok_or(unavailable)?;
+        let mut answer = verifier.verify(request.clone()).await;
+        for pause_ms in CONCURRENT_RETRY_MS {
+            if answer != Err(VerifyRefusal::Concurrent) || request.flow != TransactionFlow::V2 {
+                break;
+            }
+            executor::sleep(Duration::from_millis(pause_ms)).await;
+            answer = verifier.verify(request.clone()).await;
+        }
+        answer.map(|()| guard).map_err(PartitionError::Unverified)
+    }
+
+    /// Takes a batch of a produce request that has a transactional id.
+    pub(super) fn append_in_transaction(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        batch: UncheckedBatch,
+        transaction: &ProducerTransaction,
+        at_once_bytes: &mut usize,
+    ) {
+        let header = RecordBatchHeader::parse(&batch.records).ok();
+        let Some(header) = header.filter(is_transactional_data) else {
+            return self.append_unchecked(partition, batch, at_once_bytes);
+        };
+        let (id, epoch) = (header.producer_id, header.producer_epoch);
+        let (key, verifications) = ((partition.partition, id), &self.verifications);
+        let is_verifying = verifications.waiting.borrow().contains_key(&key);
+        match guard_for(partition, id, epoch, transaction.flow) {
+            Err(why) => return self.replies.refuse(batch.token, why),
+            Ok(guard) if guard.verified_at.is_none() && !is_verifying => {
+                return self.append_unchecked(partition, guarded(batch, guard), at_once_bytes);
+            }
+            Ok(_) => {}
+        }
+        if verifications.waiting_count.get() >= WAITING_BATCHES_MAX {
+            verifications.note_refused(key, epoch, header.base_sequence);
+            let why = PartitionError::Unverified(VerifyRefusal::CoordinatorUnavailable);
+            return self.replies.refuse(batch.token, why);
+        }
+        verifications.waiting_count.update(|count| count + 1);
+        let request = VerifyRequest {
+            transactional_id: transaction.id.clone(),
+            producer_id: id,
+            producer_epoch: epoch,
+            partition: partition.partition,
+            topic: partition.topic.clone(),
+            flow: transaction.flow,
+        };
+        let mut waiting = verifications.waiting.borrow_mut();
+        waiting.entry(key).or_default().push_back(WaitingBatch {
+            request,
+            sequence: header.base_sequence,
+            batch,
+        });
+        drop(waiting);
+        if !is_verifying {
+            executor::spawn_local(self.clone().verify_waiting(key)).detach();
+        }
+    }
+
+    /// Empties the producer's queue. One answer serves the consecutive batches that would ask the same question.
+    async fn verify_waiting(self: Rc<Self>, key: ProducerKey) {
+        let waiting = &self.verifications.waiting;
+        let first = || Some(waiting.borrow()[&key].front()?.request.clone());
+        while let Some(request) = first() {
+            let answer = match self.table.led(key.0) {
+                Ok(partition) => self.verify(&partition, request.clone()).await,
+                Err(why) => Err(why),
+            };
+            let is_answered = |next: &WaitingBatch| {
+                let asked = &next.request;
+                (asked.producer_epoch, asked.flow) == (request.producer_epoch, request.flow)
+                    && asked.transactional_id == request.transactional_id
+            };
+            let next = || {
+                let mut waiting = waiting.borrow_mut();
+                let queue = waiting.get_mut(&key)?;
+                is_answered(queue.front()?).then(|| queue.pop_front())?
+            };
+            let mut at_once_bytes = CHECKED_AT_ONCE_BYTES_MAX;
+            while let Some(answered) = next() {
+                self.verifications.waiting_count.update(|count| count - 1);
+                self.append_answered(answered, answer.clone(), &mut at_once_bytes);
+            }
+        }
+        waiting.borrow_mut().remove(&key);
+    }
+
+    fn append_answered(
+        self: &Rc<Self>,
+        waiting: WaitingBatch,
+        answer: Result<TransactionGuard, PartitionError>,
+        at_once_bytes: &mut usize,
+    ) {
+        let WaitingBatch {
+            request,
+            sequence,
+            batch,
+        } = waiting;
+        let (id, epoch) = (request.producer_id, request.producer_epoch);
+        let (key, verifications) = ((request.partition, id), &self.verifications);
+        let admitted = answer.and_then(|guard| {
+            let partition = self.admit(request.partition, batch.token.acks())?;
+            if !partition.replica.borrow().producers().knows(id) {
+                verifications.check_no_gap(key, epoch, sequence)?;
+            }
+            Ok((partition, guard))
+        });
+        match admitted {
+            Ok((partition, guard)) => {
+                verifications.refused.borrow_mut().remove(&key);
+                self.append_unchecked(&partition, guarded(batch, guard), at_once_bytes);
+            }
+            Err(why) => {
+                if !matches!(why, PartitionError::Unverified(refusal) if !refusal.is_retriable()) {
+                    verifications.note_refused(key, epoch, sequence);
+                }
+                self.replies.refuse(batch.token, why);
+            }
+        }
+    }
+
+    /// Like `append_own`, for a transactional batch of the producer that `guard` was issued for. Its sequence is not checked.
+    pub fn append_own_transactional(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        records: Bytes,
+        receipt: AppendReceipt,
+        guard: TransactionGuard,
+    ) -> Call<Vec<AppendReply>> {
+        let (reply, call) = self.context.router().open_call();
+        let token = self
+            .own_token(ReplySlot::of_one(reply))
+            .with_receipt(receipt)
+            .with_transaction(TransactionalAppend::Own(guard));
+        self.append_of_broker(partition, records, BatchSource::Broker, token);
+        call
+    }
+
+    /// Like `append_own`, for a marker.
+    pub fn append_own_marker(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        marker: Marker,
+        flow: TransactionFlow,
+        receipt: AppendReceipt,
+    ) -> Call<Vec<AppendReply>> {
+        let (reply, call) = self.context.router().open_call();
+        let token = self.own_token(ReplySlot::of_one(reply));
+        self.append_marker(partition, marker, flow, token.with_receipt(receipt));
+        call
+    }
+
+    /// Answers each item when the whole ISR has its marker.
+    pub fn write_markers(
+        self: &Rc<Self>,
+        items: Vec<MarkerItem>,
+        reply: ReplyTo<Vec<AppendReply>>,
+    ) {
+        let slots = match ReplyGroup::open(items.len(), reply) {
+            Ok(slots) => slots,
+            Err(Complete { reply, replies }) => {
+                return self.context.router().answer(reply, replies);
+            }
+        };
+        for (item, slot) in items.into_iter().zip(slots) {
+            self.write_marker(item, slot);
+        }
+    }
+
+    pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
+        let token = self.own_token(slot);
+        match self.table.led(item.partition) {
+            Ok(_) if self.context.is_stopping() => {
+                self.replies.refuse(token, PartitionError::Stopping);
+            }
+            Ok(partition) => self.append_marker(&partition, item.marker, item.flow, token),
+            Err(why) => self.replies.refuse(token, why),
+        }
+    }
+
+    fn append_marker(
+        self: &Rc<Self>,
+        partition: &Rc<HostedPartition>,
+        marker: Marker,
+        flow: TransactionFlow,
+        token: AppendToken,
+    ) {
+        debug_assert_eq!(token.acks(), Acks::All);
+        let records = marker::encode(&marker, self.context.clock().now()).into();
+        let token = token.with_transaction(TransactionalAppend::Marker(flow));
+        self.append_of_broker(partition, records, BatchSource::Marker, token);
+    }
+}
+
+/// Validation refuses the other batches that have the transactional flag.
+fn is_transactional_data(header: &RecordBatchHeader) -> bool {
+    header.attributes.is_transactional()
+        && !header.attributes.is_control()
+        && header.producer_id.is_some()
+        && header.producer_epoch.0 >= 0
+}
+
+/// The guard as of now. If it has `verified_at`, it holds only once the coordinator has agreed.
+fn guard_for(
+    partition: &HostedPartition,
+    id: ProducerId,
+    epoch: ProducerEpoch,
+    flow: TransactionFlow,
+) -> Result<TransactionGuard, PartitionError> {
+    let replica = partition.replica.borrow();
+    let (leader_epoch, state) = (
+        replica.leader()?.epoch(),
+        replica.producers().transactions(),
+    );
+    transaction_guard::check_epoch(state, id, epoch).map_err(PartitionError::Producer)?;
+    let is_open = transaction_guard::continues(state, id, epoch);
+    Ok(TransactionGuard {
+        leader_epoch,
+        flow,
+        verified_at: (!is_open).then(|| replica.log().end().offset),
+    })
+}
+
+fn guarded(batch: UncheckedBatch, guard: TransactionGuard) -> UncheckedBatch {
+    let kind = TransactionalAppend::Produced(guard);
+    UncheckedBatch {
+        token: batch.token.with_transaction(kind),
+        ..batch
+    }
+}

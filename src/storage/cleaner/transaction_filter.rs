@@ -1,0 +1,86 @@
+//! Tells one pass of compaction which batches are aborted and which markers are still needed.
+//!
+//! A marker leaves the log in three steps. One pass removes the last batch of its transaction and gives the marker a delete horizon.
+//! Then a checkpoint drops the transaction from the aborted-transaction index. A later pass removes the marker once the horizon has passed.
+//! An index entry without its marker would make consumers skip the producer's later transactions.
+
+use std::cell::RefCell;
+
+use rustc_hash::{FxHashMap, FxHashSet};
+
+use crate::model::{Offset, ProducerId};
+use crate::record::RecordBatchHeader;
+use crate::storage::transactions::aborted_index::AbortedTransaction;
+use crate::storage::transactions::transaction_state::TransactionState;
+
+/// The second half of a pass must show it every batch, in order, from the start of the log.
+#[derive(Debug, Default)]
+pub struct TransactionFilter {
+    /// In the order of their markers.
+    aborted: FxHashMap<ProducerId, Vec<AbortedTransaction>>,
+    /// The last marker of each producer that has not expired. It holds the epoch that fences older instances.
+    last_markers: FxHashSet<Offset>,
+    /// Producers of which a batch has been kept since their last marker.
+    has_batches: RefCell<FxHashSet<ProducerId>>,
+    emptied: RefCell<Vec<Offset>>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum MarkerUse {
+    /// A batch of its transaction remains.
+    EndsBatches,
+    /// Its delete horizon may be set, but it stays.
+    Referenced,
+    Unused,
+}
+
+impl TransactionFilter {
+    /// For a pass that stops at `end`, which must not be above the last stable offset.
+    pub fn new(state: &TransactionState, end: Offset) -> Self {
+        let mut filter = Self::default();
+        for entry in state.aborted().overlapping(Offset::ZERO..end) {
+            let of_producer = filter.aborted.entry(entry.producer_id).or_default();
+            of_producer.push(entry);
+        }
+        let markers = state.producers().map(|(_, row)| row.marker_offset);
+        filter.last_markers = markers.collect();
+        filter
+    }
+
+    /// Whether the batch is a part of an aborted transaction, or the marker of one that is in the index.
+    pub fn is_aborted(&self, header: &RecordBatchHeader) -> bool {
+        let of_producer = self.aborted.get(&header.producer_id);
+        let offset = header.base_offset;
+        header.attributes.is_transactional()
+            && of_producer.is_some_and(|entries| {
+                let index = entries.partition_point(|entry| entry.marker_offset < offset);
+                let entry = entries.get(index);
+                entry.is_some_and(|entry| entry.first_offset <= offset)
+            })
+    }
+
+    /// A batch stays, with or without records.
+    pub fn on_kept(&self, header: &RecordBatchHeader) {
+        if header.attributes.is_transactional() {
+            self.has_batches.borrow_mut().insert(header.producer_id);
+        }
+    }
+
+    pub fn on_marker(&self, header: &RecordBatchHeader) -> MarkerUse {
+        if self.has_batches.borrow_mut().remove(&header.producer_id) {
+            MarkerUse::EndsBatches
+        } else if self.is_aborted(header) {
+            self.emptied.borrow_mut().push(header.base_offset);
+            MarkerUse::Referenced
+        } else if self.last_markers.contains(&header.base_offset) {
+            MarkerUse::Referenced
+        } else {
+            MarkerUse::Unused
+        }
+    }
+
+    /// The markers of the aborted transactions that have no batch left, in order. Valid once all groups of the pass are replaced.
+    pub fn take_emptied(&self) -> Vec<Offset> {
+        self.emptied.take()
+    }
+}

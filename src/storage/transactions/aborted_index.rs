@@ -1,0 +1,211 @@
+//! The aborted transactions of one log, in the order of their markers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Range;
+
+use crate::io::checksum_frame::checksum;
+use crate::model::{Offset, ProducerId};
+use crate::storage::transactions::index_file::{self, IndexChanges};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct AbortedTransaction {
+    pub producer_id: ProducerId,
+    pub first_offset: Offset,
+    pub marker_offset: Offset,
+    /// No transaction that ends after this one starts below this offset.
+    pub stable_offset: Offset,
+}
+
+/// What a producer snapshot says about the index. Kafka's file format has no checksum, and a lost entry would expose aborted records.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct IndexDigest {
+    /// Entries with an earlier marker have been dropped, but their files may still exist.
+    pub floor: Offset,
+    pub count: u64,
+    /// The sum of the entries' checksums.
+    pub sum: u64,
+}
+
+/// Identifies the content of one index file. Entries are only appended or removed, so equal summaries mean equal entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct FileSummary {
+    count: usize,
+    last_marker: Offset,
+}
+
+impl FileSummary {
+    /// A file that must be rewritten or removed.
+    const OUTDATED: Self = Self {
+        count: 0,
+        last_marker: Offset::UNKNOWN,
+    };
+}
+
+/// The index files, by the base offset in their names.
+pub type SavedFiles = BTreeMap<Offset, FileSummary>;
+
+/// The whole index is in memory: 32 bytes for each aborted transaction. Retention and compaction bound it, as they bound the log.
+#[derive(Clone, Debug, Default)]
+pub struct AbortedIndex {
+    entries: VecDeque<AbortedTransaction>,
+    digest: IndexDigest,
+    saved: SavedFiles,
+    removal_count: u64,
+}
+
+impl AbortedIndex {
+    /// The index below `end`, from the content of its files. `None` if that does not match `digest`.
+    pub(in crate::storage) fn restored(
+        files: Vec<(Offset, Vec<AbortedTransaction>)>,
+        digest: IndexDigest,
+        end: Offset,
+    ) -> Option<Self> {
+        let mut index = Self::default();
+        index.digest.floor = digest.floor;
+        // After a compaction has merged segments, two files may hold the same entry.
+        let mut by_marker = BTreeMap::new();
+        for (base_offset, mut entries) in files {
+            let count = entries.len();
+            entries.retain(|entry| (digest.floor..end).contains(&entry.marker_offset));
+            let summary = entries.last().filter(|_| entries.len() == count);
+            let summary = summary.map_or(FileSummary::OUTDATED, |last| FileSummary {
+                count,
+                last_marker: last.marker_offset,
+            });
+            index.saved.insert(base_offset, summary);
+            by_marker.extend(entries.iter().map(|entry| (entry.marker_offset, *entry)));
+        }
+        by_marker.into_values().for_each(|entry| index.push(entry));
+        (index.digest == digest).then_some(index)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.entries.is_empty()
+    }
+
+    pub fn iter(&self) -> impl Iterator<Item = &AbortedTransaction> {
+        self.entries.iter()
+    }
+
+    pub fn digest(&self) -> IndexDigest {
+        self.digest
+    }
+
+    /// Changes whenever entries are removed. Records that were read before the change may belong to a removed entry.
+    pub fn removal_count(&self) -> u64 {
+        self.removal_count
+    }
+
+    pub(super) fn push(&mut self, entry: AbortedTransaction) {
+        let last = self.entries.back().map(|last| last.marker_offset);
+        assert!(last < Some(entry.marker_offset), "markers come in order");
+        self.digest.count += 1;
+        self.digest.sum = self.digest.sum.wrapping_add(checksum_of(&entry));
+        self.entries.push_back(entry);
+    }
+
+    /// Whether an abort marker lies at `offset` or after it.
+    pub fn reaches(&self, offset: Offset) -> bool {
+        let last = self.entries.back();
+        last.is_some_and(|last| last.marker_offset >= offset)
+    }
+
+    /// The transactions that have a record or their marker in `offsets`, or that span it.
+    pub fn overlapping(&self, offsets: Range<Offset>) -> Vec<AbortedTransaction> {
+        let mut found = Vec::new();
+        for entry in self.entries.range(self.count_below(offsets.start)..) {
+            if entry.first_offset < offsets.end {
+                found.push(*entry);
+            }
+            if entry.stable_offset >= offsets.end {
+                break;
+            }
+        }
+        found
+    }
+
+    /// Drops the entries whose markers have left the start of the log.
+    pub fn forget_below(&mut self, start: Offset) {
+        if self.count_below(start) > 0 {
+            self.digest.floor = start;
+            self.remove_where(|entry| entry.marker_offset < start);
+        }
+    }
+
+    /// Drops the entries of transactions that compaction has removed all batches of. `markers` is sorted.
+    pub fn forget_markers(&mut self, markers: &[Offset]) {
+        if !markers.is_empty() {
+            self.remove_where(|entry| markers.binary_search(&entry.marker_offset).is_ok());
+        }
+    }
+
+    pub(super) fn truncate_from_end(&mut self, end: Offset) {
+        self.digest.floor = self.digest.floor.min(end);
+        self.remove_where(|entry| entry.marker_offset >= end);
+    }
+
+    fn remove_where(&mut self, is_removed: impl Fn(&AbortedTransaction) -> bool) {
+        self.removal_count += 1;
+        self.entries.retain(|entry| {
+            let stays = !is_removed(entry);
+            if !stays {
+                self.digest.count -= 1;
+                self.digest.sum = self.digest.sum.wrapping_sub(checksum_of(entry));
+            }
+            stays
+        });
+        self.entries.shrink_to(2 * self.entries.len());
+    }
+
+    fn count_below(&self, offset: Offset) -> usize {
+        self.entries
+            .partition_point(|entry| entry.marker_offset < offset)
+    }
+
+    /// Records that a file exists. Unless its entries were restored from it, the next checkpoint rewrites or removes it.
+    pub(in crate::storage) fn note_file(&mut self, base_offset: Offset) {
+        self.saved
+            .entry(base_offset)
+            .or_insert(FileSummary::OUTDATED);
+    }
+
+    /// What gives each of the `segments` a file with the entries of its markers. `segments` are base offsets, in order.
+    pub fn plan_save(&self, segments: impl Iterator<Item = Offset>) -> IndexChanges {
+        let mut changes = IndexChanges::default();
+        if self.entries.is_empty() && self.saved.is_empty() {
+            return changes;
+        }
+        let (mut segments, mut from) = (segments.peekable(), 0);
+        while let Some(base_offset) = segments.next() {
+            let next = segments.peek();
+            let to = next.map_or(self.entries.len(), |next| self.count_below(*next));
+            if to == from {
+                continue;
+            }
+            let summary = FileSummary {
+                count: to - from,
+                last_marker: self.entries[to - 1].marker_offset,
+            };
+            if self.saved.get(&base_offset) != Some(&summary) {
+                let entries = self.entries.range(from..to);
+                let bytes = entries.map(index_file::encode).collect::<Vec<_>>();
+                changes.written.push((base_offset, bytes.into_flattened()));
+            }
+            changes.result.insert(base_offset, summary);
+            from = to;
+        }
+        let saved = self.saved.keys().copied();
+        let unwanted = saved.filter(|base_offset| !changes.result.contains_key(base_offset));
+        changes.removed = unwanted.collect();
+        changes
+    }
+
+    /// The changes of [`Self::plan_save`] are on disk.
+    pub fn on_saved(&mut self, files: SavedFiles) {
+        self.saved = files;
+    }
+}
+
+fn checksum_of(entry: &AbortedTransaction) -> u64 {
+    checksum(&[&index_file::encode(entry)]).into()
+}

@@ -1,0 +1,59 @@
+//! Feeds the batches of a segment file to a [`TransactionState`]. A scan yields only headers, so the markers are read here.
+
+use std::path::PathBuf;
+
+use crate::io::file_error::FileError;
+use crate::io::fs::File;
+use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
+use crate::record::RecordBatchHeader;
+use crate::record::marker::{self, MARKER_BYTES_MAX};
+use crate::storage::transactions::transaction_state::TransactionState;
+
+pub struct MarkerReader {
+    segment: Offset,
+    path: PathBuf,
+    /// Opened at the first marker.
+    file: Option<File>,
+}
+
+impl MarkerReader {
+    pub fn new(segment: Offset, path: PathBuf) -> Self {
+        Self {
+            segment,
+            path,
+            file: None,
+        }
+    }
+
+    /// Applies the batch at `position`. Blocks.
+    pub fn replay(
+        &mut self,
+        header: &RecordBatchHeader,
+        position: FilePosition,
+        state: &mut TransactionState,
+    ) -> Result<(), FileError> {
+        if !marker::may_be_marker(header) {
+            let start = LogMark {
+                segment: self.segment,
+                position,
+                offset: header.base_offset,
+            };
+            state.on_batch(header, start, TimestampMs::NONE);
+            return Ok(());
+        }
+        let path = &self.path;
+        let file = match &self.file {
+            Some(file) => file,
+            None => self
+                .file
+                .insert(File::open(path).map_err(FileError::of("open", path))?),
+        };
+        let batch = &mut [0; MARKER_BYTES_MAX][..header.size_bytes()];
+        file.read_exact_at(batch, position.0)
+            .map_err(FileError::of("read", path))?;
+        if let Some(marker) = marker::decode(batch) {
+            state.on_marker(&marker, header.base_offset, header.max_timestamp);
+        }
+        Ok(())
+    }
+}

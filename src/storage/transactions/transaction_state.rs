@@ -1,0 +1,298 @@
+//! The transactional producers of one partition, as a function of the batches in its log.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use rustc_hash::FxHashMap;
+
+use crate::model::{
+    CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs,
+    TransactionOutcome,
+};
+use crate::record::RecordBatchHeader;
+use crate::storage::producers::producer_state::{Expiry, PRODUCERS_PER_PARTITION_MAX};
+use crate::storage::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
+
+/// At this many open transactions, a leader refuses the first batch of another one.
+pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;
+
+/// Changes above the high watermark that can be undone. At the limit the oldest change counts as committed. That is safe for readers,
+/// because a coordinator decides the outcome before it sends a marker.
+pub(super) const UNCOMMITTED_CHANGES_MAX: usize = 16 * 1024;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct OpenTransaction {
+    /// Where its first batch starts.
+    pub start: LogMark,
+    /// When this replica first saw the transaction. Record timestamps would not do: clients choose them. `NONE` after a replay.
+    pub seen_at: TimestampMs,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TransactionalProducer {
+    /// The highest epoch of its batches and markers.
+    pub epoch: ProducerEpoch,
+    pub coordinator_epoch: CoordinatorEpoch,
+    /// `UNKNOWN` before the first marker.
+    pub marker_offset: Offset,
+    pub marker_timestamp: TimestampMs,
+    pub open: Option<OpenTransaction>,
+}
+
+impl TransactionalProducer {
+    const UNKNOWN: Self = Self {
+        epoch: ProducerEpoch::NONE,
+        coordinator_epoch: CoordinatorEpoch::NONE,
+        marker_offset: Offset::UNKNOWN,
+        marker_timestamp: TimestampMs::NONE,
+        open: None,
+    };
+
+    pub fn has_expired(&self, expiry: Expiry) -> bool {
+        let age_ms = expiry.now.0.saturating_sub(self.marker_timestamp.0);
+        self.open.is_none() && u64::try_from(age_ms).is_ok_and(|age_ms| age_ms >= expiry.after_ms)
+    }
+}
+
+/// The batch at `offset` has changed a producer, which was `before` until then.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Change {
+    pub offset: Offset,
+    pub producer_id: ProducerId,
+    pub before: Option<TransactionalProducer>,
+    /// The first offset of the transaction that the batch has ended.
+    pub ended: Option<Offset>,
+}
+
+/// The rules:
+/// - A producer's first transactional batch after a marker opens a transaction, and its next marker ends it.
+/// - A transaction is *unstable* until the high watermark has passed its marker.
+/// - An aborted transaction has an index entry if the log had one of its batches.
+/// - A producer with an open transaction is never forgotten. Of the others, the oldest sixteenth is forgotten at
+///   `PRODUCERS_PER_PARTITION_MAX`.
+#[derive(Clone, Debug, Default)]
+pub struct TransactionState {
+    pub(super) producers: FxHashMap<ProducerId, TransactionalProducer>,
+    /// By first offset.
+    open: BTreeMap<Offset, ProducerId>,
+    /// The start of each unstable transaction, by first offset.
+    unstable: BTreeMap<Offset, LogMark>,
+    /// Oldest first. It has every change from `undoable_from` on.
+    pub(super) changes: VecDeque<Change>,
+    pub(super) undoable_from: Offset,
+    aborted: AbortedIndex,
+}
+
+impl TransactionState {
+    pub(super) fn restored(
+        producers: FxHashMap<ProducerId, TransactionalProducer>,
+        changes: VecDeque<Change>,
+        undoable_from: Offset,
+    ) -> Self {
+        let mut state = Self {
+            producers,
+            changes,
+            undoable_from,
+            ..Self::default()
+        };
+        state.derive_offsets();
+        state
+    }
+
+    fn derive_offsets(&mut self) {
+        self.open.clear();
+        self.unstable.clear();
+        for (id, producer) in &self.producers {
+            if let Some(OpenTransaction { start, .. }) = producer.open {
+                self.open.insert(start.offset, *id);
+                self.unstable.insert(start.offset, start);
+            }
+        }
+        let endings = self.changes.iter().filter(|change| change.ended.is_some());
+        for open in endings.filter_map(|change| change.before?.open) {
+            self.unstable.insert(open.start.offset, open.start);
+        }
+    }
+
+    /// Whether there is nothing to store.
+    pub fn is_empty(&self) -> bool {
+        self.producers.is_empty() && self.changes.is_empty() && self.aborted.is_empty()
+    }
+
+    pub fn producer(&self, id: ProducerId) -> Option<&TransactionalProducer> {
+        self.producers.get(&id)
+    }
+
+    /// In no particular order.
+    pub fn producers(&self) -> impl Iterator<Item = (ProducerId, &TransactionalProducer)> {
+        self.producers.iter().map(|(id, producer)| (*id, producer))
+    }
+
+    pub fn is_open(&self, id: ProducerId) -> bool {
+        self.producer(id)
+            .is_some_and(|producer| producer.open.is_some())
+    }
+
+    /// The producer and first offset of each open transaction, oldest first.
+    pub fn open_transactions(&self) -> impl ExactSizeIterator<Item = (ProducerId, Offset)> {
+        self.open.iter().map(|(offset, id)| (*id, *offset))
+    }
+
+    /// Where the oldest unstable transaction starts.
+    pub fn first_unstable(&self) -> Option<LogMark> {
+        self.unstable.first_key_value().map(|(_, start)| *start)
+    }
+
+    /// Since when the oldest open transaction has been known here. One that was replayed counts from the first call.
+    pub fn oldest_open_since(&mut self, now: TimestampMs) -> Option<TimestampMs> {
+        let (_, id) = self.open.first_key_value()?;
+        let open = self.producers.get_mut(id)?.open.as_mut()?;
+        if open.seen_at == TimestampMs::NONE {
+            open.seen_at = now;
+        }
+        Some(open.seen_at)
+    }
+
+    pub fn aborted(&self) -> &AbortedIndex {
+        &self.aborted
+    }
+
+    pub fn aborted_mut(&mut self) -> &mut AbortedIndex {
+        &mut self.aborted
+    }
+
+    /// Applies a batch that starts at `start`. Ignores control batches and batches that are not transactional.
+    pub fn on_batch(&mut self, header: &RecordBatchHeader, start: LogMark, now: TimestampMs) {
+        if !header.attributes.is_transactional() || header.attributes.is_control() {
+            return;
+        }
+        let id = header.producer_id;
+        let before = *self.producer(id).unwrap_or(&TransactionalProducer::UNKNOWN);
+        let opened = OpenTransaction {
+            start,
+            seen_at: now,
+        };
+        let after = TransactionalProducer {
+            epoch: before.epoch.max(header.producer_epoch),
+            open: before.open.or(Some(opened)),
+            ..before
+        };
+        if before.open.is_none() {
+            self.open.insert(start.offset, id);
+            self.unstable.insert(start.offset, start);
+        }
+        if after != before {
+            self.change(id, after, start.offset, None);
+        }
+    }
+
+    pub fn on_marker(&mut self, marker: &Marker, offset: Offset, timestamp: TimestampMs) {
+        let id = marker.producer_id;
+        let before = *self.producer(id).unwrap_or(&TransactionalProducer::UNKNOWN);
+        let ended = before.open.map(|open| open.start.offset);
+        if let Some(first_offset) = ended {
+            self.open.remove(&first_offset);
+            if marker.outcome == TransactionOutcome::Abort {
+                let oldest_open = self.open.keys().next().copied();
+                self.aborted.push(AbortedTransaction {
+                    producer_id: id,
+                    first_offset,
+                    marker_offset: offset,
+                    stable_offset: oldest_open.unwrap_or(offset.plus(1)),
+                });
+            }
+        }
+        let after = TransactionalProducer {
+            epoch: before.epoch.max(marker.producer_epoch),
+            coordinator_epoch: before.coordinator_epoch.max(marker.coordinator_epoch),
+            marker_offset: offset,
+            marker_timestamp: timestamp,
+            open: None,
+        };
+        self.change(id, after, offset, ended);
+    }
+
+    fn change(
+        &mut self,
+        producer_id: ProducerId,
+        after: TransactionalProducer,
+        offset: Offset,
+        ended: Option<Offset>,
+    ) {
+        if self.changes.len() >= UNCOMMITTED_CHANGES_MAX {
+            self.on_committed(self.changes[0].offset.plus(1));
+        }
+        let before = self.producers.insert(producer_id, after);
+        self.changes.push_back(Change {
+            offset,
+            producer_id,
+            before,
+            ended,
+        });
+        if self.producers.len() > PRODUCERS_PER_PARTITION_MAX {
+            self.forget_oldest();
+        }
+    }
+
+    fn forget_oldest(&mut self) {
+        let idle = self.producers.values().filter(|row| row.open.is_none());
+        let mut markers: Vec<Offset> = idle.map(|row| row.marker_offset).collect();
+        if !markers.is_empty() {
+            let index = markers.len() / 16;
+            let (_, &mut newest_forgotten, _) = markers.select_nth_unstable(index);
+            self.producers
+                .retain(|_, row| row.open.is_some() || row.marker_offset > newest_forgotten);
+        }
+    }
+
+    /// The high watermark has reached `high_watermark`.
+    pub fn on_committed(&mut self, high_watermark: Offset) {
+        while let Some(change) = self.changes.front()
+            && change.offset < high_watermark
+        {
+            if let Some(first_offset) = change.ended {
+                self.unstable.remove(&first_offset);
+            }
+            self.undoable_from = change.offset.plus(1);
+            self.changes.pop_front();
+        }
+    }
+
+    pub(in crate::storage) fn expire(&mut self, expiry: Expiry) {
+        self.producers.retain(|_, row| !row.has_expired(expiry));
+        self.producers.shrink_to(2 * self.producers.len());
+        self.changes.shrink_to(2 * self.changes.len());
+    }
+
+    /// Whether [`Self::undo_from`] can restore the state at `end`. Otherwise the log must be read again.
+    pub fn can_undo_from(&self, end: Offset) -> bool {
+        end >= self.undoable_from
+    }
+
+    /// The log was truncated to `end`.
+    pub fn undo_from(&mut self, end: Offset) {
+        assert!(self.can_undo_from(end), "committed changes are forgotten");
+        while let Some(change) = self.changes.back().copied()
+            && change.offset >= end
+        {
+            match change.before {
+                Some(before) => self.producers.insert(change.producer_id, before),
+                None => self.producers.remove(&change.producer_id),
+            };
+            self.changes.pop_back();
+        }
+        self.derive_offsets();
+        self.aborted.truncate_from_end(end);
+    }
+
+    /// The log was truncated to `end`, below the high watermark, and `replayed` is the state of what remains. The index keeps its
+    /// entries, so that it still matches its files.
+    pub(in crate::storage) fn replace_with(&mut self, replayed: Self, end: Offset) {
+        let aborted = std::mem::take(&mut self.aborted);
+        *self = Self {
+            aborted,
+            ..replayed
+        };
+        self.on_committed(end);
+        self.aborted.truncate_from_end(end);
+    }
+}

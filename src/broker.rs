@@ -107,6 +107,11 @@ impl Broker {
     /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered;
     /// `progress` is told how far that is.
     pub fn start(mut config: BrokerConfig, progress: &dyn Progress) -> Result<Self, StartError> {
+        // Until connections are encrypted.
+        if let Some(listener) = config.listeners.iter().find(|it| it.protocol.uses_tls()) {
+            let (listener, reason) = (listener.bind.clone(), "TLS is not supported".into());
+            return Err(StartError::Address { listener, reason });
+        }
         let data = config.log_dir.clone();
         dir::create_dir_all(&data)?;
         let lock = DirLock::acquire(&data)?;

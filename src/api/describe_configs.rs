@@ -37,7 +37,7 @@ pub async fn handle(
             Ok(settings) => {
                 let wanted = settings
                     .iter()
-                    .filter(|described| is_wanted(&resource, described.setting.name));
+                    .filter(|described| is_wanted(&resource, &described.name));
                 let configs = wanted.map(|described| entry(described, &detail)).collect();
                 result.with_error_message(None).with_configs(configs)
             }
@@ -99,15 +99,16 @@ fn is_wanted(resource: &DescribeConfigsResource, name: &str) -> bool {
 fn entry(described: &DescribedSetting, detail: &Detail) -> DescribeConfigsResourceResult {
     let setting = described.setting;
     let mut entry = DescribeConfigsResourceResult::default()
-        .with_name(text(setting.name))
+        .with_name(text(&described.name))
         .with_value(described.value.as_deref().map(text))
-        .with_read_only(setting.is_read_only())
+        .with_read_only(described.is_read_only())
+        .with_is_sensitive(described.is_sensitive())
         .with_config_source(described.source.wire_code());
     if detail.synonyms {
         let synonyms = described.candidates.iter().map(|candidate| {
             DescribeConfigsSynonym::default()
-                .with_name(text(candidate.name))
-                .with_value(Some(text(&candidate.value)))
+                .with_name(text(&candidate.name))
+                .with_value((!described.is_sensitive()).then(|| text(&candidate.value)))
                 .with_source(candidate.source.wire_code())
         });
         entry = entry.with_synonyms(synonyms.collect());

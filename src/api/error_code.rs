@@ -109,6 +109,7 @@ fn of_config(error: &ConfigError) -> ResponseError {
         ConfigError::Twice(_) | ConfigError::NoValue(_) => ResponseError::InvalidRequest,
         ConfigError::Unknown { .. }
         | ConfigError::Invalid { .. }
+        | ConfigError::Listener { .. }
         | ConfigError::ReadOnly(_)
         | ConfigError::NotAList(_)
         | ConfigError::Syntax(_)

@@ -5,6 +5,7 @@ use super::broker_table::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
 use super::connection_limits::check_some_client_is_admitted;
 use super::error::ConfigError;
+use super::listener_override::listener_override;
 use super::overrides::Overrides;
 use super::setting::{Setting, ValueType};
 use super::topic::check_topic_value;
@@ -70,7 +71,7 @@ pub fn alter(
             return Err(ConfigError::Twice(name.clone()));
         }
         let setting = scope.setting(name)?;
-        if setting.is_read_only() {
+        if setting.is_read_only() || setting.name != name {
             return Err(ConfigError::ReadOnly(name.clone()));
         }
         if *operation == AlterOperation::Delete {
@@ -100,7 +101,10 @@ impl AlterScope {
     fn setting(self, name: &str) -> Result<&'static Setting, ConfigError> {
         let (setting, table) = match self {
             Self::Topic => (topic_setting(name), TOPIC_SETTINGS),
-            Self::Broker => (broker_setting(name), BROKER_SETTINGS),
+            Self::Broker => (
+                broker_setting(name).or_else(|| Some(listener_override(name)?.1)),
+                BROKER_SETTINGS,
+            ),
         };
         setting.ok_or_else(|| ConfigError::unknown(name, table.iter().map(|setting| setting.name)))
     }

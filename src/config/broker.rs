@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::alter::check_broker_value;
 use super::broker_table::broker_setting;
-use super::check::{parse_boolean, parse_double, parse_int, parse_long};
+use super::check::{parse_boolean, parse_double, parse_int};
 use super::cluster::{ClusterConfig, ProcessRoles, parse_bootstrap_servers, parse_voters};
 use super::connection_limits::parse_overrides;
 use super::cores::Cores;
@@ -16,10 +16,13 @@ use super::layers::Layers;
 use super::listener::{HostName, HostPort, Listener, ListenerConfigs, inter_broker_listener};
 use super::overrides::Overrides;
 use super::peer_listener::PeerConfigs;
+use super::peer_security::{PeerTlsConfig, peer_tls};
 use super::replication::{ReplicationConfig, parse_selector};
+use super::tls_settings;
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
-use crate::model::NodeId;
+use super::values::Values;
+use crate::model::{NodeId, TlsSettings};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LogFormat {
@@ -81,6 +84,8 @@ pub struct BrokerConfig {
     pub metrics_series_max: usize,
     pub node_id: NodeId,
     pub num_partitions: i32,
+    /// `None`: nodes use plaintext between them.
+    pub peer_tls: Option<PeerTlsConfig>,
     pub producer_id_expiration_ms: u64,
     pub rack: Option<String>,
     pub request_max_bytes: usize,
@@ -93,6 +98,7 @@ pub struct BrokerConfig {
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
     pub retention_check_interval_ms: u64,
+    pub tls_handshake_timeout_ms: u64,
     /// What a topic has that overrides nothing.
     pub topic_defaults: TopicConfig,
     layers: Layers,
@@ -110,11 +116,17 @@ impl BrokerConfig {
             check_broker_value(name, value)?;
         }
         check_not_cordoned(&file)?;
-        Self::from_layers(Layers {
+        let config = Self::from_layers(Layers {
             file,
             host_name,
             ..Layers::default()
-        })
+        })?;
+        for listener in &config.listeners {
+            if listener.protocol.uses_tls() {
+                config.tls_settings(&listener.name)?;
+            }
+        }
+        Ok(config)
     }
 
     /// The same broker with other online settings: `cluster` those of all brokers, `node` those of this one.
@@ -148,6 +160,20 @@ impl BrokerConfig {
         self.note_in_force("socket.request.max.bytes", self.request_max_bytes);
     }
 
+    /// The `ssl.*` configs with the overrides for this listener. Fails without a key store.
+    pub fn tls_settings(&self, listener: &str) -> Result<TlsSettings, ConfigError> {
+        let values = Values::new(&self.layers).for_listener(listener);
+        let named = self
+            .listeners
+            .iter()
+            .find(|other| other.name.eq_ignore_ascii_case(listener));
+        if named.is_some_and(|listener| listener.protocol.uses_sasl()) {
+            tls_settings::read_for_sasl(&values)
+        } else {
+            tls_settings::read(&values)
+        }
+    }
+
     /// The effective settings of a topic with these overrides.
     pub fn topic_config(&self, overrides: &Overrides) -> Result<TopicConfig, ConfigError> {
         self.topic_defaults.with_overrides(overrides)
@@ -158,17 +184,19 @@ impl BrokerConfig {
     }
 
     fn from_layers(layers: Layers) -> Result<Self, ConfigError> {
-        let values = Values { layers: &layers };
+        let values = Values::new(&layers);
         let text = |name| values.text(name).unwrap_or_default();
         let listener_configs = ListenerConfigs {
             listeners: text("listeners"),
             advertised: text("advertised.listeners"),
             protocol_map: text("listener.security.protocol.map"),
             controller_names: text("controller.listener.names"),
-            inter_broker_name: text("inter.broker.listener.name"),
+            inter_broker_name: values
+                .text("inter.broker.listener.name")
+                .unwrap_or_else(|| text("security.inter.broker.protocol")),
             host_name: layers.host_name,
         };
-        listener_configs.check_protocols()?;
+        let peer_tls = peer_tls(&values, &listener_configs)?;
         let roles = values.parsed("process.roles", ProcessRoles::parse)?;
         let listeners = if roles.is_broker() {
             listener_configs.for_clients()?
@@ -264,6 +292,7 @@ impl BrokerConfig {
             metrics_series_max: values.number("metrics.series.max")?,
             node_id,
             num_partitions: values.number("num.partitions")?,
+            peer_tls,
             producer_id_expiration_ms: values.number("producer.id.expiration.ms")?,
             rack: values.text("broker.rack"),
             request_max_bytes: values.number("socket.request.max.bytes")?,
@@ -274,6 +303,7 @@ impl BrokerConfig {
             disk_high_watermark,
             disk_reserve_watermark: disk_reserve_watermark.max(disk_high_watermark),
             retention_check_interval_ms: values.number("log.retention.check.interval.ms")?,
+            tls_handshake_timeout_ms: values.number("ssl.handshake.timeout.ms")?,
             topic_defaults: topic_defaults(&layers)?,
             layers,
         })
@@ -353,45 +383,6 @@ fn topic_defaults(layers: &Layers) -> Result<TopicConfig, ConfigError> {
         }
     }
     Ok(config)
-}
-
-/// Reads effective values of the table's settings. A name that the table has not is a bug of this file.
-struct Values<'a> {
-    layers: &'a Layers,
-}
-
-impl Values<'_> {
-    fn text(&self, name: &str) -> Option<String> {
-        let setting =
-            broker_setting(name).expect("BROKER_SETTINGS has every config that BrokerConfig reads");
-        self.layers
-            .effective(setting)
-            .map(|value| value.trim().to_owned())
-    }
-
-    fn parsed<T>(
-        &self,
-        name: &str,
-        parse: impl Fn(&str) -> Result<T, String>,
-    ) -> Result<T, ConfigError> {
-        let raw = self
-            .text(name)
-            .ok_or_else(|| ConfigError::NoValue(name.into()))?;
-        parse(&raw).map_err(|reason| ConfigError::invalid(name, &raw, reason))
-    }
-
-    fn number<T: TryFrom<i64>>(&self, name: &str) -> Result<T, ConfigError> {
-        self.parsed(name, |raw| {
-            T::try_from(parse_long(raw)?).map_err(|_| "is out of range".into())
-        })
-    }
-
-    fn optional_number<T: TryFrom<i64>>(&self, name: &str) -> Result<Option<T>, ConfigError> {
-        match self.text(name) {
-            Some(_) => self.number(name).map(Some),
-            None => Ok(None),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -149,8 +149,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::string("inter.broker.listener.name", "").unset().doc(
         "On a broker without a controller listener, the peer listener binds to the host of this \
-         listener. Replication always uses the peer listener. If unset, the listener named \
-         PLAINTEXT is used, or else the first listener.",
+         listener. Replication always uses the peer listener, with mutual TLS if this listener uses SSL. \
+         If unset, the listener named by security.inter.broker.protocol is used, or else the first listener.",
     ),
     Setting::long("leader.imbalance.check.interval.seconds", "300")
         .at_least(1)
@@ -162,10 +162,10 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::string("listener.security.protocol.map", "PLAINTEXT:PLAINTEXT")
         .check(Check::Form(listener::check_protocol_map))
-        .doc("Security protocol of each listener name, as NAME:PLAINTEXT. Required if listeners \
-             has names other than PLAINTEXT."),
+        .doc("Security protocol of each listener name, as NAME:PROTOCOL: PLAINTEXT, SSL, SASL_PLAINTEXT or \
+             SASL_SSL. A listener that is named after its protocol needs no entry."),
     Setting::list("listeners", "PLAINTEXT://127.0.0.1:9092").high().check(Check::Form(listener::check_listeners)).doc(
-        "Client listeners, as a comma-separated list of PLAINTEXT://host:port. The default is \
+        "Client listeners, as a comma-separated list of NAME://host:port. The default is \
          loopback; Kafka's default is all interfaces.",
     ),
     Setting::long("log.cleaner.backoff.ms", "15000")

@@ -49,7 +49,7 @@ pub fn check(value_type: ValueType, check: &Check, raw: &str) -> Result<(), Stri
                 return Err(format!("{number} is outside 0 to 1"));
             }
         }
-        ValueType::String | ValueType::List => {}
+        ValueType::String | ValueType::List | ValueType::Password => {}
     }
     check_text(check, raw)
 }

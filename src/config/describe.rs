@@ -1,23 +1,49 @@
 //! Builds the entries that DescribeConfigs returns.
 
+use std::borrow::Cow;
+use std::collections::BTreeSet;
+
 use super::broker::BrokerConfig;
 use super::broker_table::BROKER_SETTINGS;
 use super::layers::{Candidate, Source};
-use super::listener::inter_broker_listener;
+use super::listener_override::listener_override;
 use super::overrides::Overrides;
-use super::setting::Setting;
+use super::setting::{Scope, Setting, ValueType};
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
 
 /// One setting as DescribeConfigs shows it.
 #[derive(Clone, Debug)]
 pub struct DescribedSetting {
+    /// The setting's name, with a listener's prefix if this is an override.
+    pub name: Cow<'static, str>,
     pub setting: &'static Setting,
-    /// `None` is Kafka's null: unset.
+    /// `None` is Kafka's null: unset, or a password.
     pub value: Option<String>,
     pub source: Source,
     /// Where the value comes from and what would be next, the effective one first.
     pub candidates: Vec<Candidate>,
+}
+
+impl DescribedSetting {
+    pub fn is_sensitive(&self) -> bool {
+        self.setting.value_type == ValueType::Password
+    }
+
+    pub fn is_read_only(&self) -> bool {
+        let is_override = self.name != self.setting.name;
+        self.setting.is_read_only() && !(is_override && self.setting.scope == Scope::OnlineListener)
+    }
+
+    fn without_secret(mut self) -> Self {
+        if self.is_sensitive() {
+            self.value = None;
+            for candidate in &mut self.candidates {
+                candidate.value.clear();
+            }
+        }
+        self
+    }
 }
 
 impl BrokerConfig {
@@ -48,6 +74,7 @@ impl BrokerConfig {
                         _ => setting.default.map(str::to_owned),
                     });
             DescribedSetting {
+                name: setting.name.into(),
                 setting,
                 value,
                 source: source_of(&candidates),
@@ -69,13 +96,39 @@ impl BrokerConfig {
                 .or(computed)
                 .or_else(|| candidates.first().map(Candidate::converted));
             DescribedSetting {
+                name: setting.name.into(),
                 setting,
                 value,
                 source: source_of(&candidates),
                 candidates,
             }
         };
-        BROKER_SETTINGS.iter().map(describe).collect()
+        let described = BROKER_SETTINGS
+            .iter()
+            .map(describe)
+            .chain(self.describe_listener_overrides());
+        described.map(DescribedSetting::without_secret).collect()
+    }
+
+    fn describe_listener_overrides(&self) -> impl Iterator<Item = DescribedSetting> {
+        let layers = self.layers();
+        let set = layers
+            .node
+            .iter()
+            .chain(layers.cluster.iter())
+            .chain(layers.file.iter());
+        let names: BTreeSet<&str> = set.map(|(name, _)| name).collect();
+        names.into_iter().filter_map(move |name| {
+            let (_, setting) = listener_override(name)?;
+            let candidates = layers.override_candidates(name, setting);
+            Some(DescribedSetting {
+                name: name.to_owned().into(),
+                setting,
+                value: candidates.first().map(Candidate::converted),
+                source: source_of(&candidates),
+                candidates,
+            })
+        })
     }
 
     /// The value of a config that is not set, where that is not simply the default in its table.
@@ -90,8 +143,8 @@ impl BrokerConfig {
             }
             "advertised.peer.listener" => self.cluster.advertised_peer_listener.to_string(),
             "default.replication.factor" => default_factor.to_string(),
-            "inter.broker.listener.name" => {
-                inter_broker_listener(&self.listeners, "")?.name.clone()
+            "inter.broker.listener.name" if !self.listeners.is_empty() => {
+                self.inter_broker_listener.clone()
             }
             "log.retention.minutes" => match self.topic_defaults.retention_ms {
                 Some(retention_ms) => (retention_ms / 60_000).min(i32::MAX as u64).to_string(),
@@ -148,7 +201,7 @@ mod tests {
         described
             .candidates
             .iter()
-            .map(|c| (c.name, c.value.as_str(), c.source))
+            .map(|c| (&*c.name, c.value.as_str(), c.source))
             .collect()
     }
 
@@ -228,6 +281,7 @@ mod tests {
         let unset = config
             .describe_broker(1)
             .into_iter()
+            .filter(|entry| !entry.is_sensitive() && !entry.name.ends_with("store.location"))
             .filter(|entry| entry.value.is_none());
         assert_eq!(
             unset.map(|entry| entry.setting.name).collect::<Vec<_>>(),

@@ -1,5 +1,7 @@
 //! Reads `KAFKA_*` environment variables as configs, using the naming rules of the Apache, Confluent and Bitnami images.
 
+use crate::model::Secret;
+
 /// Variables that those images use for the JVM, for logging and for their own scripts, without `KAFKA_`.
 const NOT_CONFIGS: &str = "BASE_DIR CONF_DIR CONF_FILE DAEMON_GROUP DAEMON_USER DATA_DIR DEBUG ENABLE_KRAFT HOME INITSCRIPTS_DIR \
     LOGS_DIR MOUNTED_CONF_DIR VERSION VOLUME_DIR";
@@ -10,7 +12,7 @@ const NOT_CONFIG_PREFIXES: [&str; 3] = ["JMX_", "LOG4J", "TOOLS_LOG4J"];
 pub struct ConfigVariable {
     pub variable: String,
     pub(super) name: String,
-    pub(super) value: String,
+    pub(super) value: Secret,
 }
 
 /// The variables that stand for configs, in the order in which they apply: Bitnami's `KAFKA_CFG_*` override the others.
@@ -23,7 +25,7 @@ pub fn config_variables(
             Some(ConfigVariable {
                 variable,
                 name,
-                value,
+                value: Secret::new(value),
             })
         })
         .collect();

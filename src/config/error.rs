@@ -1,6 +1,8 @@
 //! Errors for unknown or invalid configs.
 
+use super::listener_override::is_secret;
 use super::suggestion::nearest;
+use crate::model::Secret;
 
 /// What is wrong with a setting. Each names the setting and the reason, as the user reads it.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,6 +21,8 @@ pub enum ConfigError {
     ReadOnly(String),
     #[error("{0} is not a list, so it does not support append or subtract")]
     NotAList(String),
+    #[error("listener {listener}: {reason}")]
+    Listener { listener: String, reason: String },
     #[error("{0} has no value")]
     NoValue(String),
     #[error("{0} appears twice in the request")]
@@ -33,6 +37,12 @@ pub enum ConfigError {
 
 impl ConfigError {
     pub(super) fn unknown<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Self {
+        if is_line_of_pem(name) {
+            return Self::Unknown {
+                name: Secret::HIDDEN.into(),
+                hint: "; it looks like PEM text: end the line before it with a backslash".into(),
+            };
+        }
         let hint = nearest(name, names)
             .map(|near| format!("; did you mean {near}?"))
             .unwrap_or_default();
@@ -63,14 +73,21 @@ impl ConfigError {
             | Self::NotAList(name)
             | Self::NoValue(name)
             | Self::Twice(name) => Some(name),
-            Self::Syntax(_) | Self::Unreadable(_) | Self::NotAnAssignment(_) => None,
+            Self::Listener { .. }
+            | Self::Syntax(_)
+            | Self::Unreadable(_)
+            | Self::NotAnAssignment(_) => None,
         }
     }
 
     pub(super) fn invalid(name: &str, value: &str, reason: String) -> Self {
         Self::Invalid {
             name: shown(name),
-            value: shown(value),
+            value: shown(if is_secret(name) {
+                Secret::HIDDEN
+            } else {
+                value
+            }),
             reason,
         }
     }
@@ -83,4 +100,12 @@ fn shown(text: &str) -> String {
         Some((end, _)) => format!("{}...", &text[..end]),
         None => text.into(),
     }
+}
+
+/// A line of an inline private key is read as a name if the previous line lacks its backslash.
+fn is_line_of_pem(name: &str) -> bool {
+    let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
+    name.len() >= 20
+        && name.bytes().all(is_base64)
+        && name.bytes().any(|byte| byte.is_ascii_uppercase())
 }

@@ -28,13 +28,13 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "authorizer.class.name super.users",
     ),
     (
-        Only(&["PLAINTEXT"], "traffic between nodes would be neither encrypted nor authenticated"),
-        "security.inter.broker.protocol security.protocol",
+        Only(&["PLAINTEXT"], "this is a client config; a broker uses listener.security.protocol.map"),
+        "security.protocol",
     ),
     (
         Only(&[], NO_CLASSES),
         "alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
-         group.streams.topology.description.plugin.class",
+         group.streams.topology.description.plugin.class ssl.engine.factory.class",
     ),
     (
         Only(&["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"], NO_CLASSES),
@@ -151,12 +151,13 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.ms
          sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwt.retriever.class sasl.oauthbearer.jwt.validator.class
          sasl.oauthbearer.scope sasl.oauthbearer.scope.claim.name sasl.oauthbearer.sub.claim.name sasl.oauthbearer.token.endpoint.url
-         sasl.server.callback.handler.class sasl.server.max.receive.size
-         ssl.allow.dn.changes ssl.allow.san.changes ssl.cipher.suites ssl.client.auth ssl.enabled.protocols
-         ssl.endpoint.identification.algorithm ssl.engine.factory.class ssl.key.password ssl.keymanager.algorithm
-         ssl.keystore.certificate.chain ssl.keystore.key ssl.keystore.location ssl.keystore.password ssl.keystore.type
-         ssl.principal.mapping.rules ssl.protocol ssl.provider ssl.secure.random.implementation ssl.trustmanager.algorithm
-         ssl.truststore.certificates ssl.truststore.location ssl.truststore.password ssl.truststore.type",
+         sasl.server.callback.handler.class sasl.server.max.receive.size",
+    ),
+    // The choice of Java's TLS implementation, and Kafka's checks of a reloaded certificate.
+    (
+        NoEffect,
+        "ssl.allow.dn.changes ssl.allow.san.changes ssl.keymanager.algorithm ssl.protocol ssl.provider
+         ssl.secure.random.implementation ssl.trustmanager.algorithm",
     ),
     // Remote storage:
     (
@@ -314,7 +315,7 @@ mod tests {
     #[test]
     fn a_config_of_one_listener_means_what_it_means_for_all() {
         for name in [
-            "listener.name.out.ssl.keystore.location",
+            "listener.name.out.ssl.provider",
             "listener.name.out.scram-sha-512.sasl.jaas.config",
         ] {
             assert_eq!(kafka_setting(name), Some(NoEffect), "{name}");

@@ -1,5 +1,7 @@
 //! The precedence of config sources, from the default to a topic override.
 
+use std::borrow::Cow;
+
 use super::broker_table::broker_setting;
 use super::listener::HostName;
 use super::overrides::Overrides;
@@ -34,7 +36,7 @@ impl Source {
 /// A value in one layer under one name: the answer to "where does this come from, and what would be next".
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    pub name: &'static str,
+    pub name: Cow<'static, str>,
     /// As written under that name, in that name's unit.
     pub value: String,
     pub source: Source,
@@ -44,7 +46,7 @@ pub struct Candidate {
 impl Candidate {
     pub(super) fn of_topic(setting: &'static Setting, value: &str) -> Self {
         Self {
-            name: setting.name,
+            name: setting.name.into(),
             value: value.into(),
             source: Source::Topic,
             factor: 1,
@@ -81,6 +83,29 @@ impl Layers {
         self.collect(&[&[Synonym::of(setting.name)], setting.synonyms])
     }
 
+    /// The values that are set under exactly this name, the effective one first.
+    pub fn explicit(&self, name: &str) -> impl Iterator<Item = (Source, &str)> {
+        let layers = [
+            (Source::DynamicBroker, &self.node),
+            (Source::DynamicDefault, &self.cluster),
+            (Source::Static, &self.file),
+        ];
+        layers
+            .into_iter()
+            .filter_map(move |(source, overrides)| Some((source, overrides.get(name)?)))
+    }
+
+    /// The candidates of `name`, which is `setting` with a listener's prefix.
+    pub fn override_candidates(&self, name: &str, setting: &Setting) -> Vec<Candidate> {
+        let own = self.explicit(name).map(|(source, value)| Candidate {
+            name: name.to_owned().into(),
+            value: value.into(),
+            source,
+            factor: 1,
+        });
+        own.chain(self.candidates(setting)).collect()
+    }
+
     /// The same for a topic setting that the topic itself leaves unset.
     pub fn topic_candidates(&self, setting: &Setting) -> Vec<Candidate> {
         self.collect(&[setting.synonyms])
@@ -114,7 +139,7 @@ impl Layers {
                 };
                 if let Some(value) = value {
                     candidates.push(Candidate {
-                        name: synonym.name,
+                        name: synonym.name.into(),
                         value: value.into(),
                         source,
                         factor: synonym.factor,

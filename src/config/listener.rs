@@ -5,8 +5,7 @@ use std::net::IpAddr;
 
 use super::check::parse_list;
 use super::error::ConfigError;
-
-const SECURITY_PROTOCOLS: [&str; 4] = ["PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"];
+use crate::model::SecurityProtocol;
 
 /// A host, as a name or an address, and a port.
 #[derive(
@@ -86,6 +85,7 @@ impl fmt::Display for HostPort {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Listener {
     pub name: String,
+    pub protocol: SecurityProtocol,
     pub bind: HostPort,
     /// What a client that came by this listener is told to connect to. Port 0 (any free port) is replaced once it is bound.
     pub advertised: HostPort,
@@ -142,41 +142,6 @@ pub(super) struct ControllerListener {
 type Endpoint = (String, HostPort);
 
 impl ListenerConfigs {
-    /// Refuses every listener that is in use and asks for encryption or authentication.
-    pub fn check_protocols(&self) -> Result<(), ConfigError> {
-        let bound = self.bound()?;
-        let bound = bound.iter().map(|(name, _)| name.as_str());
-        let uses: [(&str, &String, Vec<&str>); 3] = [
-            ("listeners", &self.listeners, bound.collect()),
-            (
-                "controller.listener.names",
-                &self.controller_names,
-                parse_list(&self.controller_names).collect(),
-            ),
-            (
-                "inter.broker.listener.name",
-                &self.inter_broker_name,
-                parse_list(&self.inter_broker_name).collect(),
-            ),
-        ];
-        for (config, value, names) in uses {
-            for name in names {
-                let reason = match self.protocol_of(name) {
-                    Some(protocol) if protocol.eq_ignore_ascii_case("PLAINTEXT") => continue,
-                    Some(protocol) => format!(
-                        "{name} has the protocol {protocol} in listener.security.protocol.map; \
-                         only PLAINTEXT is supported, so its traffic would be neither encrypted \
-                         nor authenticated"
-                    ),
-                    None if config != "listeners" || self.is_controller(name) => continue,
-                    None => format!("listener.security.protocol.map has no entry for {name}"),
-                };
-                return Err(ConfigError::invalid(config, value, reason));
-            }
-        }
-        Ok(())
-    }
-
     /// The listeners for clients: all but the controller's, at least one.
     pub fn for_clients(&self) -> Result<Vec<Listener>, ConfigError> {
         let (mut bound, mut stated) = (self.bound()?, self.stated()?);
@@ -210,8 +175,19 @@ impl ListenerConfigs {
                     )),
                 });
             }
+            let protocol = self.protocol_of(&name).and_then(|protocol| {
+                protocol.ok_or_else(|| {
+                    format!("listener.security.protocol.map has no entry for {name}")
+                })
+            });
+            let protocol = protocol.map_err(|reason| self.wrong_listeners(reason))?;
+            // no login yet
+            if protocol.uses_sasl() {
+                return Err(self.wrong_listeners(format!("{name}: {protocol} is not supported")));
+            }
             Ok(Listener {
                 name,
+                protocol,
                 bind,
                 advertised,
             })
@@ -247,12 +223,18 @@ impl ListenerConfigs {
     }
 
     /// A listener that the map leaves out and that is named after a protocol has that protocol.
-    fn protocol_of(&self, listener: &str) -> Option<&str> {
-        parse_list(&self.protocol_map)
+    pub fn protocol_of(&self, listener: &str) -> Result<Option<SecurityProtocol>, String> {
+        let mapped = parse_list(&self.protocol_map)
             .filter_map(|entry| entry.split_once(':'))
-            .chain(SECURITY_PROTOCOLS.map(|protocol| (protocol, protocol)))
-            .find(|(name, _)| name.trim().eq_ignore_ascii_case(listener))
-            .map(|(_, protocol)| protocol.trim())
+            .find(|(name, _)| name.trim().eq_ignore_ascii_case(listener));
+        let Some((_, protocol)) = mapped else {
+            return Ok(SecurityProtocol::parse(listener));
+        };
+        SecurityProtocol::parse(protocol).map(Some).ok_or_else(|| {
+            format!(
+                "{listener} has the unknown protocol {protocol} in listener.security.protocol.map"
+            )
+        })
     }
 
     fn wrong_listeners(&self, reason: String) -> ConfigError {
@@ -336,10 +318,7 @@ mod tests {
 
     fn advertised(listeners: &str, advertised: &str) -> Result<Vec<String>, String> {
         let configs = configs(listeners, advertised);
-        let checked = configs
-            .check_protocols()
-            .and_then(|()| configs.for_clients());
-        let listeners = checked.map_err(|error| error.to_string())?;
+        let listeners = configs.for_clients().map_err(|error| error.to_string())?;
         Ok(listeners
             .iter()
             .map(|listener| listener.advertised.to_string())
@@ -408,8 +387,6 @@ mod tests {
             ("PLAINTEXT://a:1,plaintext://b:2", "", "twice"),
             ("OTHER://a:1", "", "no entry for OTHER"),
             ("PLAINTEXT://a:1", "OTHER://b:1", "OTHER"),
-            ("ssl://a:1", "", "only PLAINTEXT"),
-            ("SECURE://a:1", "", "only PLAINTEXT"),
         ] {
             let error = advertised(listeners, stated).unwrap_err();
             assert!(error.contains(reason), "{error}");
@@ -418,25 +395,5 @@ mod tests {
         for bad in ["SSL", ":SSL", "A:PLAINTEXT,a:SSL"] {
             assert!(check_protocol_map(bad).is_err(), "{bad}");
         }
-    }
-
-    #[test]
-    fn a_secured_name_is_refused_even_where_this_node_does_not_bind_it() {
-        for name in ["SECURE", "CONTROLLER,ssl"] {
-            let mut broker = configs("PLAINTEXT://a:1", "");
-            broker.controller_names = name.into();
-            assert_eq!(
-                broker.check_protocols().unwrap_err().setting_name(),
-                Some("controller.listener.names")
-            );
-        }
-        let mut controller = configs("CONTROLLER://a:1", "");
-        controller.controller_names = "CONTROLLER".into();
-        assert_eq!(controller.check_protocols(), Ok(()));
-        controller.inter_broker_name = "secure".into();
-        assert_eq!(
-            controller.check_protocols().unwrap_err().setting_name(),
-            Some("inter.broker.listener.name")
-        );
     }
 }

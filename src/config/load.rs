@@ -15,23 +15,26 @@ use super::environment::ConfigVariable;
 use super::error::ConfigError;
 use super::kafka_settings::{Meaning, is_kafka_default, kafka_setting};
 use super::listener::{HostName, parse_endpoints};
+use super::listener_override::listener_override;
 use super::overrides::Overrides;
 use super::properties::{decode, properties_entries};
 use super::setting::{Setting, ValueType};
 use super::suggestion::is_misspelling;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
+use crate::model::SecurityProtocol;
 
 /// A larger properties file is refused.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// Configs for which Kafka reads an empty value as unset.
-const UNSET_IF_EMPTY: [&str; 6] = [
+const UNSET_IF_EMPTY: [&str; 7] = [
     "advertised.listeners",
     "advertised.peer.listener",
     "broker.rack",
     "inter.broker.listener.name",
     "listener.security.protocol.map",
     "process.roles",
+    "security.inter.broker.protocol",
 ];
 
 /// Where configs come from. Each overrides those before it.
@@ -141,7 +144,7 @@ fn read(sources: &Sources<'_>) -> Vec<Result<Entry, Problem>> {
     }
     for variable in sources.variables {
         let place = Place::Variable(variable.variable.clone());
-        entries.push(entry(place, &variable.name, &variable.value));
+        entries.push(entry(place, &variable.name, variable.value.expose()));
     }
     for assignment in sources.assignments {
         entries.push(match assignment.split_once('=') {
@@ -235,8 +238,12 @@ impl Given {
         {
             return self.refuse(entry, "node.id and broker.id must be equal".into());
         }
-        self.settings.set(setting.name, value);
-        self.places.insert(setting.name.to_owned(), entry.place);
+        let stored_name = match listener_override(name) {
+            Some(_) => name.to_ascii_lowercase(),
+            None => setting.name.to_owned(),
+        };
+        self.settings.set(&stored_name, value);
+        self.places.insert(stored_name, entry.place);
     }
 
     fn take_unsupported(&mut self, entry: Entry) {
@@ -415,13 +422,27 @@ impl Given {
                 listener.bind, listener.advertised
             ));
         }
+        let is_secured = config
+            .listeners
+            .iter()
+            .any(|listener| listener.protocol != SecurityProtocol::Plaintext);
+        let peer = &config.cluster.peer_listener;
+        match &config.peer_tls {
+            None if is_secured && !peer.is_loopback() => self.warnings.push(format!(
+                "the peer listener {peer} has no TLS, so anyone who reaches it can read and change all data; set \
+                 peer.security.protocol=SSL"
+            )),
+            Some(tls) if tls.accepts_plaintext => self.warnings.push(format!(
+                "the peer listener {peer} accepts plaintext until peer.tls.migration is removed"
+            )),
+            _ => {}
+        }
         let controller_names = self
             .settings
             .get("controller.listener.names")
             .unwrap_or_default();
         let bound = self.settings.get("listeners").map(parse_endpoints);
         for (name, address) in bound.into_iter().flatten().flatten() {
-            let peer = &config.cluster.peer_listener;
             if parse_list(controller_names).any(|other| other.eq_ignore_ascii_case(&name))
                 && address.port != peer.port
             {
@@ -434,6 +455,9 @@ impl Given {
 /// The broker's setting of this name, be it the broker's own name or a topic's; none if nobody here has it.
 fn named(name: &str) -> Result<Option<&'static Setting>, &'static str> {
     if let Some(setting) = broker_setting(name) {
+        return Ok(Some(setting));
+    }
+    if let Some((_, setting)) = listener_override(name) {
         return Ok(Some(setting));
     }
     if name == "broker.id" {

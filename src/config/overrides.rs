@@ -1,13 +1,17 @@
 //! The configs that one source has set explicitly, as unparsed text.
 
 use std::collections::BTreeMap;
+use std::fmt;
 use std::sync::Arc;
+
+use super::listener_override::is_secret;
+use crate::model::Secret;
 
 /// Settings that were set by somebody, by name, as they were written. What is not in it has a lower layer's value.
 ///
 /// Clones share their text until one of them changes, so copying a topic or comparing it with its copy does not depend on the size of its
 /// configs. A list of throttled replicas has up to 32 KiB.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct Overrides(Arc<BTreeMap<String, String>>);
 
 impl Overrides {
@@ -33,6 +37,22 @@ impl Overrides {
         self.0
             .iter()
             .map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+}
+
+impl fmt::Debug for Overrides {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let shown = |(name, value)| {
+            (
+                name,
+                if is_secret(name) {
+                    Secret::HIDDEN
+                } else {
+                    value
+                },
+            )
+        };
+        f.debug_map().entries(self.iter().map(shown)).finish()
     }
 }
 

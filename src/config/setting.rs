@@ -12,6 +12,8 @@ pub enum ValueType {
     Long,
     Double,
     List,
+    /// Never described, logged or quoted in an error.
+    Password,
 }
 
 impl ValueType {
@@ -23,6 +25,7 @@ impl ValueType {
             Self::Long => 5,
             Self::Double => 6,
             Self::List => 7,
+            Self::Password => 9,
         }
     }
 
@@ -34,6 +37,7 @@ impl ValueType {
             Self::Long => "long",
             Self::Double => "double",
             Self::List => "list",
+            Self::Password => "password",
         }
     }
 }
@@ -74,6 +78,18 @@ pub enum Update {
     ReadOnly,
     /// Online: for one topic, for one broker, or as the default of all brokers.
     Online,
+}
+
+/// Which prefixes a broker config may have.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    Broker,
+    /// `listener.name.LISTENER.`
+    Listener,
+    /// The same, and with that prefix the config can be changed at run time for one broker.
+    OnlineListener,
+    /// `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`
+    Mechanism,
 }
 
 /// A broker setting that supplies the value of another one where that is unset: `log.retention.hours` times 3,600,000 is
@@ -117,6 +133,7 @@ pub struct Setting {
     pub unit: Unit,
     pub importance: Importance,
     pub update: Update,
+    pub scope: Scope,
     /// In the order of precedence. For a topic setting they name broker settings.
     pub synonyms: &'static [Synonym],
     pub doc: &'static str,
@@ -132,6 +149,7 @@ impl Setting {
             unit: Unit::None,
             importance: Importance::Medium,
             update: Update::ReadOnly,
+            scope: Scope::Broker,
             synonyms: &[],
             doc: "",
         }
@@ -159,6 +177,26 @@ impl Setting {
 
     pub(super) const fn list(name: &'static str, default: &'static str) -> Self {
         Self::new(name, ValueType::List, default)
+    }
+
+    pub(super) const fn password(name: &'static str) -> Self {
+        Self::new(name, ValueType::Password, "").unset()
+    }
+
+    pub(super) const fn per_listener(mut self) -> Self {
+        self.scope = Scope::Listener;
+        self
+    }
+
+    pub(super) const fn online_per_listener(mut self) -> Self {
+        self.scope = Scope::OnlineListener;
+        self
+    }
+
+    #[allow(dead_code)]
+    pub(super) const fn per_mechanism(mut self) -> Self {
+        self.scope = Scope::Mechanism;
+        self
     }
 
     pub(super) const fn unset(mut self) -> Self {

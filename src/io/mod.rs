@@ -49,4 +49,5 @@ pub mod reached;
 pub mod recv;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub mod tls;
 pub mod turns;

@@ -16,7 +16,10 @@ pub mod placement;
 mod principal;
 mod producer;
 mod scram;
+mod secret;
+mod security_protocol;
 mod timestamp;
+mod tls_settings;
 mod transaction;
 
 pub use counted::counted;
@@ -26,7 +29,10 @@ pub use offset::{FilePosition, LogMark, Offset};
 pub use principal::Principal;
 pub use producer::{ProducerEpoch, ProducerId, Sequence};
 pub use scram::{ScramCredential, ScramMechanism};
+pub use secret::Secret;
+pub use security_protocol::SecurityProtocol;
 pub use timestamp::TimestampMs;
+pub use tls_settings::{ClientAuth, KeyStore, TlsSettings, TrustStore};
 pub use transaction::{
     CoordinatorEpoch, IsolationLevel, Marker, TransactionFlow, TransactionOutcome, TransactionalId,
 };

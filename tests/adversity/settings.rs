@@ -130,6 +130,11 @@ fn only_configs_without_a_default_are_described_as_null() {
     let broker = Broker::start(data.path(), &[]);
     let mut configs = described(&mut broker.client());
     assert_eq!(configs["default.replication.factor"].as_deref(), Some("1"));
+    let is_password = |name: &str| {
+        let mut settings = corelog::config::BROKER_SETTINGS.iter();
+        settings.any(|setting| setting.name == name && setting.value_type.name() == "password")
+    };
+    configs.retain(|name, _| !is_password(name) && !name.ends_with("store.location"));
     configs.retain(|_, value| value.is_none());
     assert_eq!(
         Vec::from_iter(configs.keys()),

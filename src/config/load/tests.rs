@@ -98,8 +98,10 @@ fn what_settings_must_agree_on_is_told_with_the_line_of_the_wrong_one() {
     let secured = error(
         "listeners=SSL://h:9092\nlistener.security.protocol.map=PLAINTEXT:PLAINTEXT,SSL:SSL\n",
     );
-    assert!(secured.contains(": line 1: listeners="), "{secured}");
-    assert!(secured.contains("only PLAINTEXT is supported"), "{secured}");
+    assert!(
+        secured.contains("listener SSL: TLS needs a certificate"),
+        "{secured}"
+    );
 }
 
 #[test]
@@ -139,7 +141,6 @@ fn a_setting_that_somebody_relies_on_is_refused() {
         "authorizer.class.name=org.example.Authorizer",
         "create.topic.policy.class.name=org.example.Policy",
         "log.cleaner.enable=false",
-        "security.inter.broker.protocol=SSL",
         "security.inter.broker.protocol=sasl_plaintext",
         "controller.listener.names=SASL_SSL",
         "replica.selector.class=org.example.Selector",
@@ -197,7 +198,7 @@ fn a_controller_may_name_its_directory_as_metadata_log_dir() {
 }
 
 #[test]
-fn a_secured_controller_listener_is_refused() {
+fn a_controller_listener_with_sasl_is_refused() {
     let text = "listeners=PLAINTEXT://a:1,CONTROLLER://a:2\ncontroller.listener.names=CONTROLLER\n\
         listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:SASL_SSL\n";
     let refused = of_file(text).unwrap_err().to_string();

@@ -1,0 +1,197 @@
+//! Decides whether nodes use mutual TLS between them, and with which configs.
+
+use super::check::parse_list;
+use super::error::ConfigError;
+use super::listener::ListenerConfigs;
+use super::tls_settings;
+use super::values::Values;
+use crate::model::{ClientAuth, SecurityProtocol, TlsSettings};
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PeerTlsConfig {
+    pub settings: TlsSettings,
+    /// Only while `peer.tls.migration` is set.
+    pub accepts_plaintext: bool,
+    pub connects_in_plaintext: bool,
+    /// `peer.principals`, without `User:`.
+    pub principals: Vec<String>,
+    /// `super.users`, without `User:`. Empty if there are `principals`.
+    pub super_users: Vec<String>,
+}
+
+/// One of Kafka's two ways between nodes. Corelog has one peer listener for both.
+struct Route {
+    config: &'static str,
+    listener: String,
+    protocol: SecurityProtocol,
+}
+
+/// `None` is plaintext.
+pub(super) fn peer_tls(
+    values: &Values<'_>,
+    listeners: &ListenerConfigs,
+) -> Result<Option<PeerTlsConfig>, ConfigError> {
+    let text = |name| values.text(name).unwrap_or_default();
+    let routes = routes(values, listeners)?;
+    let with_tls = routes.iter().find(|route| route.protocol.uses_tls());
+    let chosen = SecurityProtocol::parse(&text("peer.security.protocol"));
+    if chosen.is_none()
+        && let Some(route) = routes.iter().find(|route| route.protocol.uses_sasl())
+    {
+        let reason = format!(
+            "{} has the protocol {}, but nodes do not use SASL between them: set peer.security.protocol=SSL for mutual TLS, or \
+             peer.security.protocol=PLAINTEXT if only nodes can reach the peer listener",
+            route.listener, route.protocol
+        );
+        return Err(ConfigError::invalid(
+            route.config,
+            &text(route.config),
+            reason,
+        ));
+    }
+    let migration = text("peer.tls.migration");
+    if !chosen.map_or(with_tls.is_some(), SecurityProtocol::uses_tls) {
+        if migration != "none" {
+            let reason = "needs TLS between nodes: set peer.security.protocol=SSL".into();
+            return Err(ConfigError::invalid(
+                "peer.tls.migration",
+                &migration,
+                reason,
+            ));
+        }
+        return Ok(None);
+    }
+    let listener = with_tls.map_or("peer", |route| &route.listener);
+    let settings = tls_settings::read(&values.for_listener(listener))?;
+    if settings.trust_store.is_none() {
+        return Err(ConfigError::Listener {
+            listener: listener.into(),
+            reason:
+                "TLS between nodes needs the CA of their certificates: set ssl.truststore.location"
+                    .into(),
+        });
+    }
+    let principals = user_names(&text("peer.principals"));
+    let super_users = values
+        .layers
+        .file
+        .get("super.users")
+        .filter(|_| principals.is_empty());
+    Ok(Some(PeerTlsConfig {
+        settings: TlsSettings {
+            client_auth: ClientAuth::Required,
+            ..settings
+        },
+        accepts_plaintext: migration != "none",
+        connects_in_plaintext: migration == "accept",
+        principals,
+        super_users: user_names(super_users.unwrap_or_default()),
+    }))
+}
+
+/// The controller listener comes first.
+fn routes(values: &Values<'_>, listeners: &ListenerConfigs) -> Result<Vec<Route>, ConfigError> {
+    let mut routes = Vec::new();
+    for config in ["controller.listener.names", "inter.broker.listener.name"] {
+        let names = &values.text(config).unwrap_or_default();
+        for name in parse_list(names) {
+            let protocol = listeners.protocol_of(name);
+            let protocol =
+                protocol.map_err(|reason| ConfigError::invalid(config, names, reason))?;
+            routes.extend(protocol.map(|protocol| Route {
+                config,
+                listener: name.into(),
+                protocol,
+            }));
+        }
+    }
+    let stated = values
+        .text("security.inter.broker.protocol")
+        .unwrap_or_default();
+    routes.extend(SecurityProtocol::parse(&stated).map(|protocol| Route {
+        config: "security.inter.broker.protocol",
+        listener: protocol.name().into(),
+        protocol,
+    }));
+    Ok(routes)
+}
+
+fn entries(raw: &str) -> impl Iterator<Item = &str> {
+    raw.split(';')
+        .map(str::trim)
+        .filter(|entry| !entry.is_empty())
+}
+
+fn user_names(raw: &str) -> Vec<String> {
+    let names = entries(raw).filter_map(|entry| entry.strip_prefix("User:"));
+    names.map(str::to_owned).collect()
+}
+
+pub(super) fn check_principals(raw: &str) -> Result<(), String> {
+    match entries(raw).find(|entry| entry.strip_prefix("User:").is_none_or(str::is_empty)) {
+        Some(entry) => Err(format!("{entry:?} is not User:NAME")),
+        None => Ok(()),
+    }
+}
+
+pub(super) fn check_protocol(raw: &str) -> Result<(), String> {
+    match SecurityProtocol::parse(raw) {
+        Some(_) => Ok(()),
+        None => Err("expected PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL".into()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::config::BrokerConfig;
+
+    fn peer_tls_of(configs: &str) -> Result<Option<PeerTlsConfig>, String> {
+        let configs = format!("ssl.keystore.location=k ssl.truststore.location=t {configs}");
+        let file = configs
+            .split_whitespace()
+            .filter_map(|config| config.split_once('='));
+        let config = BrokerConfig::from_file_settings(file.collect());
+        config
+            .map(|config| config.peer_tls)
+            .map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn ssl_on_either_of_kafkas_routes_requires_certificates_between_nodes() {
+        assert_eq!(peer_tls_of("listeners=SSL://h:1"), Ok(None));
+        for configs in [
+            "security.inter.broker.protocol=ssl",
+            "controller.listener.names=C listener.security.protocol.map=C:SSL",
+            "inter.broker.listener.name=IN listener.security.protocol.map=IN:SSL",
+            "security.inter.broker.protocol=SASL_SSL peer.security.protocol=SSL",
+        ] {
+            let tls = peer_tls_of(configs).unwrap().expect(configs);
+            assert_eq!(tls.settings.client_auth, ClientAuth::Required);
+            assert!(!tls.accepts_plaintext && !tls.connects_in_plaintext);
+        }
+    }
+
+    #[test]
+    fn what_cannot_secure_the_peer_listener_is_refused_with_the_remedy() {
+        for (configs, remedy) in [
+            (
+                "security.inter.broker.protocol=SASL_SSL",
+                "peer.security.protocol=SSL",
+            ),
+            (
+                "controller.listener.names=SASL_PLAINTEXT",
+                "peer.security.protocol=SSL",
+            ),
+            ("peer.tls.migration=accept", "peer.security.protocol=SSL"),
+            (
+                "peer.security.protocol=SSL ssl.truststore.location=",
+                "set ssl.truststore.location",
+            ),
+            ("peer.principals=CN=a", "User:NAME"),
+        ] {
+            let refused = peer_tls_of(configs).unwrap_err();
+            assert!(refused.contains(remedy), "{refused}");
+        }
+    }
+}

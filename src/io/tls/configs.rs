@@ -1,0 +1,202 @@
+//! Builds rustls configurations.
+//!
+//! Sessions are not resumed. Kafka connections live long, and a resumed session would skip the check of a certificate that has expired.
+
+use std::sync::Arc;
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
+use rustls::version::{TLS12, TLS13};
+use rustls::{
+    ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme,
+    SupportedCipherSuite, SupportedProtocolVersion,
+};
+
+use super::error::TlsError;
+use super::stores;
+use crate::model::{ClientAuth, TlsSettings};
+
+const SUITES_ARE_CHECKED: &str = "a cipher suite exists for one of the versions";
+
+/// Reads the stores, so it blocks.
+pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
+    Materials::load(settings)?.client_config(settings)
+}
+
+/// What the settings name, loaded and checked.
+pub(super) struct Materials {
+    provider: Arc<CryptoProvider>,
+    versions: Vec<&'static SupportedProtocolVersion>,
+    pub key: Option<Arc<CertifiedKey>>,
+    pub roots: Option<Arc<RootCertStore>>,
+}
+
+impl Materials {
+    pub fn load(settings: &TlsSettings) -> Result<Self, TlsError> {
+        let versions = versions(&settings.protocols)?;
+        let mut provider = aws_lc_rs::default_provider();
+        provider.cipher_suites =
+            cipher_suites(provider.cipher_suites, &settings.cipher_suites, &versions)?;
+        let key = settings
+            .key_store
+            .as_ref()
+            .map(|store| stores::certified_key(store, &provider));
+        let roots = settings.trust_store.as_ref().map(stores::roots);
+        Ok(Self {
+            provider: Arc::new(provider),
+            versions,
+            key: key.transpose()?.map(Arc::new),
+            roots: roots.transpose()?.map(Arc::new),
+        })
+    }
+
+    pub fn server_config(&self, client_auth: ClientAuth) -> Result<Arc<ServerConfig>, TlsError> {
+        let key = self.key.clone().ok_or(TlsError::NoKeyStore)?;
+        let verifier = if client_auth == ClientAuth::None {
+            WebPkiClientVerifier::no_client_auth()
+        } else {
+            let roots = self.roots.clone().ok_or(TlsError::NoTrustStore)?;
+            let mut verifier =
+                WebPkiClientVerifier::builder_with_provider(roots, self.provider.clone());
+            if client_auth == ClientAuth::Requested {
+                verifier = verifier.allow_unauthenticated();
+            }
+            verifier.build().expect("a trust store is not empty")
+        };
+        let mut config = ServerConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .expect(SUITES_ARE_CHECKED)
+            .with_client_cert_verifier(verifier)
+            .with_cert_resolver(Arc::new(SingleCertAndKey::from(key)));
+        config.ignore_client_order = true;
+        config.session_storage = Arc::new(NoServerSessionStorage {});
+        config.send_tls13_tickets = 0;
+        Ok(Arc::new(config))
+    }
+
+    pub fn client_config(&self, settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
+        let roots = self.roots.clone().map_or_else(system_roots, Ok)?;
+        let builder = ClientConfig::builder_with_provider(self.provider.clone())
+            .with_protocol_versions(&self.versions)
+            .expect(SUITES_ARE_CHECKED);
+        let builder = if settings.verifies_host_name {
+            builder.with_root_certificates(roots)
+        } else {
+            let algorithms = self.provider.signature_verification_algorithms;
+            builder
+                .dangerous()
+                .with_custom_certificate_verifier(Arc::new(AnyHostName { roots, algorithms }))
+        };
+        let mut config = match self.key.clone() {
+            Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
+            None => builder.with_no_client_auth(),
+        };
+        config.resumption = Resumption::disabled();
+        Ok(Arc::new(config))
+    }
+}
+
+fn system_roots() -> Result<Arc<RootCertStore>, TlsError> {
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
+    if roots.is_empty() {
+        return Err(TlsError::NoSystemRoots);
+    }
+    Ok(Arc::new(roots))
+}
+
+/// Both lists say what is allowed, so an entry that rustls lacks is left out.
+fn versions(allowed: &[String]) -> Result<Vec<&'static SupportedProtocolVersion>, TlsError> {
+    let is_allowed = |name: &str| {
+        allowed.is_empty() || allowed.iter().any(|other| other.eq_ignore_ascii_case(name))
+    };
+    let known = [("TLSv1.3", &TLS13), ("TLSv1.2", &TLS12)].into_iter();
+    let versions: Vec<_> = known
+        .filter(|(name, _)| is_allowed(name))
+        .map(|(_, version)| version)
+        .collect();
+    if versions.is_empty() {
+        return Err(TlsError::NoProtocol);
+    }
+    Ok(versions)
+}
+
+/// In the order of `allowed`. Without a list AES-128 comes first, because it is the fastest.
+fn cipher_suites(
+    mut supported: Vec<SupportedCipherSuite>,
+    allowed: &[String],
+    versions: &[&SupportedProtocolVersion],
+) -> Result<Vec<SupportedCipherSuite>, TlsError> {
+    let iana_name =
+        |suite: &SupportedCipherSuite| format!("{:?}", suite.suite()).replace("TLS13_", "TLS_");
+    supported.retain(|suite| versions.contains(&suite.version()));
+    if allowed.is_empty() {
+        supported.sort_by_key(|suite| !iana_name(suite).contains("AES_128"));
+        return Ok(supported);
+    }
+    let named = |name: &String| {
+        supported
+            .iter()
+            .find(|suite| iana_name(suite).eq_ignore_ascii_case(name))
+    };
+    let suites: Vec<_> = allowed.iter().filter_map(named).copied().collect();
+    if suites.is_empty() {
+        let names: Vec<_> = supported.iter().map(iana_name).collect();
+        return Err(TlsError::NoCipherSuite(names.join(", ")));
+    }
+    Ok(suites)
+}
+
+/// Checks everything about a server's certificate except the host name.
+#[derive(Debug)]
+struct AnyHostName {
+    roots: Arc<RootCertStore>,
+    algorithms: WebPkiSupportedAlgorithms,
+}
+
+impl ServerCertVerifier for AnyHostName {
+    fn verify_server_cert(
+        &self,
+        certificate: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        _host: &ServerName<'_>,
+        _ocsp_response: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        let certificate = ParsedCertificate::try_from(certificate)?;
+        verify_server_cert_signed_by_trust_anchor(
+            &certificate,
+            &self.roots,
+            intermediates,
+            now,
+            self.algorithms.all,
+        )?;
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signature: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.algorithms.supported_schemes()
+    }
+}

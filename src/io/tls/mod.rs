@@ -1,0 +1,23 @@
+//! Turns key stores, trust stores and `ssl.*` configs into rustls configurations, and certificates into principals.
+//!
+//! Owns: the store formats, the reload of changed stores, principal mapping, and the wording of TLS failures. `io::net` encrypts connections.
+//! Must never know: which listener or client uses a configuration, or what a principal may do.
+//! Runs on: any thread. Loading blocks, so it stays off the executors. rustls draws its own time and randomness, so the simulation uses no TLS.
+//! After a crash: the stores are read again.
+
+mod configs;
+mod der;
+mod error;
+mod failure;
+mod pem;
+mod principal_rules;
+mod server;
+mod stores;
+mod subject;
+
+pub use configs::client_config;
+pub use error::{StoreProblem, TlsError};
+pub use failure::{FailureCause, TlsFailure, explain};
+pub use server::ServerTls;
+pub use stores::trusted_certificates;
+pub use subject::CertificateFacts;

@@ -1,0 +1,186 @@
+//! The TLS configuration of one listener, which follows changes of its stores.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rustls::pki_types::{CertificateDer, UnixTime};
+use rustls::{ClientConfig, ServerConfig};
+
+use super::configs::Materials;
+use super::error::{StoreProblem, TlsError};
+use super::failure::{FailureCause, TlsFailure};
+use super::principal_rules::PrincipalRules;
+use super::stores::fingerprint;
+use super::subject::CertificateFacts;
+use crate::model::{Principal, TlsSettings};
+
+/// Shared by all threads. A reload affects new connections only.
+pub struct ServerTls {
+    name: String,
+    rules: PrincipalRules,
+    /// Locked once for each handshake.
+    in_use: Mutex<InUse>,
+    /// Locked during a reload, so never by an executor.
+    attempt: Mutex<Attempt>,
+}
+
+struct InUse {
+    server: Arc<ServerConfig>,
+    client: Option<Arc<ClientConfig>>,
+    certificate: CertificateFacts,
+    /// The latest change could not be loaded.
+    is_stale: bool,
+}
+
+/// What was last tried, whether or not it loaded. A bad store is therefore logged once.
+#[derive(PartialEq)]
+struct Attempt {
+    settings: TlsSettings,
+    files: Vec<Option<u32>>,
+}
+
+impl Attempt {
+    fn new(settings: TlsSettings) -> Self {
+        let files = fingerprint(&settings);
+        Self { settings, files }
+    }
+}
+
+impl InUse {
+    fn load(settings: &TlsSettings) -> Result<Self, TlsError> {
+        let materials = Materials::load(settings)?;
+        let key = materials.key.as_ref().ok_or(TlsError::NoKeyStore)?;
+        let certificate =
+            CertificateFacts::of(&key.cert[0]).map_err(|failure| TlsError::Store {
+                store: "key store".into(),
+                problem: StoreProblem::Certificate(failure.message),
+            })?;
+        Ok(Self {
+            server: materials.server_config(settings.client_auth)?,
+            client: materials
+                .roots
+                .is_some()
+                .then(|| materials.client_config(settings))
+                .transpose()?,
+            certificate,
+            is_stale: false,
+        })
+    }
+
+    fn unexpired(self) -> Result<Self, TlsError> {
+        if self.has_expired() {
+            return Err(TlsError::Expired(self.certificate.subject));
+        }
+        Ok(self)
+    }
+
+    fn has_expired(&self) -> bool {
+        self.certificate.expires_at_s < UnixTime::now().as_secs() as i64
+    }
+}
+
+impl ServerTls {
+    /// Blocks. An expired certificate is only logged, so that the node's other listeners still start.
+    pub fn load(name: &str, settings: TlsSettings) -> Result<Arc<Self>, TlsError> {
+        let rules =
+            PrincipalRules::parse(&settings.principal_rules).map_err(TlsError::PrincipalRules)?;
+        let attempt = Attempt::new(settings);
+        let in_use = InUse::load(&attempt.settings)?;
+        if in_use.has_expired() {
+            let subject = &in_use.certificate.subject;
+            tracing::error!(
+                listener = name,
+                subject,
+                "the TLS certificate has expired, so connections will fail until it is replaced"
+            );
+        }
+        Ok(Arc::new(Self {
+            name: name.into(),
+            rules,
+            in_use: Mutex::new(in_use),
+            attempt: Mutex::new(attempt),
+        }))
+    }
+
+    /// Whether a reload with these settings would succeed. Blocks.
+    pub fn check(settings: &TlsSettings) -> Result<(), TlsError> {
+        InUse::load(settings)?.unexpired().map(drop)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// For one new connection.
+    pub fn config(&self) -> Arc<ServerConfig> {
+        lock(&self.in_use).server.clone()
+    }
+
+    /// For a connection to another node, with the same certificate. `None` without a trust store.
+    pub fn client_config(&self) -> Option<Arc<ClientConfig>> {
+        lock(&self.in_use).client.clone()
+    }
+
+    pub fn certificate(&self) -> CertificateFacts {
+        lock(&self.in_use).certificate.clone()
+    }
+
+    /// Whether the latest change of the stores failed to load, so that older ones are in use.
+    pub fn is_stale(&self) -> bool {
+        lock(&self.in_use).is_stale
+    }
+
+    /// Loads the stores again if their files have changed. Blocks, and logs the outcome.
+    pub fn reload_if_changed(&self) {
+        let settings = lock(&self.attempt).settings.clone();
+        self.follow(settings);
+    }
+
+    /// The same, with settings that may name other files. If they do not load, the previous stores stay in use.
+    pub fn follow(&self, settings: TlsSettings) {
+        let mut latest = lock(&self.attempt);
+        let attempt = Attempt::new(settings);
+        if *latest == attempt {
+            return;
+        }
+        let listener = self.name();
+        match InUse::load(&attempt.settings).and_then(InUse::unexpired) {
+            Ok(loaded) => {
+                tracing::info!(
+                    listener,
+                    subject = loaded.certificate.subject,
+                    "reloaded the TLS stores"
+                );
+                *lock(&self.in_use) = loaded;
+            }
+            Err(error) => {
+                tracing::error!(listener, %error, "cannot reload the TLS stores; the previous ones stay in use");
+                lock(&self.in_use).is_stale = true;
+            }
+        }
+        *latest = attempt;
+    }
+
+    /// The principal of a client whose handshake has verified `chain`. A client without a certificate is anonymous.
+    pub fn principal(&self, chain: Option<&[CertificateDer<'_>]>) -> Result<Principal, TlsFailure> {
+        match chain {
+            Some([certificate, ..]) => {
+                self.principal_of(&CertificateFacts::of(certificate)?.subject)
+            }
+            _ => Ok(Principal::anonymous()),
+        }
+    }
+
+    pub fn principal_of(&self, subject: &str) -> Result<Principal, TlsFailure> {
+        let name = self.rules.apply(subject).ok_or_else(|| {
+            TlsFailure::new(
+                FailureCause::Principal,
+                format!("no rule in ssl.principal.mapping.rules matches {subject:?}"),
+            )
+        })?;
+        Ok(Principal::user(&name))
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use super::answer::{GroupAnswer, GroupError};
+pub use crate::coordinator::WriteRefused;
 use crate::model::TopicId;
 
 /// Names one write of a coordinator. Later writes have higher numbers.
@@ -24,17 +25,6 @@ pub struct GroupRecord {
 pub struct GroupWrite {
     pub id: GroupWriteId,
     pub records: Vec<GroupRecord>,
-}
-
-/// Why the log did not take a write, or did not commit it in time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum WriteRefused {
-    /// For now: asked again it may work. Who waits is told COORDINATOR_NOT_AVAILABLE.
-    Unavailable,
-    /// The log is not this broker's, or its disk has failed. NOT_COORDINATOR.
-    NotCoordinator,
-    /// The records are larger than the log takes. INVALID_COMMIT_OFFSET_SIZE for offsets, else UNKNOWN_SERVER_ERROR.
-    TooLarge,
 }
 
 impl WriteRefused {

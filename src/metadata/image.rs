@@ -128,6 +128,11 @@ impl MetadataImage {
         self.topics.by_name(name)
     }
 
+    /// The partition of an internal topic whose leader coordinates `key`, a group id or a transactional id.
+    pub fn coordinator_partition(&self, topic: &str, key: &str) -> Option<TopicPartition> {
+        Some(self.topic(topic)?.coordinator_partition(key))
+    }
+
     pub fn topic_by_id(&self, id: TopicId) -> Option<&Arc<Topic>> {
         self.topics.by_id(id)
     }

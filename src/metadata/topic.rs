@@ -3,6 +3,7 @@
 use super::partition::Partition;
 use super::partitions::Partitions;
 use crate::config::Overrides;
+use crate::model::internal_topic::offsets_partition_of;
 use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// The metadata of one topic.
@@ -19,6 +20,14 @@ pub struct Topic {
 impl Topic {
     pub fn partition(&self, index: PartitionIndex) -> Option<&Partition> {
         self.partitions.get(usize::try_from(index.0).ok()?)
+    }
+
+    /// The partition of this internal topic whose leader coordinates `key`, a group id or a transactional id.
+    pub fn coordinator_partition(&self, key: &str) -> TopicPartition {
+        TopicPartition {
+            topic: self.id,
+            partition: PartitionIndex(offsets_partition_of(key, self.partition_count())),
+        }
     }
 
     pub fn partition_count(&self) -> i32 {

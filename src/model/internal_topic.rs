@@ -3,15 +3,18 @@
 /// Committed offsets and group metadata.
 pub const OFFSETS_TOPIC: &str = "__consumer_offsets";
 
+/// The state of each transactional id.
+pub const TRANSACTION_STATE_TOPIC: &str = "__transaction_state";
+
 /// Kafka keeps its controllers' log under this name. There is no such topic here, and no client may create one.
 pub const CLUSTER_METADATA_TOPIC: &str = "__cluster_metadata";
 
 pub fn is_internal(topic: &str) -> bool {
-    topic == OFFSETS_TOPIC
+    topic == OFFSETS_TOPIC || topic == TRANSACTION_STATE_TOPIC
 }
 
 /// The partition of the offsets topic that a group's records are in: `abs(hash) % partitions` over Java's hash of a string, which
-/// goes by UTF-16 code units. Kafka's rule, so that its tools look in the right partition.
+/// goes by UTF-16 code units. Kafka's rule, so that its tools look in the right partition. Transactional ids use the same rule.
 pub fn offsets_partition_of(group: &str, partition_count: i32) -> i32 {
     let hash = group.encode_utf16().fold(0i32, |hash, unit| {
         hash.wrapping_mul(31).wrapping_add(i32::from(unit))

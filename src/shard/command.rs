@@ -336,13 +336,15 @@ pub struct UnopenedPartition {
     pub why: Arc<str>,
 }
 
-/// A request to the coordinator of a group.
+/// A request to a coordinator.
 #[derive(Debug)]
-pub struct GroupItem {
-    /// The partition of the offsets topic that the group is in.
+pub struct CoordinatorItem<R> {
+    /// The partition of the internal topic that the group id or transactional id hashes to.
     pub partition: TopicPartition,
-    pub request: GroupRequest,
+    pub request: R,
 }
+
+pub type GroupItem = CoordinatorItem<GroupRequest>;
 
 /// The error: no coordinator has seen the request.
 pub type GroupReply = Result<GroupAnswer, GroupError>;

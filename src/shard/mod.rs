@@ -8,7 +8,7 @@
 //! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
-//! `write`, `read`, `upkeep`, `groups`, `lifecycle`, `replication`.
+//! `write`, `read`, `upkeep`, `coordinators`, `groups`, `lifecycle`, `replication`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -16,6 +16,7 @@ mod attention;
 pub mod call;
 pub mod command;
 pub mod context;
+mod coordinators;
 pub mod disk_guard;
 mod disk_scheduler;
 mod follower_reads;

@@ -14,7 +14,7 @@ const LAYERS: &[(u8, &[&str])] = &[
     (6, &["api"]),
     (5, &["shard"]),
     (4, &["replication", "group", "controller", "skew"]),
-    (3, &["partition", "peer", "client"]),
+    (3, &["partition", "peer", "client", "coordinator"]),
     (2, &["storage", "protocol", "metadata", "balance", "health"]),
     (1, &["io", "record", "metrics", "config"]),
     (0, &["model"]),
@@ -178,11 +178,12 @@ fn layers(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 7] = [
+const SHARD_FOLDERS: [&str; 8] = [
     "hosted",
     "write",
     "read",
     "upkeep",
+    "coordinators",
     "groups",
     "lifecycle",
     "replication",

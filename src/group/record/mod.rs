@@ -15,12 +15,11 @@
 //! GroupMetadataValue). Under KIP-915 a newer value may add tagged fields, which the decoder skips. The decoder allocates for a count or
 //! length only after it has checked that the input holds that many bytes.
 
-mod bad_record;
-mod field_reader;
-mod field_writer;
 mod group_value;
 mod key;
 mod offset_value;
+
+use crate::coordinator::{bad_record, field_reader, field_writer};
 
 pub use bad_record::{BadRecord, RecordPart};
 pub use group_value::{GroupValue, MemberValue};

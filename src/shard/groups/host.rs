@@ -1,40 +1,28 @@
 //! The group coordinators of a shard: one for each partition of the offsets topic that the shard leads.
 
-use std::cell::RefCell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use rustc_hash::FxHashMap;
-
 use crate::config::GroupConfig;
-use crate::group::{GroupError, GroupRules};
+use crate::group::GroupRules;
 use crate::io::executor;
-use crate::io::turns::Turns;
 use crate::metadata::MetadataDelta;
 use crate::metrics::{Gauge, GroupSample};
 use crate::model::TopicPartition;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::shard::call::ReplyTo;
-use crate::shard::command::{GroupItem, GroupReply, PartitionError};
+use crate::shard::command::{GroupItem, GroupReply};
 use crate::shard::context::ShardContext;
+use crate::shard::coordinators::table::CoordinatorTable;
 use crate::shard::groups::hosted_groups::HostedGroups;
-use crate::shard::groups::leader_checks::after_leader_checks;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
-
-use crate::shard::reply_group::{Complete, ReplyGroup};
 use crate::shard::write::intake::Intake;
-
-/// How long a stop waits for commits to be confirmed. After that their clients are told NOT_COORDINATOR.
-const STOP_AWAITS_COMMITS_MS: u64 = 10_000;
 
 pub struct GroupHost {
     context: Rc<ShardContext>,
-    table: Rc<PartitionTable>,
     intake: Rc<Intake>,
-    hosted: RefCell<FxHashMap<TopicPartition, Rc<HostedGroups>>>,
-    /// One partition is read at a time.
-    loads: Turns,
+    hosted: CoordinatorTable<HostedGroups>,
 }
 
 impl GroupHost {
@@ -45,10 +33,8 @@ impl GroupHost {
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
-            table: table.clone(),
             intake: intake.clone(),
-            hosted: RefCell::default(),
-            loads: Turns::default(),
+            hosted: CoordinatorTable::new(context, table),
         })
     }
 
@@ -59,56 +45,29 @@ impl GroupHost {
         }
         let rules = rules_of(&self.context.config().groups);
         let groups = HostedGroups::start(&self.context, &self.intake, partition, rules);
-        let before = self
-            .hosted
-            .borrow_mut()
-            .insert(partition.partition, groups.clone());
-        assert!(before.is_none(), "the previous coordinator has resigned");
+        self.hosted.insert(&groups);
         if groups.is_loading() {
             let (host, image) = (self.clone(), self.context.committed_image());
-            executor::spawn_background(async move { groups.load(&host.loads, &image).await })
-                .detach();
+            executor::spawn_background(
+                async move { groups.load(host.hosted.loads(), &image).await },
+            )
+            .detach();
         }
     }
 
     /// This broker does not lead the partition any more, or not in the same epoch.
     pub fn on_resigned(&self, id: TopicPartition) {
-        let groups = self.hosted.borrow_mut().remove(&id);
-        if let Some(groups) = groups {
-            groups.resign();
-        }
+        self.hosted.on_resigned(id);
     }
 
     pub fn ask(&self, items: Vec<GroupItem>, reply: ReplyTo<Vec<GroupReply>>) {
-        let router = self.context.router();
-        let reply = after_leader_checks(&self.context, &self.table, &items, reply);
-        let slots = match ReplyGroup::open(items.len(), reply) {
-            Ok(slots) => slots,
-            Err(Complete { reply, replies }) => return router.answer(reply, replies),
-        };
-        for (item, slot) in items.into_iter().zip(slots) {
-            match self.groups_of(item.partition) {
-                Ok(groups) => groups.execute(item.request, slot),
-                Err(error) => router.fill(slot, Err(error)),
-            }
-        }
-    }
-
-    fn groups_of(&self, id: TopicPartition) -> Result<Rc<HostedGroups>, GroupError> {
-        match self.hosted.borrow().get(&id) {
-            Some(groups) if !self.context.is_stopping() => Ok(groups.clone()),
-            // Its groups are loaded when it is open; until then there is nobody else to ask.
-            None if matches!(self.table.led(id), Err(PartitionError::NotOpened(_))) => {
-                Err(GroupError::CoordinatorLoading)
-            }
-            Some(_) | None => Err(GroupError::NotCoordinator),
-        }
+        self.hosted.ask(items, reply);
     }
 
     /// New settings hold, and the offsets that were committed for deleted topics go.
     pub async fn follow(&self, delta: &MetadataDelta) {
         let has_deletions = delta.deleted_topics().next().is_some();
-        for groups in self.all() {
+        for groups in self.hosted.all() {
             if delta.broker_settings_changed {
                 groups
                     .coordinator()
@@ -123,7 +82,7 @@ impl GroupHost {
     /// Adds up the groups, for their figures and their memory: each partition may grow by an equal part of what is left of the shard's, so
     /// that together they never exceed it.
     pub fn take_stock(&self) {
-        let all = self.all();
+        let all = self.hosted.all();
         let publish = |gauge, of: fn(&HostedGroups) -> usize| {
             let sum: usize = all.iter().map(|it| of(it)).sum();
             self.context.metrics().set_gauge(gauge, sum as u64);
@@ -143,7 +102,7 @@ impl GroupHost {
     /// The groups whose coordinator accepts requests now.
     pub async fn sample(&self) -> Vec<GroupSample> {
         let mut samples = Vec::new();
-        for groups in self.all() {
+        for groups in self.hosted.all() {
             let ids = groups.coordinator().group_ids();
             for id in ids {
                 if !groups.is_coordinating() {
@@ -156,20 +115,8 @@ impl GroupHost {
         samples
     }
 
-    /// Completes when everything that the coordinators had to write is written and everybody who waits has been told to look for another
-    /// coordinator. The shard is stopping: no request comes any more.
     pub async fn stop(&self) {
-        let settled = async {
-            for groups in self.all() {
-                groups.settle().await;
-            }
-        };
-        let _late = executor::timeout(Duration::from_millis(STOP_AWAITS_COMMITS_MS), settled).await;
-        self.all().iter().for_each(|it| it.resign());
-    }
-
-    fn all(&self) -> Vec<Rc<HostedGroups>> {
-        self.hosted.borrow().values().cloned().collect()
+        self.hosted.stop().await;
     }
 }
 

@@ -1,90 +1,52 @@
-//! Runs the coordinator of one partition of the offsets topic, for one leader epoch. It carries out the effects of each call to the
-//! coordinator: it sends responses to pending requests, appends records to the log, and sets the timer to the next deadline.
-//!
-//! An appended batch is applied when the high watermark passes it, even if its clients got an error. The next coordinator loads the same
-//! batches, so a failover changes nothing that clients have read.
+//! Runs the group coordinator of one partition of the offsets topic, for one leader epoch. It carries out the effects of each call to the
+//! coordinator: it answers pending requests, queues records for the log, and sets the timer to the next deadline.
 
 use std::cell::{Cell, RefCell, RefMut};
-use std::collections::VecDeque;
 use std::rc::Rc;
-use std::time::Duration;
 
+use crate::coordinator::WriteOutcome;
 use crate::group::{
     CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest,
-    GroupRules, GroupWrite, GroupWriteId, WriteRefused,
+    GroupRules, GroupWrite, GroupWriteId,
 };
 use crate::io::clock::Monotonic;
-use crate::io::event::{Event, Signal};
 use crate::io::executor;
-use crate::io::planted::Planted;
 use crate::io::turns::Turns;
 use crate::metadata::MetadataImage;
 use crate::metrics::{Counter, Latency};
 use crate::model::{TimestampMs, TopicId, TopicName};
-use crate::record::InvalidBatch;
-use crate::shard::call::Call;
-use crate::shard::command::{AppendReply, GroupReply, PartitionError};
+use crate::record::header::RecordBatchHeader;
+use crate::record::records::Record;
+use crate::shard::command::GroupReply;
 use crate::shard::context::ShardContext;
-use crate::shard::groups::batch::GroupBatch;
-use crate::shard::groups::late_appends::{LateAppend, LateAppends};
-use crate::shard::groups::loader::Loader;
+use crate::shard::coordinators::batches::StateBatch;
+use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
+use crate::shard::coordinators::loader::{self, Unreadable};
+use crate::shard::coordinators::state_writer::{StateWriter, apply_late_appends};
+use crate::shard::coordinators::tenure::{NotServing, Tenure};
+use crate::shard::groups::batch::{batches_of, topic_id_in};
 use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::token::AppendReceipt;
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::write::intake::Intake;
-
-/// The shortest wait of the timer of groups' deadlines.
-const GROUP_TICK_MIN_MS: u64 = 1;
 
 /// Groups that a change of all of them takes at a time; between these others may run.
 const GROUPS_PER_SLICE: usize = 100;
 
-/// A coordinator, with what this product hands back to those who wait.
-pub type HostedCoordinator = Coordinator<ReplySlot<GroupReply>>;
+type GroupCoordinator = Coordinator<ReplySlot<GroupReply>>;
 
 type GroupEffects = Effects<ReplySlot<GroupReply>>;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Phase {
-    Loading,
-    Serving,
-    /// For good: the next leader has another coordinator.
-    Resigned,
-}
-
-/// A batch of the coordinator on its way to the disk.
-struct OwnAppend {
-    writes: Vec<GroupWriteId>,
-    size_bytes: usize,
-    receipt: AppendReceipt,
-    done: Call<Vec<AppendReply>>,
-}
-
 pub struct HostedGroups {
     context: Rc<ShardContext>,
-    intake: Rc<Intake>,
-    partition: Rc<HostedPartition>,
-    coordinator: RefCell<HostedCoordinator>,
-    phase: Cell<Phase>,
+    tenure: Tenure,
+    writer: StateWriter<GroupWriteId>,
+    coordinator: RefCell<GroupCoordinator>,
     /// The groups may hold offsets of deleted topics.
     has_deletions: Cell<bool>,
-    /// To be appended at the end of this turn.
+    /// To be appended at the end of this event-loop iteration.
     writes: RefCell<Vec<GroupWrite>>,
-    has_writes: Signal,
-    /// Appended and not yet confirmed, in the log's order.
-    appends: RefCell<VecDeque<OwnAppend>>,
-    is_confirming: Cell<bool>,
-    /// In the log before all of `appends`.
-    late: RefCell<LateAppends>,
-    is_awaiting_late: Cell<bool>,
-    /// Changes of all groups that are under way, some groups at a time.
+    /// Changes of all groups that are in progress, some groups at a time.
     sliced_count: Cell<usize>,
-    /// The last append was confirmed, a change of all groups has ended, or it has resigned.
-    settled: Event,
-    /// The deadline that the timer is set to.
-    timer: Cell<Option<Monotonic>>,
-    /// There may be an earlier one.
-    earlier: Signal,
 }
 
 impl HostedGroups {
@@ -97,74 +59,42 @@ impl HostedGroups {
     ) -> Rc<Self> {
         let groups = Rc::new(Self {
             context: context.clone(),
-            intake: intake.clone(),
-            partition: partition.clone(),
+            tenure: Tenure::new(context, partition),
+            writer: StateWriter::new(intake),
             coordinator: RefCell::new(Coordinator::new(rules)),
-            phase: Cell::new(Phase::Loading),
             has_deletions: Cell::new(false),
             writes: RefCell::default(),
-            has_writes: Signal::new(),
-            appends: RefCell::default(),
-            is_confirming: Cell::new(false),
-            late: RefCell::default(),
-            is_awaiting_late: Cell::new(false),
             sliced_count: Cell::new(0),
-            settled: Event::new(),
-            timer: Cell::new(None),
-            earlier: Signal::new(),
         });
-        let replica = partition.replica.borrow();
-        if replica.log().start() == replica.log().end().offset {
+        if !groups.is_loading() {
             groups.coordinator().loaded(context.clock().monotonic());
-            groups.phase.set(Phase::Serving);
         }
-        drop(replica);
-        executor::spawn_local(groups.clone().append_writes()).detach();
-        executor::spawn_local(groups.clone().keep_deadlines()).detach();
+        start_tasks(&groups);
         groups
     }
 
     pub fn is_loading(&self) -> bool {
-        self.phase.get() == Phase::Loading
+        self.tenure.is_loading()
     }
 
     pub fn is_coordinating(&self) -> bool {
-        self.phase.get() == Phase::Serving && self.partition.may_coordinate(&self.context)
+        self.tenure.check_serving().is_ok()
     }
 
-    /// For figures and settings, which have no effects to pass on.
-    pub fn coordinator(&self) -> RefMut<'_, HostedCoordinator> {
+    /// For metrics and configs, which have no effects to pass on.
+    pub fn coordinator(&self) -> RefMut<'_, GroupCoordinator> {
         self.coordinator.borrow_mut()
     }
 
-    /// Completes when it serves, or never will. It reads in its turn of `loads`. `image` is the metadata at the election.
+    /// Completes when the coordinator serves, or never will. `image` is the metadata at the election.
     pub async fn load(&self, loads: &Turns, image: &MetadataImage) {
-        // The coordinator before may have appended what is not confirmed yet, and will be.
-        let end = self.partition.replica.borrow().log().end().offset;
-        let is_confirmed = |it: &HostedPartition| it.replica.borrow().high_watermark() >= end;
-        let waited = self
-            .partition
-            .until(|it| is_confirmed(it) || !self.is_loading())
-            .await;
-        if waited.is_err() && self.partition.replication.is_replicated() {
-            return self.resign();
-        }
-        let turn = loads.take().await;
-        let clock = self.context.clock();
-        let started = clock.monotonic();
-        let is_wanted = || self.is_loading() && !self.context.is_stopping();
-        let topic_ids = topic_ids_of(image);
-        let _turn = Loader::new(
-            &self.context,
-            &self.partition,
-            &self.coordinator,
-            &topic_ids,
-        )
-        .replay_log(loads, turn, is_wanted)
-        .await;
-        if !is_wanted() {
+        let replay =
+            |header: &RecordBatchHeader, record: &Record<'_>| self.replay(header, record, image);
+        let Some(load) = loader::load(self, loads, Counter::GroupRecordsSkipped, replay).await
+        else {
             return;
-        }
+        };
+        let clock = self.context.clock();
         self.coordinator().loaded(clock.monotonic());
         // The last coordinator may have stopped before it wrote the tombstones for a deleted topic.
         self.has_deletions.set(true);
@@ -172,54 +102,38 @@ impl HostedGroups {
         // Late, since no heartbeat is taken before the end.
         self.run_in_slices(Coordinator::begin_sessions).await;
         self.forget_what_was_deleted().await;
-        if !is_wanted() {
+        if !self.tenure.wants_load() {
             return;
         }
-        self.phase.set(Phase::Serving);
-        self.earlier.raise();
-        let took = clock.monotonic().since(started);
+        self.tenure.begin_serving();
+        let took = clock.monotonic().since(load.started);
         self.context
             .metrics()
             .record_latency(Latency::GroupLoad, took.as_nanos() as u64);
-        let index = self.partition.partition.partition;
+        let index = self.tenure.partition().partition.partition;
         tracing::debug!(partition = %index, took_ms = took.as_millis() as u64, "loaded groups");
     }
 
-    pub fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
-        match self.phase.get() {
-            // Another coordinator may have taken later commits.
-            Phase::Serving if !self.partition.may_coordinate(&self.context) => self
-                .context
-                .router()
-                .fill(slot, Err(GroupError::NotCoordinator)),
-            Phase::Serving => {
-                if let GroupRequest::Commit(commit) = &request
-                    && let Err(error) = self.check_topic_ids(commit)
-                {
-                    return self.context.router().fill(slot, Err(error));
-                }
-                self.apply_late_appends();
-                self.run(|it, now, wall| it.execute(request, slot, now, wall));
-            }
-            Phase::Loading => self
-                .context
-                .router()
-                .fill(slot, Err(GroupError::CoordinatorLoading)),
-            Phase::Resigned => self
-                .context
-                .router()
-                .fill(slot, Err(GroupError::NotCoordinator)),
+    /// `image` names the topics of offsets that an older release stored without a topic id.
+    fn replay(
+        &self,
+        header: &RecordBatchHeader,
+        record: &Record<'_>,
+        image: &MetadataImage,
+    ) -> Result<(), Unreadable> {
+        if header.attributes.is_control() {
+            return Ok(());
         }
+        let key = record.key.ok_or(Unreadable::NoKey)?;
+        let topic_id =
+            |name: &TopicName| topic_id_in(record.headers).or_else(|| topic_ids_of(image)(name));
+        self.coordinator().replay(key, record.value, topic_id)?;
+        Ok(())
     }
 
-    /// A commit is accepted only if one image has both its topics and this leader epoch. Every later coordinator has a later image, so a
-    /// topic id that is missing there was deleted, and is not just unknown yet.
+    /// A commit is accepted only if one image has both its topics and this leader epoch.
     fn check_topic_ids(&self, commit: &CommitRequest) -> Result<(), GroupError> {
-        let image = self.context.committed_image();
-        let state = image.partition(self.partition.partition);
-        if state.map(|state| state.leader_epoch) != self.partition.leader_epoch().ok() {
-            return Err(GroupError::NotCoordinator);
-        }
+        let image = self.tenure.current_image()?;
         let mut topic_ids = commit.offsets.iter().map(|offset| offset.topic_id);
         if topic_ids.any(|id| image.topic_by_id(id).is_none()) {
             // A topic was deleted after the request arrived. The client's retry looks the name up again.
@@ -236,30 +150,6 @@ impl HostedGroups {
         }
     }
 
-    /// Completes when everything that the coordinator had to write is confirmed or refused.
-    pub async fn settle(&self) {
-        while !self.writes.borrow().is_empty()
-            || self.is_confirming.get()
-            || self.sliced_count.get() > 0
-        {
-            self.settled.wait().await;
-        }
-    }
-
-    /// Everybody who waits is told NOT_COORDINATOR, nothing more is appended, and its tasks end.
-    pub fn resign(&self) {
-        self.phase.set(Phase::Resigned);
-        self.writes.take();
-        let answers = self.coordinator().stop();
-        for (slot, answer) in answers {
-            self.context.router().fill(slot, Ok(answer));
-        }
-        self.has_writes.raise();
-        self.earlier.raise();
-        self.settled.notify();
-        self.partition.changes.notify();
-    }
-
     /// Nothing is left to forget when it completes.
     async fn forget_what_was_deleted(&self) {
         while self.has_deletions.take() {
@@ -272,12 +162,12 @@ impl HostedGroups {
         }
     }
 
-    /// Calls the coordinator, unless it has resigned, and passes on what comes of it.
+    /// Calls the coordinator, unless it has resigned, and carries out the effects.
     fn run(
         &self,
-        call: impl FnOnce(&mut HostedCoordinator, Monotonic, TimestampMs) -> GroupEffects,
+        call: impl FnOnce(&mut GroupCoordinator, Monotonic, TimestampMs) -> GroupEffects,
     ) {
-        if self.phase.get() == Phase::Resigned {
+        if self.tenure.has_resigned() {
             return;
         }
         let (now, wall) = (
@@ -298,201 +188,97 @@ impl HostedGroups {
         }
         if !effects.writes.is_empty() {
             self.writes.borrow_mut().extend(effects.writes);
-            self.has_writes.raise();
+            self.writer.wake();
         }
-        if let Some(deadline) = self.deadline()
-            && self.timer.get().is_none_or(|timer| deadline < timer)
-        {
-            self.earlier.raise();
-        }
+        self.tenure.set_deadline(self.next_deadline());
     }
 
     /// The same for all groups, some at a time, between which others run.
     async fn run_in_slices(
         &self,
-        call: impl Fn(&mut HostedCoordinator, &[GroupId], Monotonic, TimestampMs) -> GroupEffects,
+        call: impl Fn(&mut GroupCoordinator, &[GroupId], Monotonic, TimestampMs) -> GroupEffects,
     ) {
         self.sliced_count.update(|count| count + 1);
         let ids = self.coordinator().group_ids();
         for slice in ids.chunks(GROUPS_PER_SLICE) {
-            self.run(|it, now, wall| call(it, slice, now, wall));
+            self.run(|coordinator, now, wall| call(coordinator, slice, now, wall));
             executor::yield_if_needed().await;
         }
         self.sliced_count.update(|count| count - 1);
-        self.settled.notify();
+        self.writer.notify_settled();
+    }
+}
+
+impl HostedCoordinator for HostedGroups {
+    type Request = GroupRequest;
+    type Answer = GroupAnswer;
+    type Error = GroupError;
+    type WriteId = GroupWriteId;
+
+    fn tenure(&self) -> &Tenure {
+        &self.tenure
     }
 
-    fn deadline(&self) -> Option<Monotonic> {
-        let is_serving = self.phase.get() == Phase::Serving && !self.context.is_stopping();
-        self.coordinator().next_deadline().filter(|_| is_serving)
+    fn writer(&self) -> &StateWriter<GroupWriteId> {
+        &self.writer
     }
 
-    /// Lets the coordinator do what is due, when it is.
-    async fn keep_deadlines(self: Rc<Self>) {
-        let clock = self.context.clock();
-        while self.phase.get() != Phase::Resigned {
-            self.timer.set(self.deadline());
-            match self.timer.get() {
-                None => self.earlier.wait().await,
-                Some(deadline) => {
-                    let wait = deadline
-                        .since(clock.monotonic())
-                        .max(Duration::from_millis(GROUP_TICK_MIN_MS));
-                    // Either way the deadline is looked at anew.
-                    let _ = executor::timeout(wait, self.earlier.wait()).await;
-                }
-            }
-            if self.deadline().is_some_and(|it| it <= clock.monotonic()) {
-                let judging = self.context.judging_time();
-                let image = self.context.committed_image();
-                self.run(|it, now, wall| it.tick(now, wall, judging, &topic_ids_of(&image)));
-            }
+    fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
+        if let GroupRequest::Commit(commit) = &request
+            && let Err(error) = self.check_topic_ids(commit)
+        {
+            return self.context.router().fill(slot, Err(error));
+        }
+        apply_late_appends(self);
+        self.run(|coordinator, now, wall| coordinator.execute(request, slot, now, wall));
+    }
+
+    fn take_batches(&self) -> Vec<StateBatch<GroupWriteId>> {
+        batches_of(self.writes.take(), self.context.clock().now())
+    }
+
+    fn has_unwritten(&self) -> bool {
+        !self.writes.borrow().is_empty() || self.sliced_count.get() > 0
+    }
+
+    fn on_write(&self, write: GroupWriteId, outcome: WriteOutcome) {
+        self.run(|coordinator, now, wall| match outcome {
+            WriteOutcome::Committed => coordinator.on_confirmed(write, now, wall),
+            WriteOutcome::TimedOut(why) => coordinator.on_timed_out(write, why, now, wall),
+            WriteOutcome::Refused(why) => coordinator.on_refused(write, why, now, wall),
+        });
+    }
+
+    fn next_deadline(&self) -> Option<Monotonic> {
+        self.coordinator().next_deadline()
+    }
+
+    fn tick(&self) {
+        let judging = self.context.judging_time();
+        let image = self.context.committed_image();
+        self.run(|coordinator, now, wall| {
+            coordinator.tick(now, wall, judging, &topic_ids_of(&image))
+        });
+    }
+
+    fn stop(&self) {
+        self.writes.take();
+        let answers = self.coordinator().stop();
+        for (slot, answer) in answers {
+            self.context.router().fill(slot, Ok(answer));
         }
     }
+}
 
-    /// At the end of each turn, appends what the coordinator has to write.
-    async fn append_writes(self: Rc<Self>) {
-        while self.phase.get() != Phase::Resigned {
-            self.has_writes.wait().await;
-            for batch in GroupBatch::all_of(self.writes.take(), self.context.clock().now()) {
-                let (records, writes) = batch.build();
-                if self.late.borrow().is_full() {
-                    self.refuse(writes, WriteRefused::Unavailable);
-                    continue;
-                }
-                let (size_bytes, receipt) = (records.len(), AppendReceipt::default());
-                let done = self
-                    .intake
-                    .append_own(&self.partition, records, receipt.clone());
-                self.appends.borrow_mut().push_back(OwnAppend {
-                    writes,
-                    size_bytes,
-                    receipt,
-                    done,
-                });
-            }
-            if !self.is_confirming.replace(true) {
-                executor::spawn_local(self.clone().confirm_writes()).detach();
-            }
-        }
-    }
-
-    /// Tells the coordinator of its writes, one batch after the other, until none is left.
-    async fn confirm_writes(self: Rc<Self>) {
-        let next = || self.appends.borrow_mut().pop_front();
-        while let Some(append) = next() {
-            let failure = if Planted::CommitBeforeWrite.is_here() {
-                None
-            } else {
-                append.done.await.remove(0).err()
-            };
-            if self.phase.get() == Phase::Resigned {
-                continue;
-            }
-            let Some(error) = failure else {
-                self.apply_late_appends();
-                self.confirm(append.writes);
-                continue;
-            };
-            let (topic, index) = (&self.partition.topic, self.partition.partition.partition);
-            match append.receipt.get() {
-                Some(base_offset) if !Planted::TimedOutGroupWriteDropped.is_here() => {
-                    tracing::warn!(%topic, partition = %index, %error, "group records were not committed in time; they take effect if the high watermark passes them");
-                    let late = LateAppend {
-                        base_offset,
-                        size_bytes: append.size_bytes,
-                        writes: append.writes,
-                    };
-                    self.time_out(late, refusal(&error));
-                }
-                _ => {
-                    tracing::warn!(%topic, partition = %index, %error, "cannot write group records");
-                    self.refuse(append.writes, refusal(&error));
-                }
-            }
-        }
-        self.is_confirming.set(false);
-        self.settled.notify();
-    }
-
-    fn confirm(&self, writes: Vec<GroupWriteId>) {
-        for write in writes {
-            self.run(|coordinator, now, wall| coordinator.on_confirmed(write, now, wall));
-        }
-    }
-
-    fn refuse(&self, writes: Vec<GroupWriteId>, why: WriteRefused) {
-        for write in writes {
-            self.run(|coordinator, now, wall| coordinator.on_refused(write, why, now, wall));
-        }
-    }
-
-    /// Fails the clients of a batch that is in the log, and keeps its writes until the high watermark passes it.
-    fn time_out(self: &Rc<Self>, append: LateAppend, why: WriteRefused) {
-        for &write in &append.writes {
-            self.run(|coordinator, now, wall| coordinator.on_timed_out(write, why, now, wall));
-        }
-        self.late.borrow_mut().push(append);
-        if !self.is_awaiting_late.replace(true) {
-            executor::spawn_local(self.clone().await_late_appends()).detach();
-        }
-    }
-
-    async fn await_late_appends(self: Rc<Self>) {
-        let first_offset = || self.late.borrow().first_offset();
-        let has_resigned = || self.phase.get() == Phase::Resigned;
-        while let Some(offset) = first_offset() {
-            let waited = self
-                .partition
-                .until(|partition| {
-                    partition.replica.borrow().high_watermark() > offset || has_resigned()
-                })
-                .await;
-            if waited.is_err() || has_resigned() {
-                break;
-            }
-            self.apply_late_appends();
-        }
-        self.is_awaiting_late.set(false);
-    }
-
-    /// Applies the timed-out batches that the high watermark has passed.
-    fn apply_late_appends(&self) {
-        let high_watermark = self.partition.replica.borrow().high_watermark();
-        let next = || self.late.borrow_mut().pop_below(high_watermark);
-        while let Some(append) = next() {
-            self.confirm(append.writes);
+impl From<NotServing> for GroupError {
+    fn from(why: NotServing) -> Self {
+        match why {
+            NotServing::Loading => Self::CoordinatorLoading,
+            NotServing::NotCoordinator => Self::NotCoordinator,
         }
     }
 }
 
 fn topic_ids_of(image: &MetadataImage) -> impl Fn(&TopicName) -> Option<TopicId> {
     |name| image.topic(name.as_str()).map(|topic| topic.id)
-}
-
-fn refusal(error: &PartitionError) -> WriteRefused {
-    match error {
-        PartitionError::InvalidBatch(InvalidBatch::TooLarge { .. }) => WriteRefused::TooLarge,
-        PartitionError::NotOpened(_)
-        | PartitionError::NoRoom(_)
-        | PartitionError::DiskFull(_)
-        | PartitionError::Shortage(_)
-        | PartitionError::InvalidBatch(_)
-        | PartitionError::Producer(_)
-        | PartitionError::Unverified(_)
-        | PartitionError::NotEnoughReplicas { .. }
-        | PartitionError::NotEnoughReplicasAfterAppend
-        | PartitionError::TimedOut
-        | PartitionError::OffsetNotAvailable
-        | PartitionError::Read(_)
-        | PartitionError::Checkpoint(_) => WriteRefused::Unavailable,
-        PartitionError::Unknown(_)
-        | PartitionError::NotLeader
-        | PartitionError::FencedLeaderEpoch { .. }
-        | PartitionError::UnknownLeaderEpoch { .. }
-        | PartitionError::OffsetOutOfRange { .. }
-        | PartitionError::OnlyCompacted
-        | PartitionError::LogDirOffline(_)
-        | PartitionError::Stopping => WriteRefused::NotCoordinator,
-    }
 }

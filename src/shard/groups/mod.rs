@@ -1,6 +1,6 @@
 //! Hosts the coordinators of consumer groups. The group logic itself is in `crate::group`.
 //!
-//! Owns: loading a coordinator, passing requests to it and unloading it, as its partition gains and loses leadership.
+//! Owns: what the shared hosting in `coordinators` needs to know about groups, their memory limit, and the removal of deleted topics' offsets.
 //! Must never know: how leaders are chosen.
 //! Runs on: the core that owns the group's partition of the offsets topic.
 //! After a crash: the committed records of that partition remain.
@@ -8,6 +8,3 @@
 mod batch;
 pub(super) mod host;
 mod hosted_groups;
-mod late_appends;
-mod leader_checks;
-mod loader;

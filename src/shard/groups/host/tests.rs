@@ -3,8 +3,8 @@
 use super::*;
 use crate::controller::ClusterView;
 use crate::group::{
-    CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupId,
-    GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
+    CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupError,
+    GroupId, GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
 };
 use crate::io::fs::File;
 use crate::io::random;
@@ -110,7 +110,7 @@ fn a_coordinator_resigns_with_its_leader_and_the_next_one_loads_its_groups() {
         let offsets = create_topics(&shard).await;
         ask(&shard, &offsets, commit(&shard, 7)).await.unwrap();
         let joining = ask(&shard, &offsets, join());
-        let first = Rc::downgrade(&shard.parts.groups.all()[0]);
+        let first = Rc::downgrade(&shard.parts.groups.hosted.all()[0]);
         shard.elect(&offsets, None).await;
         assert!(
             matches!(joining.await, Ok(GroupAnswer::Join(Err(it))) if it.error == GroupError::NotCoordinator)
@@ -160,7 +160,7 @@ fn a_topic_that_is_deleted_during_a_load_loses_its_offsets() {
             shard.create("t", &[]).await,
         );
         ask(&shard, &offsets, commit(&shard, 7)).await.unwrap();
-        let another_load = shard.parts.groups.loads.take().await;
+        let another_load = shard.parts.groups.hosted.loads().take().await;
         shard.elect(&offsets, Some(TestShard::NODE)).await;
         shard.delete(&topic).await;
         drop(another_load);
@@ -229,7 +229,7 @@ fn a_load_skips_nothing_that_an_absent_copy_has_and_keeps_no_other_load_waiting(
                 Err(GroupError::CoordinatorLoading)
             );
             assert!(offsets.health.damage().is_some());
-            drop(shard.parts.groups.loads.take().await);
+            drop(shard.parts.groups.hosted.loads().take().await);
         });
     }
 }
@@ -288,7 +288,9 @@ fn a_failed_write_that_is_in_the_log_takes_effect_with_the_high_watermark() {
                 assert_eq!(committed(&shard, &offsets).await, Ok(Some(1000)));
                 remove_silent_follower(&shard, &offsets).await;
                 shard.pass(1).await;
-                let group_count = shard.parts.groups.all()[0].coordinator().group_count();
+                let group_count = shard.parts.groups.hosted.all()[0]
+                    .coordinator()
+                    .group_count();
                 assert_eq!(group_count, usize::from(after.is_some()), "with no request");
                 assert_eq!(committed(&shard, &offsets).await, Ok(after));
                 shard.elect(&offsets, Some(TestShard::NODE)).await;

@@ -1,6 +1,6 @@
-//! The error for a `__consumer_offsets` record that cannot be decoded.
+//! The error for a coordinator's record that cannot be decoded.
 
-/// A record of `__consumer_offsets` that cannot be read.
+/// A record of `__consumer_offsets` or `__transaction_state` that cannot be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRecord {
     #[error("the {part} ends at byte {at}, in the middle of {field}")]

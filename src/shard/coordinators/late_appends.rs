@@ -2,27 +2,34 @@
 
 use std::collections::VecDeque;
 
-use crate::group::GroupWriteId;
 use crate::model::Offset;
 
 /// Bytes of such batches in one partition. At the limit new writes are not appended, and their clients get COORDINATOR_NOT_AVAILABLE.
 const LATE_APPENDS_BYTES_MAX: usize = 1024 * 1024;
 
-pub struct LateAppend {
+pub struct LateAppend<W> {
     pub base_offset: Offset,
     pub size_bytes: usize,
-    pub writes: Vec<GroupWriteId>,
+    pub writes: Vec<W>,
 }
 
 /// In the order of the log.
-#[derive(Default)]
-pub struct LateAppends {
-    queue: VecDeque<LateAppend>,
+pub struct LateAppends<W> {
+    queue: VecDeque<LateAppend<W>>,
     size_bytes: usize,
 }
 
-impl LateAppends {
-    pub fn push(&mut self, append: LateAppend) {
+impl<W> Default for LateAppends<W> {
+    fn default() -> Self {
+        Self {
+            queue: VecDeque::new(),
+            size_bytes: 0,
+        }
+    }
+}
+
+impl<W> LateAppends<W> {
+    pub fn push(&mut self, append: LateAppend<W>) {
         let last = self.queue.back().map(|last| last.base_offset);
         assert!(last < Some(append.base_offset), "batches come in log order");
         self.size_bytes += append.size_bytes;
@@ -38,7 +45,7 @@ impl LateAppends {
     }
 
     /// Takes the first batch if it is committed. The high watermark never lies inside a batch.
-    pub fn pop_below(&mut self, high_watermark: Offset) -> Option<LateAppend> {
+    pub fn pop_below(&mut self, high_watermark: Offset) -> Option<LateAppend<W>> {
         if self.first_offset()? >= high_watermark {
             return None;
         }

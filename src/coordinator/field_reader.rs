@@ -1,4 +1,4 @@
-//! Decodes the fields of a `__consumer_offsets` key or value.
+//! Decodes the fields of the key or value of a coordinator's record.
 
 use super::bad_record::{BadRecord, RecordPart};
 

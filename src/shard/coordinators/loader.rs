@@ -1,19 +1,19 @@
-//! Loads a partition of the offsets topic into its coordinator. The load runs in steps and yields to other tasks between them.
+//! Loads a partition of an internal topic into its coordinator. The load runs in steps and yields to other tasks between them.
 
-use std::cell::RefCell;
 use std::time::Duration;
 
-use crate::group::{Coordinator, Replayed, TopicIds};
+use crate::coordinator::bad_record::BadRecord;
+use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::turns::{Turn, Turns};
 use crate::metrics::Counter;
 use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{FilePosition, Offset, TopicName};
+use crate::model::{FilePosition, Offset};
 use crate::record::InflateBounds;
 use crate::record::header::RecordBatchHeader;
-use crate::record::records::RecordReader;
+use crate::record::records::{Record, RecordReader};
 use crate::shard::context::ShardContext;
-use crate::shard::groups::batch::topic_id_in;
+use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, resign};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::storage::log::ReadPlan;
 use crate::storage::reading::batch_selection::Wanted;
@@ -21,35 +21,70 @@ use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::{ReadError, read_batches};
 
-/// How long loading groups waits after a read that the disk failed.
-const GROUP_LOAD_RETRY_MS: u64 = 1_000;
+/// How long a load waits after a read that the disk failed.
+const LOAD_RETRY_MS: u64 = 1_000;
 
-pub struct Loader<'a, T> {
-    context: &'a ShardContext,
-    partition: &'a HostedPartition,
-    coordinator: &'a RefCell<Coordinator<T>>,
-    /// For offsets that an older release stored without a topic id.
-    topic_ids: TopicIds<'a>,
+/// Why a coordinator skips a record.
+#[derive(Debug, thiserror::Error)]
+pub enum Unreadable {
+    #[error("the record has no key")]
+    NoKey,
+    #[error(transparent)]
+    Bad(#[from] BadRecord),
 }
 
-impl<'a, T> Loader<'a, T> {
-    pub fn new(
-        context: &'a ShardContext,
-        partition: &'a HostedPartition,
-        coordinator: &'a RefCell<Coordinator<T>>,
-        topic_ids: TopicIds<'a>,
-    ) -> Self {
-        Self {
-            context,
-            partition,
-            coordinator,
-            topic_ids,
-        }
-    }
+/// A load that has replayed the log. The next partition loads when this is dropped.
+pub struct Load {
+    pub started: Monotonic,
+    _turn: Option<Turn>,
+}
 
-    /// Hands every record of the log to the coordinator. What is damaged, and no other copy has, is skipped, counted, and named in the
-    /// broker's log. While it waits others have its `turn` of `loads`.
-    pub async fn replay_log(
+/// Passes every record of the log to `replay`, including control records, and counts unreadable ones in `skipped`. Returns `None` if the
+/// coordinator will never serve.
+pub async fn load(
+    hosted: &impl HostedCoordinator,
+    loads: &Turns,
+    skipped: Counter,
+    replay: impl Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>,
+) -> Option<Load> {
+    let tenure = hosted.tenure();
+    let (context, partition) = (tenure.context(), tenure.partition());
+    // The previous coordinator may have acknowledged records above this replica's high watermark.
+    let end = partition.replica.borrow().log().end().offset;
+    let waited = partition
+        .until(|partition| {
+            partition.replica.borrow().high_watermark() >= end || !tenure.is_loading()
+        })
+        .await;
+    if waited.is_err() && partition.replication.is_replicated() {
+        resign(hosted);
+        return None;
+    }
+    let turn = loads.take().await;
+    let started = context.clock().monotonic();
+    let loader = Loader {
+        context,
+        partition,
+        skipped,
+        replay,
+    };
+    let turn = loader.replay_log(loads, turn, || tenure.wants_load()).await;
+    tenure.wants_load().then_some(Load {
+        started,
+        _turn: turn,
+    })
+}
+
+struct Loader<'a, R> {
+    context: &'a ShardContext,
+    partition: &'a HostedPartition,
+    skipped: Counter,
+    replay: R,
+}
+
+impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_, R> {
+    /// Damaged data that no other replica has is skipped, counted and logged. While the load pauses, other partitions may load.
+    async fn replay_log(
         &self,
         loads: &Turns,
         mut turn: Option<Turn>,
@@ -57,7 +92,7 @@ impl<'a, T> Loader<'a, T> {
     ) -> Option<Turn> {
         let pause = async |turn| {
             drop(turn);
-            executor::sleep(Duration::from_millis(GROUP_LOAD_RETRY_MS)).await;
+            executor::sleep(Duration::from_millis(LOAD_RETRY_MS)).await;
             loads.take().await
         };
         let (mut offset, end) = {
@@ -77,8 +112,8 @@ impl<'a, T> Loader<'a, T> {
             let run = match read {
                 Ok(run) => run,
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
-                    // Not what the log holds but the disk: without the rest, groups would seem to have committed less.
-                    tracing::error!(partition = %self.partition.partition.partition, %error, "cannot load groups yet; retrying");
+                    // The disk failed, not the log. Skipping would lose acknowledged state.
+                    tracing::error!(topic = %self.partition.topic, partition = %self.partition.partition.partition, %error, "cannot load the coordinator yet; retrying");
                     turn = pause(turn).await;
                     continue;
                 }
@@ -114,7 +149,6 @@ impl<'a, T> Loader<'a, T> {
 
     async fn replay_batch(&self, batch: &[u8]) {
         let mut reader = match RecordReader::new(batch, InflateBounds::WIDEST) {
-            Ok(reader) if reader.header().attributes.is_control() => return,
             Ok(reader) => reader,
             Err(error) => {
                 let base_offset =
@@ -122,40 +156,26 @@ impl<'a, T> Loader<'a, T> {
                 return self.skip(base_offset, &error);
             }
         };
-        let base_offset = reader.header().base_offset;
+        let header = *reader.header();
         loop {
             // A batch may hold thousands of commits.
             executor::yield_if_needed().await;
             match reader.next_record() {
                 Ok(Some(record)) => {
-                    let Some(key) = record.key else {
-                        self.skip(record.offset, &"the record has no key");
-                        continue;
-                    };
-                    let topic_id = |name: &TopicName| {
-                        topic_id_in(record.headers).or_else(|| (self.topic_ids)(name))
-                    };
-                    match self
-                        .coordinator
-                        .borrow_mut()
-                        .replay(key, record.value, topic_id)
-                    {
-                        Ok(Replayed::Applied | Replayed::OtherKind(_)) => {}
-                        Err(error) => self.skip(record.offset, &error),
+                    if let Err(why) = (self.replay)(&header, &record) {
+                        self.skip(record.offset, &why);
                     }
                 }
                 Ok(None) => return,
-                Err(error) => return self.skip(base_offset, &error),
+                Err(error) => return self.skip(header.base_offset, &error),
             }
         }
     }
 
     fn skip(&self, offset: Offset, why: &dyn std::fmt::Display) {
-        self.context
-            .metrics()
-            .count(Counter::GroupRecordsSkipped, 1);
+        self.context.metrics().count(self.skipped, 1);
         let (topic, index) = (&self.partition.topic, self.partition.partition.partition);
-        tracing::error!(%topic, partition = %index, %offset, reason = %why, "skipping damaged data while loading groups");
+        tracing::error!(%topic, partition = %index, %offset, reason = %why, "skipping damaged data while loading a coordinator");
     }
 
     /// Batches from `offset` on, as much as one read takes.

@@ -1,28 +1,27 @@
 //! Delays the responses of a coordinator that has no lease. The coordinator executes requests in order, but responds only after a leader
-//! check, because a successor may have later offset commits and another generation.
+//! check, because a successor may have newer state.
 
 use std::rc::Rc;
 
-use crate::group::GroupError;
 use crate::io::executor;
+use crate::model::TopicPartition;
 use crate::shard::call::ReplyTo;
-use crate::shard::command::{GroupItem, GroupReply};
 use crate::shard::context::ShardContext;
+use crate::shard::coordinators::tenure::NotServing;
 use crate::shard::hosted::table::PartitionTable;
 
-/// Where the answers to `items` go. An answer whose check fails becomes NOT_COORDINATOR.
-pub fn after_leader_checks(
+/// Where the answers of the coordinators of `partitions` go. An answer whose check fails becomes NOT_COORDINATOR.
+pub fn after_leader_checks<A: 'static, E: From<NotServing> + 'static>(
     context: &Rc<ShardContext>,
     table: &PartitionTable,
-    items: &[GroupItem],
-    reply: ReplyTo<Vec<GroupReply>>,
-) -> ReplyTo<Vec<GroupReply>> {
-    let checks: Vec<_> = items
-        .iter()
+    partitions: impl Iterator<Item = TopicPartition>,
+    reply: ReplyTo<Vec<Result<A, E>>>,
+) -> ReplyTo<Vec<Result<A, E>>> {
+    let checks: Vec<_> = partitions
         .enumerate()
-        .filter_map(|(index, item)| {
+        .filter_map(|(index, id)| {
             let partition = table
-                .get(item.partition)
+                .get(id)
                 .filter(|partition| !partition.has_lease(context))?;
             Some((index, partition.begin_leader_check().ok()?))
         })
@@ -30,13 +29,13 @@ pub fn after_leader_checks(
     if checks.is_empty() {
         return reply;
     }
-    let (unchecked, answers) = context.router().open_call::<Vec<GroupReply>>();
+    let (unchecked, answers) = context.router().open_call::<Vec<Result<A, E>>>();
     let context = context.clone();
     executor::spawn_local(async move {
         let mut answers = answers.await;
         for (index, check) in checks {
             if answers[index].is_ok() && check.outcome().await.is_err() {
-                answers[index] = Err(GroupError::NotCoordinator);
+                answers[index] = Err(NotServing::NotCoordinator.into());
             }
         }
         context.router().answer(reply, answers);

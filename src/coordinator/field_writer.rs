@@ -1,10 +1,10 @@
-//! Encodes the fields of a `__consumer_offsets` key or value.
+//! Encodes the fields of the key or value of a coordinator's record.
 
 use bytes::{BufMut, Bytes};
 
 use crate::protocol::varint;
 
-/// Builds a key or a value; see the `//!` of this folder for how each field is coded.
+/// Builds a key or a value. Each field is encoded as in Kafka's protocol.
 pub struct FieldWriter {
     out: Vec<u8>,
 }

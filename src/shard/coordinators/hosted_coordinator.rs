@@ -1,0 +1,60 @@
+//! The interface between the shared hosting and one kind of coordinator.
+
+use std::rc::Rc;
+
+use crate::coordinator::WriteOutcome;
+use crate::io::clock::Monotonic;
+use crate::io::executor;
+use crate::shard::coordinators::batches::StateBatch;
+use crate::shard::coordinators::state_writer::{self, StateWriter};
+use crate::shard::coordinators::tenure::{self, NotServing, Tenure};
+use crate::shard::reply_group::ReplySlot;
+
+pub type Reply<H> = Result<<H as HostedCoordinator>::Answer, <H as HostedCoordinator>::Error>;
+
+/// The coordinator of one partition, for one leader epoch.
+pub trait HostedCoordinator: Sized + 'static {
+    type Request;
+    type Answer: 'static;
+    type Error: From<NotServing> + 'static;
+    type WriteId: Copy + 'static;
+
+    fn tenure(&self) -> &Tenure;
+
+    fn writer(&self) -> &StateWriter<Self::WriteId>;
+
+    /// Called only while the coordinator serves. It fills `slot` exactly once, now or later.
+    fn execute(&self, request: Self::Request, slot: ReplySlot<Reply<Self>>);
+
+    /// Takes what has to be appended. Called at the end of the event-loop iteration in which the coordinator woke its writer.
+    fn take_batches(&self) -> Vec<StateBatch<Self::WriteId>>;
+
+    /// Whether the coordinator has records that `take_batches` has not taken, or is about to have them.
+    fn has_unwritten(&self) -> bool;
+
+    fn on_write(&self, write: Self::WriteId, outcome: WriteOutcome);
+
+    fn next_deadline(&self) -> Option<Monotonic>;
+
+    /// Called when `next_deadline` has passed.
+    fn tick(&self);
+
+    /// Answers every pending request with NOT_COORDINATOR, and drops the unwritten records.
+    fn stop(&self);
+}
+
+/// Starts the tasks that run until the coordinator resigns.
+pub fn start_tasks<H: HostedCoordinator>(hosted: &Rc<H>) {
+    executor::spawn_local(state_writer::append_writes(hosted.clone())).detach();
+    executor::spawn_local(tenure::keep_deadlines(hosted.clone())).detach();
+}
+
+/// Ends the coordinator and its tasks. Nothing more is appended.
+pub fn resign(hosted: &impl HostedCoordinator) {
+    hosted.tenure().end();
+    hosted.stop();
+    hosted.writer().wake();
+    hosted.tenure().wake_timer();
+    hosted.writer().notify_settled();
+    hosted.tenure().partition().changes.notify();
+}

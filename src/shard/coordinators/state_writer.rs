@@ -1,0 +1,206 @@
+//! Appends a coordinator's batches to its partition, and reports the outcome of each write.
+//!
+//! An appended batch takes effect when the high watermark passes it, even if its clients got an error. The next coordinator loads the same
+//! batches, so a failover changes nothing that clients have read.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use crate::coordinator::{WriteOutcome, WriteRefused};
+use crate::io::event::{Event, Signal};
+use crate::io::executor;
+use crate::io::planted::Planted;
+use crate::record::InvalidBatch;
+use crate::shard::call::Call;
+use crate::shard::command::{AppendReply, PartitionError};
+use crate::shard::coordinators::batches::StateBatch;
+use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::shard::coordinators::late_appends::{LateAppend, LateAppends};
+use crate::shard::hosted::token::AppendReceipt;
+use crate::shard::write::intake::Intake;
+
+/// A batch that waits for its acknowledgement.
+struct OwnAppend<W> {
+    writes: Vec<W>,
+    size_bytes: usize,
+    receipt: AppendReceipt,
+    done: Call<Vec<AppendReply>>,
+}
+
+/// `W` is the id of a write.
+pub struct StateWriter<W> {
+    intake: Rc<Intake>,
+    has_writes: Signal,
+    /// Appended and not yet acknowledged, in log order.
+    appends: RefCell<VecDeque<OwnAppend<W>>>,
+    is_confirming: Cell<bool>,
+    /// In the log before all of `appends`.
+    late: RefCell<LateAppends<W>>,
+    is_awaiting_late: Cell<bool>,
+    settled: Event,
+}
+
+impl<W> StateWriter<W> {
+    pub fn new(intake: &Rc<Intake>) -> Self {
+        Self {
+            intake: intake.clone(),
+            has_writes: Signal::new(),
+            appends: RefCell::default(),
+            is_confirming: Cell::new(false),
+            late: RefCell::default(),
+            is_awaiting_late: Cell::new(false),
+            settled: Event::new(),
+        }
+    }
+
+    /// The writer takes the coordinator's batches at the end of this event-loop iteration.
+    pub fn wake(&self) {
+        self.has_writes.raise();
+    }
+
+    /// Makes `settle` check its condition again.
+    pub fn notify_settled(&self) {
+        self.settled.notify();
+    }
+}
+
+/// Completes when everything that the coordinator had to write is acknowledged or has failed.
+pub(super) async fn settle(hosted: &impl HostedCoordinator) {
+    let writer = hosted.writer();
+    while hosted.has_unwritten() || writer.is_confirming.get() {
+        writer.settled.wait().await;
+    }
+}
+
+pub(super) async fn append_writes<H: HostedCoordinator>(hosted: Rc<H>) {
+    let (tenure, writer) = (hosted.tenure(), hosted.writer());
+    while !tenure.has_resigned() {
+        writer.has_writes.wait().await;
+        for StateBatch { records, writes } in hosted.take_batches() {
+            if writer.late.borrow().is_full() {
+                let outcome = WriteOutcome::Refused(WriteRefused::Unavailable);
+                report(&*hosted, &writes, outcome);
+                continue;
+            }
+            let (size_bytes, receipt) = (records.len(), AppendReceipt::default());
+            let done = writer
+                .intake
+                .append_own(tenure.partition(), records, receipt.clone());
+            writer.appends.borrow_mut().push_back(OwnAppend {
+                writes,
+                size_bytes,
+                receipt,
+                done,
+            });
+        }
+        if !writer.is_confirming.replace(true) {
+            executor::spawn_local(confirm_writes(hosted.clone())).detach();
+        }
+    }
+}
+
+/// Reports the outcomes of the appends in log order, until none is left.
+async fn confirm_writes<H: HostedCoordinator>(hosted: Rc<H>) {
+    let (tenure, writer) = (hosted.tenure(), hosted.writer());
+    let next = || writer.appends.borrow_mut().pop_front();
+    while let Some(append) = next() {
+        let failure = if Planted::CommitBeforeWrite.is_here() {
+            None
+        } else {
+            append.done.await.remove(0).err()
+        };
+        if tenure.has_resigned() {
+            continue;
+        }
+        let Some(error) = failure else {
+            apply_late_appends(&*hosted);
+            report(&*hosted, &append.writes, WriteOutcome::Committed);
+            continue;
+        };
+        let partition = tenure.partition();
+        let (topic, index) = (&partition.topic, partition.partition.partition);
+        let why = refusal(&error);
+        match append.receipt.get() {
+            Some(base_offset) if !Planted::TimedOutGroupWriteDropped.is_here() => {
+                tracing::warn!(%topic, partition = %index, %error, "coordinator records were not committed in time; they take effect if the high watermark passes them");
+                report(&*hosted, &append.writes, WriteOutcome::TimedOut(why));
+                writer.late.borrow_mut().push(LateAppend {
+                    base_offset,
+                    size_bytes: append.size_bytes,
+                    writes: append.writes,
+                });
+                if !writer.is_awaiting_late.replace(true) {
+                    executor::spawn_local(await_late_appends(hosted.clone())).detach();
+                }
+            }
+            _ => {
+                tracing::warn!(%topic, partition = %index, %error, "cannot write coordinator records");
+                report(&*hosted, &append.writes, WriteOutcome::Refused(why));
+            }
+        }
+    }
+    writer.is_confirming.set(false);
+    writer.settled.notify();
+}
+
+fn report<H: HostedCoordinator>(hosted: &H, writes: &[H::WriteId], outcome: WriteOutcome) {
+    for &write in writes {
+        hosted.on_write(write, outcome);
+    }
+}
+
+async fn await_late_appends<H: HostedCoordinator>(hosted: Rc<H>) {
+    let (tenure, writer) = (hosted.tenure(), hosted.writer());
+    let first_offset = || writer.late.borrow().first_offset();
+    while let Some(offset) = first_offset() {
+        let waited = tenure
+            .partition()
+            .until(|partition| {
+                partition.replica.borrow().high_watermark() > offset || tenure.has_resigned()
+            })
+            .await;
+        if waited.is_err() || tenure.has_resigned() {
+            break;
+        }
+        apply_late_appends(&*hosted);
+    }
+    writer.is_awaiting_late.set(false);
+}
+
+/// Reports the timed-out batches that the high watermark has passed.
+pub fn apply_late_appends(hosted: &impl HostedCoordinator) {
+    let partition = hosted.tenure().partition();
+    let high_watermark = partition.replica.borrow().high_watermark();
+    let next = || hosted.writer().late.borrow_mut().pop_below(high_watermark);
+    while let Some(append) = next() {
+        report(hosted, &append.writes, WriteOutcome::Committed);
+    }
+}
+
+fn refusal(error: &PartitionError) -> WriteRefused {
+    match error {
+        PartitionError::InvalidBatch(InvalidBatch::TooLarge { .. }) => WriteRefused::TooLarge,
+        PartitionError::NotOpened(_)
+        | PartitionError::NoRoom(_)
+        | PartitionError::DiskFull(_)
+        | PartitionError::Shortage(_)
+        | PartitionError::InvalidBatch(_)
+        | PartitionError::Producer(_)
+        | PartitionError::Unverified(_)
+        | PartitionError::NotEnoughReplicas { .. }
+        | PartitionError::NotEnoughReplicasAfterAppend
+        | PartitionError::TimedOut
+        | PartitionError::OffsetNotAvailable
+        | PartitionError::Read(_)
+        | PartitionError::Checkpoint(_) => WriteRefused::Unavailable,
+        PartitionError::Unknown(_)
+        | PartitionError::NotLeader
+        | PartitionError::FencedLeaderEpoch { .. }
+        | PartitionError::UnknownLeaderEpoch { .. }
+        | PartitionError::OffsetOutOfRange { .. }
+        | PartitionError::OnlyCompacted
+        | PartitionError::LogDirOffline(_)
+        | PartitionError::Stopping => WriteRefused::NotCoordinator,
+    }
+}

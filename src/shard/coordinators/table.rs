@@ -1,0 +1,105 @@
+//! A shard's coordinators of one kind: one for each partition of their topic that the shard leads.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+
+use crate::io::executor;
+use crate::io::turns::Turns;
+use crate::model::TopicPartition;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{CoordinatorItem, PartitionError};
+use crate::shard::context::ShardContext;
+use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, Reply, resign};
+use crate::shard::coordinators::leader_checks::after_leader_checks;
+use crate::shard::coordinators::state_writer::settle;
+use crate::shard::coordinators::tenure::NotServing;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::reply_group::{Complete, ReplyGroup};
+
+/// How long a stop waits for writes to be acknowledged. After that their clients get NOT_COORDINATOR.
+const STOP_AWAITS_WRITES: Duration = Duration::from_secs(10);
+
+pub struct CoordinatorTable<H> {
+    context: Rc<ShardContext>,
+    partitions: Rc<PartitionTable>,
+    hosted: RefCell<FxHashMap<TopicPartition, Rc<H>>>,
+    loads: Turns,
+}
+
+impl<H: HostedCoordinator> CoordinatorTable<H> {
+    pub fn new(context: &Rc<ShardContext>, partitions: &Rc<PartitionTable>) -> Self {
+        Self {
+            context: context.clone(),
+            partitions: partitions.clone(),
+            hosted: RefCell::default(),
+            loads: Turns::default(),
+        }
+    }
+
+    /// The lock that lets one partition load at a time.
+    pub fn loads(&self) -> &Turns {
+        &self.loads
+    }
+
+    pub fn insert(&self, hosted: &Rc<H>) {
+        let id = hosted.tenure().partition().partition;
+        let before = self.hosted.borrow_mut().insert(id, hosted.clone());
+        assert!(before.is_none(), "the previous coordinator has resigned");
+    }
+
+    /// This broker does not lead the partition any more, or not in the same epoch.
+    pub fn on_resigned(&self, id: TopicPartition) {
+        let hosted = self.hosted.borrow_mut().remove(&id);
+        if let Some(hosted) = hosted {
+            resign(&*hosted);
+        }
+    }
+
+    pub fn ask(&self, items: Vec<CoordinatorItem<H::Request>>, reply: ReplyTo<Vec<Reply<H>>>) {
+        let router = self.context.router();
+        let ids = items.iter().map(|item| item.partition);
+        let reply = after_leader_checks(&self.context, &self.partitions, ids, reply);
+        let slots = match ReplyGroup::open(items.len(), reply) {
+            Ok(slots) => slots,
+            Err(Complete { reply, replies }) => return router.answer(reply, replies),
+        };
+        for (item, slot) in items.into_iter().zip(slots) {
+            match self.serving(item.partition) {
+                Ok(hosted) => hosted.execute(item.request, slot),
+                Err(why) => router.fill(slot, Err(why.into())),
+            }
+        }
+    }
+
+    pub fn serving(&self, id: TopicPartition) -> Result<Rc<H>, NotServing> {
+        match self.hosted.borrow().get(&id) {
+            Some(hosted) if !self.context.is_stopping() => {
+                hosted.tenure().check_serving().map(|()| hosted.clone())
+            }
+            // The coordinator loads when the partition is open. Until then no other broker can answer.
+            None if matches!(self.partitions.led(id), Err(PartitionError::NotOpened(_))) => {
+                Err(NotServing::Loading)
+            }
+            Some(_) | None => Err(NotServing::NotCoordinator),
+        }
+    }
+
+    /// Completes when the coordinators have written what they had to write and have answered every pending request. The shard is stopping,
+    /// so no new request arrives.
+    pub async fn stop(&self) {
+        let settled = async {
+            for hosted in self.all() {
+                settle(&*hosted).await;
+            }
+        };
+        let _late = executor::timeout(STOP_AWAITS_WRITES, settled).await;
+        self.all().iter().for_each(|hosted| resign(&**hosted));
+    }
+
+    pub fn all(&self) -> Vec<Rc<H>> {
+        self.hosted.borrow().values().cloned().collect()
+    }
+}

@@ -1,0 +1,149 @@
+//! The phase and the timer of a coordinator during one leader epoch of its partition.
+
+use std::cell::Cell;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::io::event::Signal;
+use crate::io::executor;
+use crate::metadata::MetadataImage;
+use crate::shard::context::ShardContext;
+use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::shard::hosted::partition::HostedPartition;
+
+/// The shortest wait of a coordinator's timer.
+const TICK_MIN: Duration = Duration::from_millis(1);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Phase {
+    Loading,
+    Serving,
+    /// Final: the next leader epoch has another coordinator.
+    Resigned,
+}
+
+/// Why no coordinator takes a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NotServing {
+    Loading,
+    NotCoordinator,
+}
+
+pub struct Tenure {
+    context: Rc<ShardContext>,
+    partition: Rc<HostedPartition>,
+    phase: Cell<Phase>,
+    /// The deadline that the timer is set to.
+    timer: Cell<Option<Monotonic>>,
+    /// Raised when there may be an earlier deadline.
+    earlier: Signal,
+}
+
+impl Tenure {
+    /// Serves at once if the log is empty, else after `begin_serving`.
+    pub fn new(context: &Rc<ShardContext>, partition: &Rc<HostedPartition>) -> Self {
+        let replica = partition.replica.borrow();
+        let phase = if replica.log().start() == replica.log().end().offset {
+            Phase::Serving
+        } else {
+            Phase::Loading
+        };
+        Self {
+            context: context.clone(),
+            partition: partition.clone(),
+            phase: Cell::new(phase),
+            timer: Cell::new(None),
+            earlier: Signal::new(),
+        }
+    }
+
+    pub fn context(&self) -> &Rc<ShardContext> {
+        &self.context
+    }
+
+    pub fn partition(&self) -> &Rc<HostedPartition> {
+        &self.partition
+    }
+
+    pub fn is_loading(&self) -> bool {
+        self.phase.get() == Phase::Loading
+    }
+
+    /// Whether a load in progress should continue.
+    pub fn wants_load(&self) -> bool {
+        self.is_loading() && !self.context.is_stopping()
+    }
+
+    pub fn has_resigned(&self) -> bool {
+        self.phase.get() == Phase::Resigned
+    }
+
+    pub fn check_serving(&self) -> Result<(), NotServing> {
+        match self.phase.get() {
+            Phase::Serving if self.partition.may_coordinate(&self.context) => Ok(()),
+            Phase::Loading => Err(NotServing::Loading),
+            // Another coordinator may have newer state.
+            Phase::Serving | Phase::Resigned => Err(NotServing::NotCoordinator),
+        }
+    }
+
+    /// The node's committed metadata, if this leader epoch is still current there. Every later coordinator has a later image, so a topic id
+    /// that is in this image and missing in a later one was deleted, and is not just unknown yet.
+    pub fn current_image(&self) -> Result<Arc<MetadataImage>, NotServing> {
+        let image = self.context.committed_image();
+        let state = image.partition(self.partition.partition);
+        if state.map(|state| state.leader_epoch) != self.partition.leader_epoch().ok() {
+            return Err(NotServing::NotCoordinator);
+        }
+        Ok(image)
+    }
+
+    pub fn begin_serving(&self) {
+        assert!(self.is_loading(), "a coordinator loads once");
+        self.phase.set(Phase::Serving);
+        self.wake_timer();
+    }
+
+    pub(super) fn end(&self) {
+        self.phase.set(Phase::Resigned);
+    }
+
+    /// Moves the timer forward if the coordinator's next deadline is earlier.
+    pub fn set_deadline(&self, next: Option<Monotonic>) {
+        if let Some(deadline) = self.while_serving(next)
+            && self.timer.get().is_none_or(|timer| deadline < timer)
+        {
+            self.wake_timer();
+        }
+    }
+
+    pub(super) fn wake_timer(&self) {
+        self.earlier.raise();
+    }
+
+    fn while_serving(&self, deadline: Option<Monotonic>) -> Option<Monotonic> {
+        deadline.filter(|_| self.phase.get() == Phase::Serving && !self.context.is_stopping())
+    }
+}
+
+/// Calls `tick` at each of the coordinator's deadlines.
+pub(super) async fn keep_deadlines<H: HostedCoordinator>(hosted: Rc<H>) {
+    let tenure = hosted.tenure();
+    let clock = tenure.context.clock();
+    let next_deadline = || tenure.while_serving(hosted.next_deadline());
+    while !tenure.has_resigned() {
+        tenure.timer.set(next_deadline());
+        match tenure.timer.get() {
+            None => tenure.earlier.wait().await,
+            Some(deadline) => {
+                let wait = deadline.since(clock.monotonic()).max(TICK_MIN);
+                let _elapsed = executor::timeout(wait, tenure.earlier.wait()).await;
+            }
+        }
+        if next_deadline().is_some_and(|deadline| deadline <= clock.monotonic()) {
+            hosted.tick();
+        }
+    }
+}

@@ -68,3 +68,4 @@ pub mod sync_group;
 mod test_context;
 mod text;
 pub mod update_features;
+mod write_txn_markers;

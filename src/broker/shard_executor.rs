@@ -102,7 +102,7 @@ pub async fn run(seat: ShardSeat) {
         })
         .detach();
     }
-    executor::spawn_local(serve_followers(shard.clone(), seat.peer_streams)).detach();
+    executor::spawn_local(serve_peers(shard.clone(), seat.peer_streams)).detach();
     let mut from_outside = seat.from_outside;
     while let Some(message) = from_outside
         .recv()
@@ -148,9 +148,9 @@ pub async fn run(seat: ShardSeat) {
     seat.ended.send(());
 }
 
-async fn serve_followers(shard: Rc<Shard>, mut streams: ForeignReceiver<ShardStream>) {
+async fn serve_peers(shard: Rc<Shard>, mut streams: ForeignReceiver<ShardStream>) {
     while let Some(stream) = streams.recv().await {
-        shard.serve_follower(stream);
+        shard.serve_peer(stream);
     }
 }
 

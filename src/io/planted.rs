@@ -120,10 +120,14 @@ pub enum Planted {
     AbortedRecordRead,
     /// A `read_committed` fetch reads up to the high watermark.
     ReadBeyondLastStableOffset,
+    /// A coordinator completes a transaction although some of its markers failed.
+    MarkerNotRetried,
+    /// A leader appends a batch that the coordinator did not find in the transaction.
+    VerificationIgnored,
 }
 
 impl Planted {
-    pub const ALL: [Self; 58] = [
+    pub const ALL: [Self; 60] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -182,6 +186,8 @@ impl Planted {
         Self::RemovedReplicaNotRevoked,
         Self::AbortedRecordRead,
         Self::ReadBeyondLastStableOffset,
+        Self::MarkerNotRetried,
+        Self::VerificationIgnored,
     ];
 
     /// Whether it is planted in the world that asks.

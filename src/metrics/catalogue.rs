@@ -63,7 +63,7 @@ catalogue! {
         LogTruncations => ("log_truncations", "Log truncations while the broker was running"),
         IsrShrinks => ("isr_shrinks", "Followers removed from the ISR of partitions that this shard leads"),
         IsrExpands => ("isr_expands", "Followers added to the ISR of partitions that this shard leads"),
-        ReplicationSentBytes => ("replication_sent_bytes", "Replication bytes sent to other brokers, including acknowledgements and framing"),
+        ReplicationSentBytes => ("replication_sent_bytes", "Replication bytes sent to other brokers, including acknowledgements, transaction requests and framing"),
         ReplicationReceivedBytes => ("replication_received_bytes", "Replication bytes received from other brokers"),
         ReplicationInPlaceBytes => ("replication_in_place_bytes", "Bytes of replicated batches received directly into chunks, without copying"),
         DamagedCopies => ("damaged_copies", "Times that a replica of a replicated partition was found damaged"),

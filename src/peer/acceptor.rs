@@ -66,10 +66,10 @@ impl Acceptor {
         self.cluster_shard_count.set(count);
     }
 
-    /// Every shard of the cluster may follow every local shard, and may reconnect before its previous connection is seen to be closed.
-    /// `connections_max` more per shard are for brokers whose registration has not arrived here yet.
+    /// Every shard of the cluster may follow every local shard and send it transaction requests, and may reconnect before its previous
+    /// connection is seen to be closed. `connections_max` more per shard are for brokers whose registration has not arrived here yet.
     fn streams_max(&self) -> usize {
-        self.shards.borrow().len() * (2 * self.cluster_shard_count.get() + self.connections_max)
+        self.shards.borrow().len() * (4 * self.cluster_shard_count.get() + self.connections_max)
     }
 
     /// Runs as long as the executor does.
@@ -113,7 +113,7 @@ impl Acceptor {
         let (mut reader, mut writer) = connection.split();
         let end = match self.read_hello(&mut reader, source).await {
             Ok(Hello {
-                target: Target::Shard(shard),
+                target: target @ (Target::Shard(shard) | Target::Transactions(shard)),
                 from,
             }) => {
                 let lane = self.shards.borrow().get(usize::from(shard)).cloned();
@@ -124,7 +124,7 @@ impl Acceptor {
                         drop(lane.try_send(ShardStream::new(
                             socket,
                             place,
-                            from,
+                            Hello { from, target },
                             self.local.identity().incarnation,
                         )));
                     }

@@ -38,7 +38,10 @@ pub type Verdict = Result<u128, Refusal>;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum Target {
     Raft,
+    /// A follower's connection to this shard.
     Shard(u16),
+    /// A connection for transaction requests to this shard. Needs `ClusterLevel::Security`.
+    Transactions(u16),
 }
 
 /// One process.
@@ -159,7 +162,9 @@ impl Hello {
                 its,
                 expected,
             }),
-            (None, Target::Shard(shard)) => Err(Refusal::Shard(shard)),
+            (None, Target::Shard(shard) | Target::Transactions(shard)) => {
+                Err(Refusal::Shard(shard))
+            }
             _ => Ok(me.incarnation),
         }
     }

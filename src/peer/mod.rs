@@ -19,6 +19,7 @@ mod refusal;
 pub mod replication_message;
 mod shard_stream;
 mod stream;
+pub mod transaction_message;
 
 pub use disk_report::DiskReport;
 pub use flow::{Flow, Inflow, Outflow, UntilEnd};

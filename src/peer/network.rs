@@ -114,7 +114,7 @@ mod tests {
     use crate::metadata::{ClusterId, DirectoryId, LevelSupport};
     use crate::metrics::MetricsRegistry;
     use crate::model::{BrokerEpoch, NodeId, ShardId};
-    use crate::peer::StreamEnd;
+    use crate::peer::{StreamEnd, Target};
 
     #[test]
     fn a_shard_accepts_a_connection_from_every_shard_of_a_large_cluster_but_not_without_limit() {
@@ -159,12 +159,12 @@ mod tests {
             });
             let mut flows = Vec::new();
             while let Ok(flow) =
-                ShardStream::connect(identity(2), address.clone(), ShardId(0), &metrics).await
+                ShardStream::connect(identity(2), address.clone(), Target::Shard(0), &metrics).await
             {
                 flows.push(flow);
                 assert!(flows.len() < 1_000);
             }
-            assert_eq!(flows.len(), 2 * CLUSTER_SHARD_COUNT + CONNECTIONS_MAX);
+            assert_eq!(flows.len(), 4 * CLUSTER_SHARD_COUNT + CONNECTIONS_MAX);
         });
     }
 }

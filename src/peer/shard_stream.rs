@@ -1,4 +1,4 @@
-//! Establishes a replication connection between two shards.
+//! Establishes a connection between two shards, for replication or for transaction requests.
 
 use std::net::IpAddr;
 
@@ -12,13 +12,12 @@ use crate::io::descriptors::DescriptorPlace;
 use crate::io::executor::timeout;
 use crate::io::net::{self, Accepted, Connection};
 use crate::metrics::ShardMetrics;
-use crate::model::ShardId;
 
-/// A follower's connection on its way to the shard that its hello has named; that is read, and not answered.
+/// A connection on its way to the shard that its hello has named; that is read, and not answered.
 pub struct ShardStream {
     socket: Accepted,
     place: DescriptorPlace,
-    from: Identity,
+    hello: Hello,
     incarnation: u128,
 }
 
@@ -26,15 +25,19 @@ impl ShardStream {
     pub(super) fn new(
         socket: Accepted,
         place: DescriptorPlace,
-        from: Identity,
+        hello: Hello,
         incarnation: u128,
     ) -> Self {
         Self {
             socket,
             place,
-            from,
+            hello,
             incarnation,
         }
+    }
+
+    pub fn target(&self) -> Target {
+        self.hello.target
     }
 
     /// Answers the hello from the executor that calls, and has `serve` do the rest.
@@ -50,7 +53,7 @@ impl ShardStream {
             .await
             .is_ok()
             && let StreamEnd::Refused(refusal) =
-                serve(self.from, Flow::new(reader, writer, metrics)).await
+                serve(self.hello.from, Flow::new(reader, writer, metrics)).await
         {
             refusals.note(source, &refusal);
         }
@@ -61,7 +64,7 @@ impl ShardStream {
     pub async fn connect(
         from: Identity,
         to: HostPort,
-        shard: ShardId,
+        target: Target,
         metrics: &ShardMetrics,
     ) -> Result<Flow, StreamEnd> {
         let addresses = match to.host.parse::<IpAddr>() {
@@ -74,15 +77,7 @@ impl ShardStream {
             if let Ok(Ok(connection)) = timeout(CONNECT_TIMEOUT, Connection::connect(address)).await
             {
                 let (mut reader, mut writer) = connection.split();
-                greet(
-                    &mut reader,
-                    &mut writer,
-                    &Hello {
-                        from,
-                        target: Target::Shard(shard.0),
-                    },
-                )
-                .await?;
+                greet(&mut reader, &mut writer, &Hello { from, target }).await?;
                 return Ok(Flow::new(reader, writer, metrics));
             }
         }

@@ -7,6 +7,7 @@ use kafka_protocol::messages::ApiKey;
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
 mod reassignments;
+mod write_txn_markers;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RequestShape {
@@ -546,6 +547,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DeleteRecords, 2, DELETE_RECORDS),
     request(ApiKey::InitProducerId, 2, INIT_PRODUCER_ID),
     request(ApiKey::OffsetForLeaderEpoch, 4, OFFSET_FOR_LEADER_EPOCH),
+    request(ApiKey::WriteTxnMarkers, 1, write_txn_markers::FIELDS),
     request(ApiKey::DescribeAcls, 2, ACL_FILTER),
     request(ApiKey::CreateAcls, 2, CREATE_ACLS),
     request(ApiKey::DeleteAcls, 2, DELETE_ACLS),

@@ -46,6 +46,7 @@ mod slots;
 #[cfg(test)]
 mod test_shard;
 mod topic_traffic;
+mod transaction_calls;
 pub mod upkeep;
 pub mod verification;
 mod write;

@@ -20,6 +20,7 @@ use crate::shard::replication::follower::fetchers::ReplicaFetchers;
 use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::replication::isr::review::IsrReview;
 use crate::shard::replication::leader::connections::FollowerConnections;
+use crate::shard::transaction_calls::calls::TransactionCalls;
 use crate::shard::upkeep::cleaner::Cleaner;
 use crate::shard::upkeep::remover::Remover;
 use crate::shard::upkeep::retention::Retention;
@@ -44,6 +45,7 @@ pub struct Parts {
     pub context: Rc<ShardContext>,
     pub table: Rc<PartitionTable>,
     pub replies: Rc<Replies>,
+    pub transaction_calls: TransactionCalls,
     pub journal: Option<Rc<Journal>>,
     pub write_back: Rc<WriteBack>,
     pub caching: Rc<Caching>,
@@ -78,6 +80,7 @@ impl Parts {
         let context = ShardContext::new(setup);
         let table = Rc::new(PartitionTable::default());
         let replies = Replies::new(&context);
+        let transaction_calls = TransactionCalls::new(&context);
 
         let queue = WriteQueue::new();
         let journal = ring.map(|ring| Journal::new(&context, &replies, &queue, ring));
@@ -143,6 +146,7 @@ impl Parts {
             context,
             table,
             replies,
+            transaction_calls,
             journal,
             write_back,
             caching,

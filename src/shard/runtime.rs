@@ -12,7 +12,7 @@ use crate::io::{executor, exercise};
 use crate::metadata::MetadataImage;
 use crate::metrics::ShardMetrics;
 use crate::model::{ShardId, TopicPartition};
-use crate::peer::ShardStream;
+use crate::peer::{ShardStream, Target};
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{Command, Message, PartitionError, UnopenedPartition};
 use crate::shard::context::ShardSetup;
@@ -83,6 +83,7 @@ impl Shard {
             parts: parts.clone(),
             is_ended: Cell::new(false),
         });
+        shard.connect_transaction_calls();
         if parts.context.is_first() {
             let shard = shard.clone();
             let replica_sizes = async move || shard.replica_sizes().await;
@@ -99,6 +100,16 @@ impl Shard {
             executor::spawn_local(role.run(interval)).detach();
         }
         shard
+    }
+
+    fn connect_transaction_calls(self: &Rc<Self>) {
+        let (calls, shard) = (&self.parts.transaction_calls, Rc::downgrade(self));
+        calls.set_executor(move |command| {
+            if let Some(shard) = shard.upgrade() {
+                shard.execute(command);
+            }
+        });
+        self.parts.intake.set_verifier(Rc::new(calls.clone()));
     }
 
     /// The size of each replica of this broker, from all shards.
@@ -128,9 +139,14 @@ impl Shard {
         }
     }
 
-    /// Takes the connection of a follower.
-    pub fn serve_follower(&self, stream: ShardStream) {
-        executor::spawn_local(self.parts.follower_connections.clone().serve(stream)).detach();
+    /// Takes a connection from a shard of another broker.
+    pub fn serve_peer(&self, stream: ShardStream) {
+        let parts = &self.parts;
+        if let Target::Transactions(_) = stream.target() {
+            executor::spawn_local(parts.transaction_calls.server().serve(stream)).detach();
+        } else {
+            executor::spawn_local(parts.follower_connections.clone().serve(stream)).detach();
+        }
     }
 
     /// Takes what another core sent.

@@ -180,6 +180,7 @@ fn layers(source: Source<'_>) -> Vec<Violation> {
 /// The folders of the shard; each uses only those before it.
 const SHARD_FOLDERS: [&str; 8] = [
     "hosted",
+    "transaction_calls",
     "write",
     "read",
     "upkeep",

@@ -1,5 +1,7 @@
 //! What fuzzing asserts of the peer port: whatever a node of the cluster sends, the controller does not panic.
 
+use std::collections::VecDeque;
+
 use corelog::config::BrokerConfig;
 use corelog::controller::{Action, ClusterWatch, Controller, Save};
 use corelog::io::archive;
@@ -7,12 +9,15 @@ use corelog::io::clock::Monotonic;
 use corelog::metadata::DirectoryId;
 use corelog::model::NodeId;
 use corelog::peer::frame::{FrameKind, Header, PIECE_BYTES, header_of};
+use corelog::peer::transaction_message::{
+    MarkerResult, Request, Requests, Response, Responses, take_message,
+};
 use corelog::peer::{Hello, Identity, PeerEvent, PeerMessage, Sender, Verdict};
 
 /// Of the node that is sent the messages.
 pub const DIRECTORY: DirectoryId = DirectoryId(1);
 
-/// The bytes as a frame, as a hello, and as messages that a leader is sent one after the other.
+/// The bytes as a frame, as a hello, as transaction requests and responses, and as messages that a leader is sent one after the other.
 pub fn peer_frame(bytes: &[u8]) {
     let kinds = [FrameKind::Hello, FrameKind::Piece, FrameKind::Message];
     if let Some((head, body)) = bytes.split_first_chunk()
@@ -30,6 +35,32 @@ pub fn peer_frame(bytes: &[u8]) {
     }
     if let Ok(messages) = archive::decode(bytes) {
         tell_a_leader(messages);
+    }
+    let _either = archive::decode::<Responses>(bytes);
+    if let Ok(requests) = Requests::decode(bytes) {
+        transaction_requests(requests);
+    }
+}
+
+/// Whatever a shard accepts can be sent and answered in frames.
+fn transaction_requests(mut requests: Requests) {
+    let mut responses = VecDeque::new();
+    for (number, request) in &requests.items {
+        if let Request::WriteMarkers(markers) = request {
+            let results = vec![MarkerResult::Retry; markers.partitions.len()];
+            responses.push_back((*number, Response::WriteMarkers(results)));
+        }
+    }
+    while !responses.is_empty() {
+        let message = take_message(&mut responses, Response::size_bytes_max);
+        assert!(archive::encode(&message).len() <= PIECE_BYTES);
+    }
+    let mut unsent = VecDeque::from(std::mem::take(&mut requests.items));
+    while !unsent.is_empty() {
+        requests.items = take_message(&mut unsent, Request::size_bytes_max);
+        let body = archive::encode(&requests);
+        assert!(body.len() <= PIECE_BYTES);
+        assert_eq!(Requests::decode(&body).as_ref(), Ok(&requests));
     }
 }
 

@@ -6,8 +6,11 @@ use corelog::metadata::{
     DirectoryId, ImageVersion, LevelSupport, MetadataRecord, NodeRecord, RECORD_LAYOUT_VERSION,
     Seat, encode_records,
 };
-use corelog::model::{BrokerEpoch, NodeId};
+use corelog::model::{BrokerEpoch, LeaderEpoch, NodeId, PartitionIndex, TopicId, TopicPartition};
 use corelog::peer::frame::{FrameKind, header_of};
+use corelog::peer::transaction_message::{
+    MarkerResult, Request, RequestNumber, Requests, Response, Verification, Verify, WriteMarkers,
+};
 use corelog::peer::{
     Entry, Heard, Heartbeat, HeartbeatAnswer, Hello, Identity, PeerMessage, Proposal, RaftKind,
     RaftMessage, Snapshot, Target,
@@ -35,7 +38,43 @@ pub fn corpus(rng: &mut StdRng) -> Vec<Vec<u8>> {
         )
         .to_vec()
     }));
+    corpus.extend((0..15).flat_map(|_| transaction_messages(rng)));
     corpus
+}
+
+fn transaction_messages(rng: &mut StdRng) -> [Vec<u8>; 2] {
+    let partition = TopicPartition {
+        topic: TopicId::ZERO,
+        partition: PartitionIndex(rng.random_range(0..3)),
+    };
+    let count = rng.random_range(0..20);
+    let verify = Request::Verify(Verify {
+        coordinator: partition,
+        transactional_id: "t".repeat(count),
+        producer_id: 1,
+        producer_epoch: 2,
+        partition,
+        is_v2: rng.random(),
+    });
+    let markers = Request::WriteMarkers(WriteMarkers {
+        producer_id: 1,
+        producer_epoch: 2,
+        coordinator_epoch: 3,
+        is_commit: rng.random(),
+        is_v2: rng.random(),
+        partitions: vec![(partition, LeaderEpoch(4)); count],
+    });
+    let requests = Requests {
+        from_shard: 0,
+        connection: 1,
+        items: vec![(RequestNumber(0), verify), (RequestNumber(1), markers)],
+    };
+    let results = vec![MarkerResult::Replicated; count];
+    let responses = vec![
+        (RequestNumber(0), Response::Verify(Verification::Fenced)),
+        (RequestNumber(1), Response::WriteMarkers(results)),
+    ];
+    [archive::encode(&requests), archive::encode(&responses)].map(|body| body.to_vec())
 }
 
 fn identity(node: u16) -> Identity {

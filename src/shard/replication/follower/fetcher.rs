@@ -16,7 +16,7 @@ use crate::model::{
 use crate::peer::replication_message::{
     Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
 };
-use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
+use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Target, UntilEnd};
 use crate::replication::reports::Reports;
 use crate::replication::run_check::{BadRun, RunCheck};
 use crate::shard::attention::Attention;
@@ -201,7 +201,7 @@ impl ReplicaFetcher {
         ShardStream::connect(
             me,
             leader.address,
-            self.leader.shard,
+            Target::Shard(self.leader.shard.0),
             self.context.metrics(),
         )
         .await

@@ -1,0 +1,176 @@
+//! Sends a transaction request to the shard that leads a partition, on this broker or on another.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
+use std::pin::Pin;
+use std::rc::Rc;
+
+use crate::io::executor;
+use crate::io::oneshot::OneshotReceiver;
+use crate::metadata::ClusterLevel;
+use crate::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use crate::model::{TopicPartition, TransactionFlow};
+use crate::peer::transaction_message::{Request, Response, Verification, Verify};
+use crate::shard::command::Command;
+use crate::shard::context::ShardContext;
+use crate::shard::transaction_calls::link::{Destination, Link};
+use crate::shard::transaction_calls::local::{LocalCall, LocalShards};
+use crate::shard::transaction_calls::server::TransactionServer;
+use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+
+/// A clone sends over the same connections.
+#[derive(Clone)]
+pub struct TransactionCalls(Rc<Routes>);
+
+struct Routes {
+    context: Rc<ShardContext>,
+    local: Rc<LocalShards>,
+    server: Rc<TransactionServer>,
+    /// A link is removed when its connection ends, so there is at most one for each shard of the cluster.
+    links: RefCell<BTreeMap<Destination, Rc<Link>>>,
+    connection_count: Cell<u64>,
+}
+
+/// A request that is on its way.
+pub(super) enum Sent {
+    Local(LocalCall),
+    Remote(OneshotReceiver<Response>),
+    Failed,
+}
+
+impl TransactionCalls {
+    pub fn new(context: &Rc<ShardContext>) -> Self {
+        let local = Rc::new(LocalShards::new(context));
+        Self(Rc::new(Routes {
+            context: context.clone(),
+            server: TransactionServer::new(context, &local),
+            local,
+            links: RefCell::default(),
+            connection_count: Cell::new(0),
+        }))
+    }
+
+    /// `execute` runs a command on this shard. Requests for this broker fail until it is set.
+    pub fn set_executor(&self, execute: impl Fn(Command) + 'static) {
+        self.0.local.set_executor(Box::new(execute));
+    }
+
+    pub fn server(&self) -> Rc<TransactionServer> {
+        self.0.server.clone()
+    }
+
+    pub(super) fn context(&self) -> &ShardContext {
+        &self.0.context
+    }
+
+    /// Completes when the request is on its way to `to`, which leads `partition`.
+    pub(super) async fn send(
+        &self,
+        to: Destination,
+        partition: TopicPartition,
+        request: Request,
+    ) -> Sent {
+        let Routes { context, local, .. } = &*self.0;
+        if to.node != context.me() {
+            let is_allowed = context
+                .newest_image()
+                .level()
+                .allows(ClusterLevel::Security);
+            return if is_allowed {
+                Sent::Remote(self.push(to, partition, request))
+            } else {
+                Sent::Failed
+            };
+        }
+        // The registration may still be that of an earlier start, with another number of shards.
+        let shard = context.router().owner_of(partition);
+        if shard == context.router().me() {
+            // A new task runs inside the call that spawns it, whose caller may hold a borrow that the command needs.
+            executor::yield_now().await;
+        } else {
+            context.router().ready().await;
+        }
+        if local.is_started() {
+            Sent::Local(local.start(shard, request))
+        } else {
+            Sent::Failed
+        }
+    }
+
+    fn push(
+        &self,
+        to: Destination,
+        partition: TopicPartition,
+        request: Request,
+    ) -> OneshotReceiver<Response> {
+        let routes = self.0.clone();
+        if let Some(link) = routes.links.borrow().get(&to) {
+            return link.push(partition, request);
+        }
+        routes.connection_count.update(|count| count + 1);
+        let link = Link::new(&routes.context, to, routes.connection_count.get());
+        let response = link.push(partition, request);
+        routes.links.borrow_mut().insert(to, link.clone());
+        executor::spawn_local(async move {
+            link.run().await;
+            routes.links.borrow_mut().remove(&to);
+        })
+        .detach();
+        response
+    }
+
+    /// `None` if the coordinator is unknown or has not answered.
+    async fn ask_coordinator(&self, request: VerifyRequest) -> Option<Response> {
+        let image = self.context().newest_image();
+        let id = request.transactional_id.as_str();
+        let coordinator = image.coordinator_partition(TRANSACTION_STATE_TOPIC, id)?;
+        let to = Destination::of(coordinator, &image)?;
+        drop(image);
+        let request = Request::Verify(Verify {
+            coordinator,
+            transactional_id: id.to_owned(),
+            producer_id: request.producer_id.0,
+            producer_epoch: request.producer_epoch.0,
+            partition: request.partition,
+            is_v2: request.flow == TransactionFlow::V2,
+        });
+        if !request.is_valid() {
+            return Some(Response::Verify(Verification::WrongProducerId));
+        }
+        self.send(to, coordinator, request).await.response().await
+    }
+}
+
+impl TransactionVerifier for TransactionCalls {
+    fn verify(
+        &self,
+        request: VerifyRequest,
+    ) -> Pin<Box<dyn Future<Output = Result<(), VerifyRefusal>>>> {
+        let calls = self.clone();
+        Box::pin(async move {
+            let Some(Response::Verify(verification)) = calls.ask_coordinator(request).await else {
+                return Err(VerifyRefusal::CoordinatorUnavailable);
+            };
+            match verification {
+                Verification::InTransaction => Ok(()),
+                Verification::NotInTransaction => Err(VerifyRefusal::NotInTransaction),
+                Verification::Fenced => Err(VerifyRefusal::Fenced),
+                Verification::WrongProducerId => Err(VerifyRefusal::WrongProducerId),
+                Verification::Concurrent => Err(VerifyRefusal::Concurrent),
+                Verification::CoordinatorUnavailable => Err(VerifyRefusal::CoordinatorUnavailable),
+                Verification::LimitReached => Err(VerifyRefusal::TooManyPartitions),
+            }
+        })
+    }
+}
+
+impl Sent {
+    /// `None`: the request may or may not have been executed.
+    pub(super) async fn response(self) -> Option<Response> {
+        match self {
+            Self::Local(call) => Some(call.response().await),
+            Self::Remote(response) => response.await.ok(),
+            Self::Failed => None,
+        }
+    }
+}

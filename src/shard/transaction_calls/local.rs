@@ -1,0 +1,237 @@
+//! Executes a transaction request on a shard of this broker.
+
+use std::cell::OnceCell;
+use std::rc::Rc;
+
+use crate::io::planted::Planted;
+use crate::model::{
+    CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, ShardId, TransactionFlow,
+    TransactionOutcome, TransactionalId,
+};
+use crate::partition::replica::ProducerRefusal;
+use crate::peer::transaction_message::{
+    MarkerResult, Request, Response, Verification, Verify, WriteMarkers,
+};
+use crate::shard::call::{Call, ReplyTo};
+use crate::shard::command::{
+    AppendReply, Command, MarkerItem, Message, PartitionError, TransactionItem,
+};
+use crate::shard::context::ShardContext;
+use crate::transaction::{Producer, TransactionError, TransactionReply, TransactionRequest};
+
+pub struct LocalShards {
+    context: Rc<ShardContext>,
+    /// Executes a command on this shard. It is set when all parts of the shard exist.
+    execute: OnceCell<Box<dyn Fn(Command)>>,
+}
+
+/// A request that its shard has been given.
+pub enum LocalCall {
+    Verify(Call<Vec<TransactionReply>>),
+    WriteMarkers {
+        call: Call<Vec<AppendReply>>,
+        /// For each partition of the request, whether the command includes it.
+        is_included: Vec<bool>,
+    },
+}
+
+impl LocalShards {
+    pub fn new(context: &Rc<ShardContext>) -> Self {
+        Self {
+            context: context.clone(),
+            execute: OnceCell::new(),
+        }
+    }
+
+    pub fn set_executor(&self, execute: Box<dyn Fn(Command)>) {
+        assert!(self.execute.set(execute).is_ok(), "a shard starts once");
+    }
+
+    pub fn is_started(&self) -> bool {
+        self.execute.get().is_some()
+    }
+
+    /// Requests for one shard start in the order of these calls. For another shard, the router must be ready.
+    pub fn start(&self, shard: ShardId, request: Request) -> LocalCall {
+        match request {
+            Request::Verify(verify) => {
+                let items = vec![transaction_item(verify)];
+                LocalCall::Verify(self.call(shard, |reply| Command::Transactions(items, reply)))
+            }
+            Request::WriteMarkers(markers) => self.write_markers(shard, markers),
+        }
+    }
+
+    /// Leaves out a partition whose leader has changed since the request was sent. The coordinator may have sent the marker again since,
+    /// and under the classic flow the late duplicate would end the producer's next transaction.
+    fn write_markers(&self, shard: ShardId, request: WriteMarkers) -> LocalCall {
+        let marker = Marker {
+            producer_id: ProducerId(request.producer_id),
+            producer_epoch: ProducerEpoch(request.producer_epoch),
+            coordinator_epoch: CoordinatorEpoch(request.coordinator_epoch),
+            outcome: if request.is_commit {
+                TransactionOutcome::Commit
+            } else {
+                TransactionOutcome::Abort
+            },
+        };
+        let (flow, image) = (flow_of(request.is_v2), self.context.newest_image());
+        let (mut items, mut is_included) = (Vec::new(), Vec::new());
+        for (partition, leader_epoch) in request.partitions {
+            let is_current = image
+                .partition(partition)
+                .is_some_and(|state| state.leader_epoch <= leader_epoch);
+            is_included.push(is_current);
+            if is_current {
+                items.push(MarkerItem {
+                    partition,
+                    marker,
+                    flow,
+                });
+            }
+        }
+        LocalCall::WriteMarkers {
+            call: self.call(shard, |reply| Command::WriteMarkers(items, reply)),
+            is_included,
+        }
+    }
+
+    fn call<T>(&self, shard: ShardId, command: impl FnOnce(ReplyTo<T>) -> Command) -> Call<T> {
+        let router = self.context.router();
+        let (reply, call) = router.open_call();
+        if shard == router.me() {
+            self.execute.get().expect("the shard has started")(command(reply));
+        } else {
+            router.send(shard, Message::Command(command(reply)));
+        }
+        call
+    }
+}
+
+impl LocalCall {
+    pub async fn response(self) -> Response {
+        match self {
+            Self::Verify(call) => Response::Verify(verification_of(call.await.remove(0))),
+            Self::WriteMarkers { call, is_included } => {
+                let mut replies = call.await.into_iter();
+                let results = is_included.into_iter().map(|is_included| {
+                    let reply = is_included.then(|| replies.next()).flatten();
+                    reply.map_or(MarkerResult::Retry, marker_result_of)
+                });
+                Response::WriteMarkers(results.collect())
+            }
+        }
+    }
+}
+
+fn flow_of(is_v2: bool) -> TransactionFlow {
+    if is_v2 {
+        TransactionFlow::V2
+    } else {
+        TransactionFlow::Classic
+    }
+}
+
+fn transaction_item(verify: Verify) -> TransactionItem {
+    let id = TransactionalId::new(&verify.transactional_id);
+    let producer = Producer {
+        id: ProducerId(verify.producer_id),
+        epoch: ProducerEpoch(verify.producer_epoch),
+    };
+    let request = match flow_of(verify.is_v2) {
+        TransactionFlow::Classic => TransactionRequest::Verify {
+            id,
+            producer,
+            partition: verify.partition,
+        },
+        flow @ TransactionFlow::V2 => TransactionRequest::Add {
+            id,
+            producer,
+            partitions: vec![verify.partition],
+            flow,
+        },
+    };
+    TransactionItem {
+        partition: verify.coordinator,
+        request,
+    }
+}
+
+fn verification_of(reply: TransactionReply) -> Verification {
+    match reply {
+        Ok(_) => Verification::InTransaction,
+        Err(TransactionError::NotInTransaction) if Planted::VerificationIgnored.is_here() => {
+            Verification::InTransaction
+        }
+        Err(
+            TransactionError::NotCoordinator
+            | TransactionError::Loading
+            | TransactionError::Unavailable
+            | TransactionError::UnknownTopic,
+        ) => Verification::CoordinatorUnavailable,
+        Err(TransactionError::Concurrent) => Verification::Concurrent,
+        Err(TransactionError::Fenced) => Verification::Fenced,
+        Err(
+            TransactionError::WrongProducerId
+            | TransactionError::InvalidId
+            | TransactionError::NotFound,
+        ) => Verification::WrongProducerId,
+        Err(
+            TransactionError::NotInTransaction
+            | TransactionError::InvalidState
+            | TransactionError::InvalidTimeout,
+        ) => Verification::NotInTransaction,
+        Err(TransactionError::Limit(_)) => Verification::LimitReached,
+    }
+}
+
+fn marker_result_of(reply: AppendReply) -> MarkerResult {
+    match reply {
+        Ok(_) => MarkerResult::Replicated,
+        Err(PartitionError::Producer(ProducerRefusal::Fenced { .. })) => {
+            MarkerResult::ProducerFenced
+        }
+        Err(PartitionError::Producer(ProducerRefusal::CoordinatorFenced { .. })) => {
+            MarkerResult::CoordinatorFenced
+        }
+        Err(_) => MarkerResult::Retry,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::{LeaderEpoch, Offset};
+    use crate::shard::test_shard::TestShard;
+
+    #[test]
+    fn a_marker_that_was_sent_before_a_leader_change_is_not_written() {
+        TestShard::run(async |shard| {
+            let (moved, calm) = (shard.create("a", &[]).await, shard.create("b", &[]).await);
+            shard.elect(&moved, Some(TestShard::NODE)).await;
+            let (local, intake) = (
+                LocalShards::new(&shard.parts.context),
+                shard.parts.intake.clone(),
+            );
+            local.set_executor(Box::new(move |command| match command {
+                Command::WriteMarkers(items, reply) => intake.write_markers(items, reply),
+                other => panic!("{other:?}"),
+            }));
+            let partitions = [&moved, &calm].map(|hosted| (hosted.partition, LeaderEpoch::FIRST));
+            let request = Request::WriteMarkers(WriteMarkers {
+                producer_id: 1,
+                producer_epoch: 0,
+                coordinator_epoch: 0,
+                is_commit: true,
+                is_v2: false,
+                partitions: partitions.into(),
+            });
+            assert_eq!(
+                local.start(ShardId(0), request).response().await,
+                Response::WriteMarkers(vec![MarkerResult::Retry, MarkerResult::Replicated])
+            );
+            let ends = [&moved, &calm].map(|hosted| hosted.replica.borrow().log().end().offset);
+            assert_eq!(ends, [Offset(0), Offset(1)]);
+        });
+    }
+}

@@ -1,0 +1,140 @@
+//! Writes the markers of one transaction to the leaders of its partitions.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+use crate::io::executor;
+use crate::io::planted::Planted;
+use crate::model::{LeaderEpoch, Marker, TopicPartition, TransactionFlow, TransactionOutcome};
+use crate::peer::transaction_message::{
+    MarkerResult, PARTITIONS_PER_REQUEST_MAX, Request, Response, WriteMarkers,
+};
+use crate::shard::context::ShardContext;
+use crate::shard::transaction_calls::calls::{Sent, TransactionCalls};
+use crate::shard::transaction_calls::link::Destination;
+
+/// The pause before the failed markers are sent again. It doubles after each round.
+const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
+const RETRY_PAUSE_MAX: Duration = Duration::from_millis(250);
+
+/// A later coordinator has written a marker for the producer, and completes the transaction.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a later coordinator has taken over the transaction")]
+pub struct CoordinatorFenced;
+
+/// One attempt to write the missing markers.
+#[derive(Default)]
+struct Round {
+    sent: Vec<(Vec<TopicPartition>, Sent)>,
+    leaderless: Vec<TopicPartition>,
+}
+
+impl TransactionCalls {
+    /// Completes when each partition has the marker on its whole ISR, or has been deleted. Retries without limit: drop the future to
+    /// cancel it.
+    pub async fn write_markers(
+        &self,
+        marker: Marker,
+        flow: TransactionFlow,
+        mut partitions: Vec<TopicPartition>,
+    ) -> Result<(), CoordinatorFenced> {
+        let began_at = self.context().clock().monotonic();
+        let mut pause = RETRY_PAUSE_MIN;
+        loop {
+            let round = self.send_markers(marker, flow, partitions).await;
+            partitions = round.missing(marker).await?;
+            drop_deleted(self.context(), &mut partitions, began_at);
+            if partitions.is_empty() || Planted::MarkerNotRetried.is_here() {
+                return Ok(());
+            }
+            executor::sleep(pause).await;
+            pause = RETRY_PAUSE_MAX.min(2 * pause);
+        }
+    }
+
+    async fn send_markers(
+        &self,
+        marker: Marker,
+        flow: TransactionFlow,
+        partitions: Vec<TopicPartition>,
+    ) -> Round {
+        let mut round = Round::default();
+        let mut by_leader = BTreeMap::<_, Vec<(TopicPartition, LeaderEpoch)>>::new();
+        let image = self.context().newest_image();
+        for partition in partitions {
+            match Destination::of(partition, &image).zip(image.partition(partition)) {
+                Some((to, state)) => {
+                    let led = by_leader.entry(to).or_default();
+                    led.push((partition, state.leader_epoch));
+                }
+                None => round.leaderless.push(partition),
+            }
+        }
+        drop(image);
+        for (to, led) in by_leader {
+            for led in led.chunks(PARTITIONS_PER_REQUEST_MAX) {
+                let request = Request::WriteMarkers(WriteMarkers {
+                    producer_id: marker.producer_id.0,
+                    producer_epoch: marker.producer_epoch.0,
+                    coordinator_epoch: marker.coordinator_epoch.0,
+                    is_commit: marker.outcome == TransactionOutcome::Commit,
+                    is_v2: flow == TransactionFlow::V2,
+                    partitions: led.to_vec(),
+                });
+                let partitions: Vec<_> = led.iter().map(|(partition, _)| *partition).collect();
+                let sent = self.send(to, partitions[0], request).await;
+                round.sent.push((partitions, sent));
+            }
+        }
+        round
+    }
+}
+
+impl Round {
+    /// Waits for all responses, and returns the partitions that still need the marker.
+    async fn missing(self, marker: Marker) -> Result<Vec<TopicPartition>, CoordinatorFenced> {
+        let mut missing = self.leaderless;
+        for (partitions, sent) in self.sent {
+            let results = match sent.response().await {
+                Some(Response::WriteMarkers(results)) if results.len() == partitions.len() => {
+                    results
+                }
+                _ => vec![MarkerResult::Retry; partitions.len()],
+            };
+            for (partition, result) in partitions.into_iter().zip(results) {
+                match result {
+                    MarkerResult::Replicated => {}
+                    MarkerResult::Retry => missing.push(partition),
+                    // The transaction has ended in this partition, and no retry could succeed.
+                    MarkerResult::ProducerFenced => tracing::warn!(
+                        %partition,
+                        producer_id = %marker.producer_id,
+                        producer_epoch = %marker.producer_epoch,
+                        "a transaction marker was skipped: the partition has a later producer epoch"
+                    ),
+                    MarkerResult::CoordinatorFenced => return Err(CoordinatorFenced),
+                }
+            }
+        }
+        Ok(missing)
+    }
+}
+
+/// Removes the partitions of deleted topics.
+///
+/// A topic is also missing from metadata that is older than the topic. Every topic of the transaction existed at `began_at`, and a lease
+/// that holds one session timeout later proves that this broker's metadata is newer than that.
+fn drop_deleted(context: &ShardContext, partitions: &mut Vec<TopicPartition>, began_at: Monotonic) {
+    if partitions.is_empty() {
+        return;
+    }
+    let cluster = &context.config().cluster;
+    let waited = context.clock().monotonic().since(began_at);
+    if cluster.is_single
+        || waited >= Duration::from_millis(cluster.session_timeout_ms) && context.holds_lease()
+    {
+        let image = context.committed_image();
+        partitions.retain(|partition| image.partition(*partition).is_some());
+    }
+}

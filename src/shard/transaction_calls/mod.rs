@@ -1,0 +1,14 @@
+//! The requests that transactions need between shards: a partition's leader asks the coordinator to verify or add the partition, and a
+//! coordinator asks leaders to write markers. Requests for this broker go over the mesh, and all others over the peer port.
+//!
+//! Owns: the choice of the shard that a request goes to (`calls`), the connections to other brokers (`link`) and from them (`server`), and
+//! the retries of markers (`markers`). `local` turns a request into a command for a shard of this broker.
+//! Must never know: the state of a transaction or of a log.
+//! Runs on: every shard. A connection opens with its first request, so a cluster without transactions has none.
+//! After a crash: nothing here survives. Producers repeat their batches, and the next coordinator sends the markers again.
+
+pub mod calls;
+mod link;
+mod local;
+pub mod markers;
+pub mod server;

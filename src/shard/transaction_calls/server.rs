@@ -1,0 +1,141 @@
+//! Executes the transaction requests that shards of other brokers send to this shard.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+
+use crate::io::event::Signal;
+use crate::io::{archive, executor};
+use crate::metadata::ClusterLevel;
+use crate::model::{BrokerEpoch, NodeId};
+use crate::peer::transaction_message::{
+    Request, RequestNumber, Requests, Response, Responses, take_message,
+};
+use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
+use crate::shard::context::ShardContext;
+use crate::shard::transaction_calls::link::REQUESTS_IN_FLIGHT_MAX;
+use crate::shard::transaction_calls::local::LocalShards;
+
+pub struct TransactionServer {
+    context: Rc<ShardContext>,
+    local: Rc<LocalShards>,
+    /// The newest connection of each shard of each registered broker.
+    newest: RefCell<BTreeMap<(NodeId, u16), (BrokerEpoch, u64)>>,
+}
+
+struct CallerConnection {
+    server: Rc<TransactionServer>,
+    caller: Identity,
+    /// The requests whose responses have not been sent. At `REQUESTS_IN_FLIGHT_MAX` the connection is not read.
+    open_count: Cell<usize>,
+    unsent: RefCell<VecDeque<(RequestNumber, Response)>>,
+    is_heartbeat_due: Cell<bool>,
+    /// Wakes the send task.
+    due: Signal,
+    /// Wakes the receive task.
+    room: Signal,
+}
+
+impl TransactionServer {
+    pub(super) fn new(context: &Rc<ShardContext>, local: &Rc<LocalShards>) -> Rc<Self> {
+        Rc::new(Self {
+            context: context.clone(),
+            local: local.clone(),
+            newest: RefCell::default(),
+        })
+    }
+
+    /// Completes when the connection has ended.
+    pub async fn serve(self: Rc<Self>, stream: ShardStream) {
+        let serve = async |caller, flow: Flow| {
+            let connection = Rc::new(CallerConnection {
+                server: self.clone(),
+                caller,
+                open_count: Cell::new(0),
+                unsent: RefCell::default(),
+                is_heartbeat_due: Cell::new(false),
+                due: Signal::new(),
+                room: Signal::new(),
+            });
+            flow.run(
+                |inflow| connection.clone().receive(inflow),
+                |outflow| connection.clone().send(outflow),
+                || connection.on_heartbeat(),
+            )
+            .await
+        };
+        let context = &self.context;
+        stream
+            .serve(context.metrics(), context.cluster().refusals(), serve)
+            .await;
+    }
+
+    /// Whether requests on this connection may be executed.
+    ///
+    /// A caller that has given up a connection sends its markers again on a new one. A marker that the old connection delivers after that
+    /// could end the producer's next transaction, because the classic flow keeps the producer epoch.
+    fn admits(&self, caller: &Identity, from_shard: u16, connection: u64) -> bool {
+        let image = self.context.newest_image();
+        let registered = image.nodes().broker(caller.node).filter(|broker| {
+            Some(broker.epoch) == caller.epoch && from_shard < broker.shard_count.max(1)
+        });
+        let Some(broker) = registered else {
+            return false;
+        };
+        let this = (broker.epoch, connection);
+        let mut newest = self.newest.borrow_mut();
+        let newest = newest.entry((broker.node, from_shard)).or_insert(this);
+        *newest = this.max(*newest);
+        *newest == this && image.level().allows(ClusterLevel::Security)
+    }
+}
+
+impl CallerConnection {
+    fn on_heartbeat(&self) {
+        self.is_heartbeat_due.set(true);
+        self.due.raise();
+    }
+
+    async fn receive(self: Rc<Self>, mut inflow: Inflow) -> UntilEnd {
+        loop {
+            let requests = Requests::decode(&inflow.message().await?)?;
+            for (number, request) in requests.items {
+                while self.open_count.get() >= REQUESTS_IN_FLIGHT_MAX {
+                    self.room.wait().await;
+                }
+                let (from_shard, connection) = (requests.from_shard, requests.connection);
+                if !self.server.admits(&self.caller, from_shard, connection) {
+                    return Err(StreamEnd::Closed);
+                }
+                self.start(number, request);
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+
+    fn start(self: &Rc<Self>, number: RequestNumber, request: Request) {
+        self.open_count.update(|count| count + 1);
+        let this_shard = self.server.context.router().me();
+        let (call, connection) = (self.server.local.start(this_shard, request), self.clone());
+        executor::spawn_local(async move {
+            let response = call.response().await;
+            connection.unsent.borrow_mut().push_back((number, response));
+            connection.due.raise();
+        })
+        .detach();
+    }
+
+    async fn send(self: Rc<Self>, mut outflow: Outflow) -> UntilEnd {
+        loop {
+            let responses: Responses =
+                take_message(&mut self.unsent.borrow_mut(), Response::size_bytes_max);
+            if responses.is_empty() && !self.is_heartbeat_due.take() {
+                self.due.wait().await;
+                continue;
+            }
+            outflow.send(&archive::encode(&responses), &[]).await?;
+            self.open_count.update(|count| count - responses.len());
+            self.room.raise();
+        }
+    }
+}

@@ -27,3 +27,4 @@ pub mod server;
 pub mod shard;
 pub mod skew;
 pub mod storage;
+pub mod transaction;

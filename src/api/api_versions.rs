@@ -8,11 +8,18 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
+use crate::api::transaction_coordinator::are_available;
 use crate::metadata::{ClusterLevel, MetadataImage};
 use crate::protocol::api_versions;
 
 /// From this version on a client says what it is.
 const CLIENT_NAMED_FROM: i16 = 3;
+
+/// Clients before this version cannot parse a supported feature whose lowest level is 0 (KAFKA-17011).
+const LEVEL_0_FROM: i16 = 4;
+
+pub const TRANSACTION_VERSION: &str = "transaction.version";
+const TRANSACTION_VERSION_MAX: i16 = 2;
 
 pub async fn handle(
     context: impl AdminContext,
@@ -27,12 +34,36 @@ pub async fn handle(
         return ApiVersionsResponse::default()
             .with_error_code(ResponseError::InvalidRequest.code());
     }
-    with_features(api_versions::response(), &context.image())
+    let mut response = with_cluster_level(api_versions::response(), &context.image());
+    let name = StrBytes::from_static_str(TRANSACTION_VERSION);
+    if version >= LEVEL_0_FROM {
+        let supported = SupportedFeatureKey::default()
+            .with_name(name.clone())
+            .with_max_version(TRANSACTION_VERSION_MAX);
+        response.supported_features.push(supported);
+    }
+    let level = transaction_version(&context);
+    if level > 0 {
+        let finalized = FinalizedFeatureKey::default()
+            .with_name(name)
+            .with_min_version_level(level)
+            .with_max_version_level(level);
+        response.finalized_features.push(finalized);
+    }
+    response
 }
 
-/// Lists the cluster level and none of Kafka's features. With `transaction.version` 2, for example, Java and franz-go would use flows that
-/// Corelog does not support (KIP-890). Versions before 3 omit these fields.
-fn with_features(response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
+/// At level 2, Java and franz-go use the transaction protocol of KIP-890.
+pub fn transaction_version(context: &impl AdminContext) -> i16 {
+    if are_available(&context.image()) {
+        context.config().transactions.version
+    } else {
+        0
+    }
+}
+
+/// Versions before 3 omit the features.
+fn with_cluster_level(response: ApiVersionsResponse, image: &MetadataImage) -> ApiVersionsResponse {
     let name = StrBytes::from_static_str(ClusterLevel::FEATURE_NAME);
     let number = |level: ClusterLevel| level.number() as i16;
     let supported = SupportedFeatureKey::default()
@@ -65,13 +96,31 @@ mod tests {
     use crate::api::test_context::{TestContext, read_back, run, string};
 
     #[test]
-    fn the_cluster_level_is_the_only_feature() {
+    fn transaction_version_is_finalized_if_the_cluster_level_and_the_config_allow_it() {
+        let finalized = |context: TestContext| {
+            let request = ApiVersionsRequest::default()
+                .with_client_software_name(string("a"))
+                .with_client_software_version(string("1"));
+            let response = read_back(&run(handle(context, request, 4)), 4);
+            let mut features = response.finalized_features.into_iter();
+            let feature = features.find(|feature| feature.name.as_str() == TRANSACTION_VERSION);
+            feature.map(|feature| feature.max_version_level)
+        };
+        assert_eq!(finalized(TestContext::new()), Some(2));
+        let disabled = TestContext::with_settings(&[(TRANSACTION_VERSION, "0")]);
+        assert_eq!(finalized(disabled), None);
+        let upgrading = TestContext::new().at_level(ClusterLevel::Reassignment);
+        assert_eq!(finalized(upgrading), None);
+    }
+
+    #[test]
+    fn the_cluster_level_is_a_feature() {
         let request = ApiVersionsRequest::default()
             .with_client_software_name(string("a"))
             .with_client_software_version(string("1"));
         let context = TestContext::new().at_level(ClusterLevel::Replication);
         let response = read_back(&run(handle(context, request, 4)), 4);
-        let ([supported], [finalized]) = (
+        let ([supported, _], [finalized]) = (
             &response.supported_features[..],
             &response.finalized_features[..],
         ) else {

@@ -17,6 +17,9 @@ use crate::api::{
     offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
     update_features, write_txn_markers,
 };
+use crate::api::{
+    add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
+};
 use crate::protocol::request::Request;
 
 /// A request that has taken its place in the order of effects.
@@ -50,6 +53,8 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::DescribeGroups
         | ApiKey::ListConfigResources
         | ApiKey::ListGroups
+        | ApiKey::DescribeTransactions
+        | ApiKey::ListTransactions
         | ApiKey::ListPartitionReassignments
         | ApiKey::OffsetFetch => ReplySize::OfState,
         // Joining brings the members' data to the leader, but must not wait for one another: two members may share a connection.
@@ -113,6 +118,17 @@ pub fn dispatch(
         ApiKey::DescribeGroups => shared(describe_groups::dispatch(context, id, body.decode()?)),
         ApiKey::ListGroups => shared(list_groups::dispatch(context, id, body.decode()?)),
         ApiKey::DeleteGroups => shared(delete_groups::dispatch(context, id, body.decode()?)),
+        ApiKey::AddPartitionsToTxn => {
+            shared(add_partitions_to_txn::dispatch(context, id, body.decode()?))
+        }
+        ApiKey::AddOffsetsToTxn => body.answer(context, add_offsets_to_txn::handle),
+        ApiKey::EndTxn => shared(end_txn::dispatch(context, id, body.decode()?)),
+        ApiKey::DescribeTransactions => {
+            shared(describe_transactions::dispatch(context, id, body.decode()?))
+        }
+        ApiKey::ListTransactions => {
+            shared(list_transactions::dispatch(context, id, body.decode()?))
+        }
         ApiKey::ApiVersions => body.answer(context, api_versions::handle),
         ApiKey::Metadata => body.answer(context, metadata::handle),
         ApiKey::FindCoordinator => body.answer(context, find_coordinator::handle),

@@ -15,6 +15,7 @@ use crate::partition::replica::ProducerRefusal;
 use crate::record::InvalidBatch;
 use crate::shard::command::PartitionError;
 use crate::shard::verification::VerifyRefusal;
+use crate::transaction::TransactionError;
 
 /// The controller is stopping with this broker; a client looks for another controller and tries again.
 pub const CONTROLLER_GONE: ResponseError = ResponseError::NotController;
@@ -277,6 +278,27 @@ pub fn of_group(error: GroupError) -> ResponseError {
         GroupError::CoordinatorNotAvailable => ResponseError::CoordinatorNotAvailable,
         GroupError::NotCoordinator => ResponseError::NotCoordinator,
         GroupError::GroupTooLarge => ResponseError::UnknownServerError,
+    }
+}
+
+pub fn of_transaction(error: TransactionError) -> ResponseError {
+    match error {
+        TransactionError::NotCoordinator => ResponseError::NotCoordinator,
+        // The topic was deleted after the request arrived. The client's retry looks the name up again.
+        TransactionError::Loading | TransactionError::UnknownTopic => {
+            ResponseError::CoordinatorLoadInProgress
+        }
+        TransactionError::Unavailable => ResponseError::CoordinatorNotAvailable,
+        TransactionError::Concurrent => ResponseError::ConcurrentTransactions,
+        TransactionError::Fenced => ResponseError::ProducerFenced,
+        TransactionError::WrongProducerId => ResponseError::InvalidProducerIdMapping,
+        TransactionError::NotInTransaction | TransactionError::InvalidState => {
+            ResponseError::InvalidTxnState
+        }
+        TransactionError::InvalidTimeout => ResponseError::InvalidTransactionTimeout,
+        TransactionError::InvalidId => ResponseError::InvalidRequest,
+        TransactionError::NotFound => ResponseError::TransactionalIdNotFound,
+        TransactionError::Limit(_) => ResponseError::PolicyViolation,
     }
 }
 

@@ -1,10 +1,7 @@
 //! FindCoordinator (key 10), versions 0 to 6. KIP-699 (batched keys, from version 4 on).
 //!
-//! A group's coordinator is the leader of the group's partition of `__consumer_offsets`. The first request waits until that topic is
-//! created.
-//!
-//! Corelog supports neither transactions nor share groups. A transactional id gets a non-retriable error, as it does from InitProducerId.
-//! COORDINATOR_NOT_AVAILABLE would make some clients retry for a minute and others forever.
+//! The coordinator of a group or a transactional id is the leader of its partition of `__consumer_offsets` or `__transaction_state`. The
+//! first request waits until that topic is created. Share groups are not supported.
 
 use std::sync::Arc;
 
@@ -16,10 +13,11 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::brokers::Brokers;
-use crate::api::group_coordinator::partition_of;
-use crate::api::offsets_topic;
+use crate::api::internal_topics;
 use crate::api::text::{message, text};
+use crate::api::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
 use crate::metadata::Topic;
+use crate::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 /// From this version on the key says what it is of; before it is a group's.
 const KEY_TYPE_FROM: i16 = 1;
@@ -84,17 +82,17 @@ pub async fn handle(
 
 async fn find(context: &impl AdminContext, key_type: i8) -> Result<Arc<Topic>, Refusal> {
     match key_type {
-        GROUP => match offsets_topic::ensure(context).await {
+        GROUP => match internal_topics::ensure(context, OFFSETS_TOPIC).await {
             Ok(topic) => Ok(topic),
             Err(error) => Err((error, "cannot create the __consumer_offsets topic")),
         },
-        TRANSACTION => Err((
-            ResponseError::TransactionalIdAuthorizationFailed,
-            "transactions are not supported",
-        )),
+        TRANSACTION if !are_available(&context.image()) => Err(LEVEL_TOO_LOW),
+        TRANSACTION => internal_topics::ensure(context, TRANSACTION_STATE_TOPIC)
+            .await
+            .map_err(|error| (error, "cannot create the __transaction_state topic")),
         SHARE => Err((
             ResponseError::CoordinatorNotAvailable,
-            "only consumer group coordinators are supported",
+            "share groups are not supported",
         )),
         _ => Err((
             ResponseError::InvalidRequest,
@@ -104,20 +102,29 @@ async fn find(context: &impl AdminContext, key_type: i8) -> Result<Arc<Topic>, R
 }
 
 fn coordinator_of(
-    group: &str,
+    key: &str,
     topic: &Topic,
     brokers: &Brokers<'_>,
 ) -> Result<(BrokerId, StrBytes, i32), Refusal> {
-    if group.is_empty() {
-        return Err((ResponseError::InvalidGroupId, "the group id is empty"));
+    match (key, topic.name.as_str()) {
+        ("", OFFSETS_TOPIC) => {
+            return Err((ResponseError::InvalidGroupId, "the group id is empty"));
+        }
+        ("", _) => {
+            return Err((
+                ResponseError::InvalidRequest,
+                "the transactional id is empty",
+            ));
+        }
+        _ => {}
     }
     let leader = topic
-        .partition(partition_of(topic, group).partition)
+        .partition(topic.coordinator_partition(key).partition)
         .and_then(|it| it.leader);
     let found = leader.and_then(|it| Some((it, brokers.address_of(it)?)));
     let (node, address) = found.ok_or((
         ResponseError::CoordinatorNotAvailable,
-        "the group's __consumer_offsets partition has no leader",
+        "the coordinator's partition has no leader",
     ))?;
     Ok((BrokerId(node.0), text(&address.host), address.port.into()))
 }
@@ -126,7 +133,7 @@ fn coordinator_of(
 mod tests {
     use super::*;
     use crate::api::test_context::{TestContext, read_back, run, string};
-    use crate::model::internal_topic::OFFSETS_TOPIC;
+    use crate::metadata::ClusterLevel;
 
     /// Error, node and port of each key's answer.
     fn ask(
@@ -174,8 +181,31 @@ mod tests {
     }
 
     #[test]
-    fn other_keys_have_no_coordinator() {
-        let context = TestContext::new();
+    fn the_first_transactional_id_creates_a_compacted_state_topic_on_a_single_broker() {
+        let context = TestContext::with_settings(&[
+            ("transaction.state.log.num.partitions", "3"),
+            ("transaction.state.log.min.isr", "2"),
+        ]);
+        for version in 1..=6 {
+            assert_eq!(ask(&context, "t", TRANSACTION, version)[0].0, 0);
+        }
+        let image = context.image();
+        let topic = image.topic(TRANSACTION_STATE_TOPIC).unwrap();
+        assert_eq!(
+            (topic.partition_count(), topic.replication_factor()),
+            (3, 1)
+        );
+        let config = context.config().topic_config(&topic.overrides).unwrap();
+        assert!(config.cleanup_policy.compact && !config.cleanup_policy.delete);
+        assert_eq!(
+            [1, 2].map(|factor| config.min_in_sync_count(factor)),
+            [1, 2]
+        );
+    }
+
+    #[test]
+    fn share_groups_and_transactions_below_level_3_have_no_coordinator() {
+        let context = TestContext::new().at_level(ClusterLevel::Reassignment);
         let refused = ResponseError::TransactionalIdAuthorizationFailed;
         for version in 1..=6 {
             for (key_type, error) in [
@@ -190,7 +220,7 @@ mod tests {
                 ResponseError::InvalidRequest.code()
             );
         }
-        assert!(context.image().topic(OFFSETS_TOPIC).is_none());
+        assert_eq!(context.image().topics().count(), 0);
     }
 
     #[test]

@@ -8,12 +8,12 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
-use crate::api::owners::ByOwner;
+use crate::api::coordinator_calls::{ask_items, items_of_all};
 use crate::group::{GroupAnswer, GroupError, GroupId, GroupRequest, InstanceId};
 use crate::io::random::KeyedSet;
-use crate::metadata::{MetadataImage, Topic};
-use crate::model::internal_topic::{OFFSETS_TOPIC, offsets_partition_of};
-use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use crate::metadata::MetadataImage;
+use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::{TopicId, TopicName};
 use crate::shard::command::{Command, GroupItem, GroupReply};
 
 /// Asks the coordinator of one group, now; the answer comes with the future.
@@ -35,10 +35,15 @@ pub fn ask_each(
     let topic = image.topic(OFFSETS_TOPIC).cloned();
     let requests = requests.into_iter().map(|(group, request)| {
         let topic = topic.as_deref()?;
-        let partition = partition_of(topic, group.as_str());
+        let partition = topic.coordinator_partition(group.as_str());
         Some(GroupItem { partition, request })
     });
-    ask_items(context, requests.collect())
+    ask_items(
+        context,
+        requests.collect(),
+        GroupError::NotCoordinator,
+        Command::Groups,
+    )
 }
 
 /// Asks the coordinators on this broker.
@@ -46,56 +51,8 @@ pub fn ask_all(
     context: &ApiContext,
     request: &GroupRequest,
 ) -> impl Future<Output = Vec<GroupReply>> + use<> {
-    let image = context.image();
-    let partitions = image.topic(OFFSETS_TOPIC).into_iter();
-    let items = partitions
-        .flat_map(|topic| topic.partitions_from(0))
-        .filter(|(_, it)| it.leader == Some(context.config().node_id))
-        .map(|(partition, _)| {
-            Some(GroupItem {
-                partition,
-                request: request.clone(),
-            })
-        });
-    ask_items(context, items.collect())
-}
-
-/// Without an offsets topic there is no coordinator either: whoever asks looks for one, which creates the topic.
-fn ask_items(
-    context: &ApiContext,
-    items: Vec<Option<GroupItem>>,
-) -> impl Future<Output = Vec<GroupReply>> + use<> {
-    let mut by_owner = ByOwner::default();
-    let mut replies: Vec<Option<GroupReply>> = Vec::with_capacity(items.len());
-    for (index, item) in items.into_iter().enumerate() {
-        replies.push(match item {
-            None => Some(Err(GroupError::NotCoordinator)),
-            Some(item) => {
-                by_owner.push(context.shard.router(), item.partition, index, item);
-                None
-            }
-        });
-    }
-    let asked = by_owner.ask(|owner, items| {
-        context
-            .shard
-            .call(owner, |reply| Command::Groups(items, reply))
-    });
-    async move {
-        asked.collect_into(&mut replies).await;
-        let replies = replies.into_iter();
-        replies
-            .map(|reply| reply.expect("every coordinator answers"))
-            .collect()
-    }
-}
-
-pub fn partition_of(offsets_topic: &Topic, group: &str) -> TopicPartition {
-    let index = offsets_partition_of(group, offsets_topic.partition_count());
-    TopicPartition {
-        topic: offsets_topic.id,
-        partition: PartitionIndex(index),
-    }
+    let items = items_of_all(context, OFFSETS_TOPIC, request);
+    ask_items(context, items, GroupError::NotCoordinator, Command::Groups)
 }
 
 /// The answer to a request of another kind than was asked.

@@ -1,4 +1,4 @@
-//! InitProducerId (key 22), versions 0 to 5, for idempotent producers. KIP-98, KIP-360 (an epoch bump, from version 3 on).
+//! InitProducerId (key 22), versions 0 to 5. KIP-98, KIP-360 (an epoch bump, from version 3 on).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProducerId as WireProducerId;
@@ -6,35 +6,68 @@ use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
 use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::controller::ControllerCommand;
-use crate::model::{ProducerEpoch, ProducerId};
+use crate::api::context::ApiContext;
+use crate::api::transaction_coordinator::{
+    LEVEL_TOO_LOW, allocate_producer_id, are_available, ask_for_producer, code_for,
+};
+use crate::model::{ProducerEpoch, ProducerId, TransactionalId};
+use crate::transaction::{InitRequest, Producer, TransactionRequest};
 
 /// From this version on a producer may name the id and epoch that it has.
 const PRESENT_ID_FROM: i16 = 3;
 
+const PRODUCER_FENCED_FROM: i16 = 4;
+
 pub async fn handle(
+    context: ApiContext,
+    request: InitProducerIdRequest,
+    version: i16,
+) -> InitProducerIdResponse {
+    let Some(id) = &request.transactional_id else {
+        return init_idempotent(context, request, version).await;
+    };
+    match init_transactional(&context, TransactionalId::new(id), &request, version).await {
+        Ok(producer) => granted(producer.id, producer.epoch),
+        Err(error) => {
+            refused(error).with_error_code(code_for(error, version >= PRODUCER_FENCED_FROM))
+        }
+    }
+}
+
+async fn init_transactional(
+    context: &ApiContext,
+    id: TransactionalId,
+    request: &InitProducerIdRequest,
+    version: i16,
+) -> Result<Producer, ResponseError> {
+    if !are_available(&context.image()) {
+        return Err(LEVEL_TOO_LOW.0);
+    }
+    let present = present_id(request, version)?.map(|(id, epoch)| Producer { id, epoch });
+    let init = |unused_id| {
+        TransactionRequest::Init(InitRequest {
+            id: id.clone(),
+            timeout_ms: request.transaction_timeout_ms,
+            present,
+            unused_id,
+        })
+    };
+    ask_for_producer(context, init).await
+}
+
+async fn init_idempotent(
     context: impl AdminContext,
     request: InitProducerIdRequest,
     version: i16,
 ) -> InitProducerIdResponse {
-    // Transactions are not served. Every client takes this code for final, and names the transactional id beside it.
-    if request.transactional_id.is_some() {
-        return refused(ResponseError::TransactionalIdAuthorizationFailed);
-    }
     match present_id(&request, version) {
         Err(error) => refused(error),
         Ok(Some((id, epoch))) if can_bump(id, epoch, context.image().next_producer_id()) => {
             granted(id, ProducerEpoch(epoch.0 + 1))
         }
-        Ok(_) => match context
-            .controller()
-            .ask(|reply| ControllerCommand::AllocateProducerId { reply })
-            .await
-        {
-            Ok(Ok(id)) => granted(id, ProducerEpoch(0)),
-            Ok(Err(error)) => refused(error_code::of_producer_id(&error)),
-            Err(_gone) => refused(ResponseError::CoordinatorLoadInProgress),
+        Ok(_) => match allocate_producer_id(&context).await {
+            Ok(id) => granted(id, ProducerEpoch(0)),
+            Err(error) => refused(error),
         },
     }
 }
@@ -78,8 +111,7 @@ fn refused(error: ResponseError) -> InitProducerIdResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
-    use kafka_protocol::messages::TransactionalId;
+    use crate::api::test_context::{TestContext, read_back, run};
 
     fn present(id: i64, epoch: i16) -> InitProducerIdRequest {
         InitProducerIdRequest::default()
@@ -89,7 +121,10 @@ mod tests {
     }
 
     fn ask(context: &TestContext, request: InitProducerIdRequest, version: i16) -> (i16, i64, i16) {
-        let response = read_back(&run(handle(context.clone(), request, version)), version);
+        let response = read_back(
+            &run(init_idempotent(context.clone(), request, version)),
+            version,
+        );
         (
             response.error_code,
             response.producer_id.0,
@@ -139,17 +174,6 @@ mod tests {
         let invalid = ResponseError::InvalidRequest.code();
         assert_eq!(ask(&context, present(5, -1), 3), (invalid, -1, -1));
         assert_eq!(ask(&context, present(-1, 5), 3), (invalid, -1, -1));
-    }
-
-    #[test]
-    fn a_transactional_id_is_refused_for_good() {
-        let request = present(-1, -1).with_transactional_id(Some(TransactionalId(string("tx"))));
-        let refused = ResponseError::TransactionalIdAuthorizationFailed;
-        assert_eq!(
-            ask(&TestContext::new(), request, 4),
-            (refused.code(), -1, -1)
-        );
-        assert!(!refused.is_retriable());
     }
 
     #[test]

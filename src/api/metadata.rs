@@ -14,7 +14,7 @@ use crate::api::admin_context::AdminContext;
 use crate::api::authorized_operations;
 use crate::api::brokers::{Brokers, offline_replicas};
 use crate::api::error_code;
-use crate::api::offsets_topic;
+use crate::api::internal_topics;
 use crate::api::text::{name_of, text};
 use crate::config::BrokerConfig;
 use crate::controller::{
@@ -24,7 +24,7 @@ use crate::controller::{
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
-use crate::model::internal_topic::{OFFSETS_TOPIC, is_internal};
+use crate::model::internal_topic::is_internal;
 use crate::model::{NodeId, TopicId, TopicName};
 
 /// From this version on null asks for all topics, and an empty list for none; before, an empty list asks for all.
@@ -205,8 +205,8 @@ async fn create_missing(
 }
 
 fn new_topic(name: &str, config: &BrokerConfig) -> NewTopic {
-    if name == OFFSETS_TOPIC {
-        return offsets_topic::as_created(config);
+    if is_internal(name) {
+        return internal_topics::as_created(name, config);
     }
     NewTopic {
         name: name.to_owned(),
@@ -334,6 +334,7 @@ fn describe(index: i32, partition: &Partition) -> MetadataResponsePartition {
 mod tests {
     use super::*;
     use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::model::internal_topic::OFFSETS_TOPIC;
 
     fn named(name: &str) -> MetadataRequestTopic {
         MetadataRequestTopic::default().with_name(Some(WireTopicName(string(name))))

@@ -1,5 +1,5 @@
-//! UpdateFeatures (key 57), versions 0 to 2. KIP-584 and KIP-778. The only feature is the cluster level. As in Kafka 4, one invalid update
-//! fails the whole request.
+//! UpdateFeatures (key 57), versions 0 to 2. KIP-584 and KIP-778. Only the cluster level can be updated. As in Kafka 4, one invalid
+//! update fails the whole request.
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
@@ -7,6 +7,7 @@ use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
 use crate::api::admin_context::AdminContext;
+use crate::api::api_versions::{TRANSACTION_VERSION, transaction_version};
 use crate::api::error_code;
 use crate::api::text::message;
 use crate::controller::ControllerCommand;
@@ -50,12 +51,13 @@ async fn update(
     let current = context.image().level();
     let mut wanted = None;
     for update in &request.feature_updates {
-        let level = requested_level(update, current).map_err(|reason| {
-            (
-                ResponseError::InvalidUpdateVersion,
-                describe(update, reason),
-            )
-        })?;
+        let level =
+            requested_level(update, current, transaction_version(context)).map_err(|reason| {
+                (
+                    ResponseError::InvalidUpdateVersion,
+                    describe(update, reason),
+                )
+            })?;
         wanted = level.map(|level| (update, level)).or(wanted);
     }
     let Some((update, level)) = wanted else {
@@ -76,10 +78,11 @@ async fn update(
     }
 }
 
-/// Returns `None` for a request to disable another feature, which is accepted because that feature is never enabled.
+/// Returns `None` for a request that leaves another feature at the level that it has.
 fn requested_level(
     update: &FeatureUpdateKey,
     current: ClusterLevel,
+    transaction_version: i16,
 ) -> Result<Option<u16>, &'static str> {
     let is_downgrade = match update.upgrade_type {
         UPGRADE => update.allow_downgrade,
@@ -88,6 +91,13 @@ fn requested_level(
     };
     let level =
         u16::try_from(update.max_version_level).map_err(|_| "a level cannot be negative")?;
+    if update.feature.as_str() == TRANSACTION_VERSION {
+        return (update.max_version_level == transaction_version)
+            .then_some(None)
+            .ok_or(
+                "the broker config transaction.version sets this level, from cluster level 3 on",
+            );
+    }
     if update.feature.as_str() != ClusterLevel::FEATURE_NAME {
         return (level == 0)
             .then_some(None)
@@ -156,6 +166,7 @@ mod tests {
             ((LEVEL, 99, UPGRADE), "supports only levels 1 to"),
             ((LEVEL, -1, UPGRADE), "negative"),
             ((LEVEL, 2, 0), "upgrade type"),
+            ((TRANSACTION_VERSION, 2, UPGRADE), "broker config"),
             (
                 ("metadata.version", 30, UPGRADE),
                 "does not have this feature",
@@ -176,7 +187,7 @@ mod tests {
 
     #[test]
     fn disabling_a_feature_that_corelog_lacks_succeeds() {
-        let disable = ("transaction.version", 0, SAFE_DOWNGRADE);
+        let disable = ("group.version", 0, SAFE_DOWNGRADE);
         assert_eq!(ask(&TestContext::new(), 2, &[disable], false).error_code, 0);
     }
 }

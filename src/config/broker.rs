@@ -21,6 +21,7 @@ use super::replication::{ReplicationConfig, parse_selector};
 use super::tls_settings;
 use super::topic::TopicConfig;
 use super::topic_settings::TOPIC_SETTINGS;
+use super::transaction_settings::TransactionConfig;
 use super::values::Values;
 use crate::model::{NodeId, TlsSettings};
 
@@ -101,6 +102,7 @@ pub struct BrokerConfig {
     pub tls_handshake_timeout_ms: u64,
     /// What a topic has that overrides nothing.
     pub topic_defaults: TopicConfig,
+    pub transactions: TransactionConfig,
     layers: Layers,
 }
 
@@ -305,6 +307,7 @@ impl BrokerConfig {
             retention_check_interval_ms: values.number("log.retention.check.interval.ms")?,
             tls_handshake_timeout_ms: values.number("ssl.handshake.timeout.ms")?,
             topic_defaults: topic_defaults(&layers)?,
+            transactions: TransactionConfig::read(&values)?,
             layers,
         })
     }

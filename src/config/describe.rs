@@ -157,6 +157,14 @@ impl BrokerConfig {
             "offsets.topic.replication.factor" => {
                 self.replication.offsets_factor(broker_count).to_string()
             }
+            "transaction.state.log.min.isr" => {
+                let factor = self.transactions.state_factor(broker_count);
+                let count = self.topic_defaults.min_in_sync_count(factor as usize);
+                count.to_string()
+            }
+            "transaction.state.log.replication.factor" => {
+                self.transactions.state_factor(broker_count).to_string()
+            }
             "peer.listener" => self.cluster.peer_listener.to_string(),
             _ => return None,
         })

@@ -59,7 +59,8 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["true"], "a broker always transfers its leaderships before it shuts down"), "controlled.shutdown.enable"),
     (Only(&["false"], "remote storage is not supported"), "remote.log.storage.system.enable"),
     (Only(&["false"], "share groups are not supported"), "errors.deadletterqueue.auto.create.topics.enable group.share.enable"),
-    (Only(&["false"], "transactions are not supported"), "transaction.two.phase.commit.enable"),
+    (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
+    (Only(&["true"], "a leader always verifies that its partition is in the transaction"), "transaction.partition.verification.enable"),
     (
         Only(&[INT_MAX], "only the number of connections can be limited: see max.connections and \
              max.connections.per.ip"),
@@ -180,11 +181,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     // Transactions:
     (
         NoEffect,
-        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms
-         transaction.abort.timed.out.transaction.cleanup.interval.ms transaction.max.timeout.ms transaction.partition.verification.enable
-         transaction.remove.expired.transaction.cleanup.interval.ms transaction.state.log.load.buffer.size transaction.state.log.min.isr
-         transaction.state.log.num.partitions transaction.state.log.replication.factor transaction.state.log.segment.bytes
-         transactional.id.expiration.ms",
+        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.state.log.load.buffer.size",
     ),
     // Consumer groups of KIP-848, share groups and streams groups:
     (

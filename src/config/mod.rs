@@ -66,3 +66,4 @@ pub use setting::{Importance, Scope, Setting, Unit, Update, ValueType};
 pub use throttled_replicas::ThrottleSide;
 pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};
 pub use topic_settings::TOPIC_SETTINGS;
+pub use transaction_settings::TransactionConfig;

@@ -40,6 +40,6 @@ pub(super) fn parse_selector(raw: &str) -> Result<bool, String> {
     }
 }
 
-fn usual_factor(broker_count: usize) -> i16 {
+pub(super) fn usual_factor(broker_count: usize) -> i16 {
     broker_count.clamp(1, USUAL_FACTOR) as i16
 }

@@ -52,6 +52,10 @@ impl<'a> FieldReader<'a> {
             .expect("the slice has the requested length"))
     }
 
+    pub fn i8(&mut self, field: &'static str) -> Result<i8, BadRecord> {
+        self.array(field).map(i8::from_be_bytes)
+    }
+
     pub fn i16(&mut self, field: &'static str) -> Result<i16, BadRecord> {
         self.array(field).map(i16::from_be_bytes)
     }
@@ -135,18 +139,29 @@ impl<'a> FieldReader<'a> {
 
     /// How many elements follow, each of which takes at least `element_bytes`; more than the rest can hold is refused.
     pub fn count(&mut self, field: &'static str, element_bytes: usize) -> Result<usize, BadRecord> {
+        self.nullable_count(field, element_bytes)?
+            .ok_or_else(|| self.illegal(field))
+    }
+
+    pub fn nullable_count(
+        &mut self,
+        field: &'static str,
+        element_bytes: usize,
+    ) -> Result<Option<usize>, BadRecord> {
         let count = match self.flexible {
             true => i64::from(self.varint(field)?) - 1,
             false => i64::from(self.i32(field)?),
         };
         match self.checked(field, count)? {
-            Some(checked) if checked <= (self.whole.len() - self.at) / element_bytes => Ok(checked),
+            Some(checked) if checked <= (self.whole.len() - self.at) / element_bytes => {
+                Ok(Some(checked))
+            }
             Some(_) => Err(BadRecord::Length {
                 part: self.part,
                 field,
                 length: count,
             }),
-            None => Err(self.illegal(field)),
+            None => Ok(None),
         }
     }
 

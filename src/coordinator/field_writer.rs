@@ -17,6 +17,14 @@ impl FieldWriter {
         Self { out }
     }
 
+    pub fn i8(&mut self, value: i8) {
+        self.out.put_i8(value);
+    }
+
+    pub fn i16(&mut self, value: i16) {
+        self.out.put_i16(value);
+    }
+
     pub fn i32(&mut self, value: i32) {
         self.out.put_i32(value);
     }
@@ -55,16 +63,31 @@ impl FieldWriter {
         self.out.put_slice(text.as_bytes());
     }
 
+    /// `None` is a null array.
+    pub fn compact_count(&mut self, count: Option<usize>) {
+        varint::write(&mut self.out, count.map_or(0, |count| count as u32 + 1));
+    }
+
     pub fn no_tagged_fields(&mut self) {
         varint::write(&mut self.out, 0);
     }
 
     /// The tagged fields of a struct that has one.
     pub fn tagged_field(&mut self, tag: u32, bytes: &[u8]) {
-        varint::write(&mut self.out, 1);
-        varint::write(&mut self.out, tag);
-        varint::write(&mut self.out, bytes.len() as u32);
-        self.out.put_slice(bytes);
+        self.tagged_fields(&[(tag, Some(bytes))]);
+    }
+
+    /// The tags ascend. A field without bytes is left out.
+    pub fn tagged_fields(&mut self, fields: &[(u32, Option<&[u8]>)]) {
+        let present = fields
+            .iter()
+            .filter_map(|&(tag, bytes)| Some((tag, bytes?)));
+        varint::write(&mut self.out, present.clone().count() as u32);
+        for (tag, bytes) in present {
+            varint::write(&mut self.out, tag);
+            varint::write(&mut self.out, bytes.len() as u32);
+            self.out.put_slice(bytes);
+        }
     }
 
     pub fn finish(self) -> Bytes {

@@ -92,6 +92,12 @@ pub enum Planted {
     PowerLostStaysElectable,
     /// A coordinator treats a write that timed out as if it were not in the log.
     TimedOutGroupWriteDropped,
+    /// A new transaction coordinator does not write the markers of prepared transactions again.
+    MarkersNotResent,
+    /// EndTxn is acknowledged before its outcome is replicated.
+    EndTxnBeforePrepare,
+    /// A transaction that exceeds its timeout is never aborted.
+    TransactionTimeoutIgnored,
     /// Journal blocks are freed before their segments are synced.
     JournalFreedEarly,
     /// A journal entry counts as durable although earlier bytes of its log are not written yet.
@@ -127,7 +133,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 60] = [
+    pub const ALL: [Self; 63] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -172,6 +178,9 @@ impl Planted {
         Self::FollowerRejectsLaterOffset,
         Self::PowerLostStaysElectable,
         Self::TimedOutGroupWriteDropped,
+        Self::MarkersNotResent,
+        Self::EndTxnBeforePrepare,
+        Self::TransactionTimeoutIgnored,
         Self::JournalFreedEarly,
         Self::DurableAcrossHole,
         Self::StaleLapReplayed,

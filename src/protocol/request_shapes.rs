@@ -7,6 +7,7 @@ use kafka_protocol::messages::ApiKey;
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
 mod reassignments;
+mod transactions;
 mod write_txn_markers;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -314,13 +315,6 @@ const DELETE_RECORDS: &[Field] = &[
     field("TimeoutMs", INT32),
 ];
 
-const INIT_PRODUCER_ID: &[Field] = &[
-    field("TransactionalId", Kind::String).nullable(),
-    field("TransactionTimeoutMs", INT32),
-    field("ProducerId", INT64).since(3),
-    field("ProducerEpoch", INT16).since(3),
-];
-
 const OFFSET_FOR_LEADER_EPOCH: &[Field] = &[
     field("ReplicaId", INT32).since(3),
     array(
@@ -545,8 +539,11 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::CreateTopics, 5, CREATE_TOPICS),
     request(ApiKey::DeleteTopics, 4, DELETE_TOPICS),
     request(ApiKey::DeleteRecords, 2, DELETE_RECORDS),
-    request(ApiKey::InitProducerId, 2, INIT_PRODUCER_ID),
+    request(ApiKey::InitProducerId, 2, transactions::INIT_PRODUCER_ID),
     request(ApiKey::OffsetForLeaderEpoch, 4, OFFSET_FOR_LEADER_EPOCH),
+    request(ApiKey::AddPartitionsToTxn, 3, transactions::ADD_PARTITIONS),
+    request(ApiKey::AddOffsetsToTxn, 3, transactions::ADD_OFFSETS),
+    request(ApiKey::EndTxn, 3, transactions::END),
     request(ApiKey::WriteTxnMarkers, 1, write_txn_markers::FIELDS),
     request(ApiKey::DescribeAcls, 2, ACL_FILTER),
     request(ApiKey::CreateAcls, 2, CREATE_ACLS),
@@ -571,6 +568,8 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DescribeCluster, 0, DESCRIBE_CLUSTER),
     request(ApiKey::DescribeProducers, 0, DESCRIBE_PRODUCERS),
     request(ApiKey::UnregisterBroker, 0, UNREGISTER_BROKER),
+    request(ApiKey::DescribeTransactions, 0, transactions::DESCRIBE),
+    request(ApiKey::ListTransactions, 0, transactions::LIST),
     request(ApiKey::ListConfigResources, 0, LIST_CONFIG_RESOURCES),
     request(
         ApiKey::DescribeTopicPartitions,

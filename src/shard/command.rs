@@ -27,6 +27,8 @@ use crate::shard::verification::VerifyRefusal;
 use crate::storage::producers::producer_state::ActiveProducer;
 use crate::storage::reading::reader::ReadError;
 use crate::storage::transactions::aborted_index::AbortedTransaction;
+pub use crate::transaction::TransactionReply;
+use crate::transaction::TransactionRequest;
 
 /// What travels over the mesh.
 #[derive(Debug)]
@@ -58,6 +60,7 @@ pub enum Command {
     LogSizes(ReplyTo<Vec<LogSize>>),
     Producers(Vec<TopicPartition>, ReplyTo<Vec<ProducersReply>>),
     Groups(Vec<GroupItem>, ReplyTo<Vec<GroupReply>>),
+    Transactions(Vec<TransactionItem>, ReplyTo<Vec<TransactionReply>>),
     ApplyMetadata(MetadataUpdate, ReplyTo<MetadataApplied>),
     /// Newer roles than those of the last update. Answered at once.
     PreviewMetadata(Arc<MetadataImage>, ReplyTo<()>),
@@ -345,6 +348,8 @@ pub struct CoordinatorItem<R> {
 }
 
 pub type GroupItem = CoordinatorItem<GroupRequest>;
+
+pub type TransactionItem = CoordinatorItem<TransactionRequest>;
 
 /// The error: no coordinator has seen the request.
 pub type GroupReply = Result<GroupAnswer, GroupError>;

@@ -20,7 +20,7 @@ const SHORTAGE_LOG_INTERVAL_MS: u64 = 10_000;
 /// How often a shard adds up what its partitions take on disk, and looks for their oldest open transaction.
 const DISK_BYTES_MS: u64 = 5_000;
 
-/// How often a shard adds up its groups and their members.
+/// How often a shard adds up its groups and transactions.
 const GROUP_FIGURES_MS: u64 = 1_000;
 
 /// When something was last done that is not done at every tick.
@@ -81,7 +81,9 @@ impl Housekeeping {
             .group_figures
             .take_due(now, Duration::from_millis(GROUP_FIGURES_MS))
         {
-            parts.groups.take_stock();
+            let group_bytes = parts.groups.take_stock(parts.transactions.bytes());
+            parts.transactions.share_memory(group_bytes);
+            parts.transactions.publish_gauges();
         }
         parts.remover.remove_due();
         parts.strays.remove_due();

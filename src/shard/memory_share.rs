@@ -18,7 +18,7 @@ pub struct MemoryShare {
     pub reply_bytes: usize,
     /// Fetch sessions. At the limit consumers send full fetches.
     pub fetch_session_bytes: usize,
-    /// Consumer groups. At the limit a commit or a join that needs more is refused.
+    /// Consumer groups and transactional ids. At the limit a request that needs more is refused.
     pub group_bytes: usize,
     /// What one batch may take while it is inflated (`InflateBounds`); more is refused to a producer.
     pub inflate_window_bytes: usize,

@@ -1,6 +1,6 @@
 //! A shard: all the work that one core does for the partitions that it owns.
 //!
-//! Owns: its partitions with their open files, chunks and reads, the group coordinators, and the tasks that write, sync and clean up logs.
+//! Owns: its partitions with their open files, chunks and reads, the coordinators, and the tasks that write, sync and clean up logs.
 //! Must never know: API versions, Kafka error codes, sockets.
 //! Runs on: its own core, in one executor. Shards talk through messages and share little else: the log directory's state, the cache budget,
 //! the rates of background work, the counters of long polls and the high watermark file.
@@ -8,7 +8,7 @@
 //! with `write.caching`.
 //!
 //! `runtime` executes commands with the `parts`. The parts are grouped in folders, and each folder uses only those before it: `hosted`,
-//! `write`, `read`, `upkeep`, `coordinators`, `groups`, `lifecycle`, `replication`.
+//! `write`, `read`, `upkeep`, `coordinators`, `groups`, `transactions`, `lifecycle`, `replication`.
 //!
 //! A borrow of a partition's replica is never held across an await.
 
@@ -47,6 +47,7 @@ mod slots;
 mod test_shard;
 mod topic_traffic;
 mod transaction_calls;
+mod transactions;
 pub mod upkeep;
 pub mod verification;
 mod write;

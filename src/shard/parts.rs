@@ -21,6 +21,7 @@ use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::replication::isr::review::IsrReview;
 use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::transaction_calls::calls::TransactionCalls;
+use crate::shard::transactions::host::TransactionHost;
 use crate::shard::upkeep::cleaner::Cleaner;
 use crate::shard::upkeep::remover::Remover;
 use crate::shard::upkeep::retention::Retention;
@@ -64,6 +65,7 @@ pub struct Parts {
     pub retention: Rc<Retention>,
     pub cleaner: Rc<Cleaner>,
     pub groups: Rc<GroupHost>,
+    pub transactions: Rc<TransactionHost>,
     pub roles: Rc<Roles>,
     pub hosting: Rc<Hosting>,
     pub truncator: Rc<Truncator>,
@@ -120,7 +122,16 @@ impl Parts {
         let cleaner = Cleaner::new(&context, &table, &checkpointer, &preparer, &swapper);
 
         let groups = GroupHost::new(&context, &table, &intake);
-        let roles = Roles::new(&context, &replies, &syncer, &activity, &retention, &groups);
+        let transactions = TransactionHost::new(&context, &table, &intake, &transaction_calls);
+        let roles = Roles::new(
+            &context,
+            &replies,
+            &syncer,
+            &activity,
+            &retention,
+            &groups,
+            &transactions,
+        );
         let hosting = Hosting::new(&context, &table, &flusher, &roles, &strays);
         let deleter = ReplicaDeleter::new(&context, &table, &hosting, &remover, journal.as_ref());
         let truncator = Truncator::new(&context, &table, &checkpointer, journal.as_ref(), &hosting);
@@ -165,6 +176,7 @@ impl Parts {
             retention,
             cleaner,
             groups,
+            transactions,
             roles,
             hosting,
             truncator,
@@ -190,6 +202,7 @@ impl Parts {
             }
         }
         self.groups.stop().await;
+        self.transactions.stop().await;
         let mut first_failure = Ok(());
         // A stopping shard writes straight to its segments, so the journal stays empty from here on.
         if let Some(reclaimer) = &self.reclaimer

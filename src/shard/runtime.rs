@@ -173,6 +173,7 @@ impl Shard {
                 self.answer_each(items, reply, async |parts, item| parts.polls.watch(item))
             }
             Command::Groups(items, reply) => parts.groups.ask(items, reply),
+            Command::Transactions(items, reply) => parts.transactions.ask(items, reply),
             Command::ApplyMetadata(update, report) => parts.applier.push(update, report),
             Command::PreviewMetadata(image, reply) => {
                 parts.applier.preview(&image);

@@ -13,7 +13,10 @@ const LAYERS: &[(u8, &[&str])] = &[
     (7, &["server", "admin"]),
     (6, &["api"]),
     (5, &["shard"]),
-    (4, &["replication", "group", "controller", "skew"]),
+    (
+        4,
+        &["replication", "group", "transaction", "controller", "skew"],
+    ),
     (3, &["partition", "peer", "client", "coordinator"]),
     (2, &["storage", "protocol", "metadata", "balance", "health"]),
     (1, &["io", "record", "metrics", "config"]),
@@ -178,7 +181,7 @@ fn layers(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 8] = [
+const SHARD_FOLDERS: [&str; 9] = [
     "hosted",
     "transaction_calls",
     "write",
@@ -186,6 +189,7 @@ const SHARD_FOLDERS: [&str; 8] = [
     "upkeep",
     "coordinators",
     "groups",
+    "transactions",
     "lifecycle",
     "replication",
 ];

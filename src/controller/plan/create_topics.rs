@@ -9,7 +9,9 @@ use crate::controller::command::{NewTopic, NewTopicLayout};
 use crate::controller::error::{CreateTopicError, LayoutError};
 use crate::io::random;
 use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord};
-use crate::model::internal_topic::{CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC};
+use crate::model::internal_topic::{
+    CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC,
+};
 use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
 use crate::model::{NodeId, PartitionIndex, TopicId, TopicName};
 
@@ -47,6 +49,7 @@ pub(super) fn plan(
         let broker_count = placement.broker_count();
         let default_factor = match name.as_str() {
             OFFSETS_TOPIC => config.replication.offsets_factor(broker_count),
+            TRANSACTION_STATE_TOPIC => config.transactions.state_factor(broker_count),
             _ => config.replication.default_factor(broker_count),
         };
         let partitions = layout(config, default_factor, &topic.layout, &placement)?;

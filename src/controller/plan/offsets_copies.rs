@@ -1,12 +1,12 @@
-//! Raises the replication factor of `__consumer_offsets` as brokers join the cluster.
+//! Raises the replication factor of `__consumer_offsets` and `__transaction_state` as brokers join the cluster.
 
 use super::placement::{Placement, is_draining};
 use super::planner::Basis;
 use crate::metadata::MetadataRecord;
-use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 /// Adds one replica to each partition that has too few replicas and has all of them in the ISR. If the new replica raises the effective
-/// `min.insync.replicas`, offset commits are rejected until that replica has caught up. A partition whose replication factor an
+/// `min.insync.replicas`, writes are rejected until that replica has caught up. A partition whose replication factor an
 /// operator has lowered is left alone.
 pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRecord> {
     let serving_count = image
@@ -14,17 +14,27 @@ pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRe
         .brokers()
         .filter(|broker| !broker.is_fenced && !is_draining(image, broker.node))
         .count();
-    let wanted_count = serving_count.min(config.replication.offsets_factor(serving_count) as usize);
-    let partitions = image
-        .topic(OFFSETS_TOPIC)
-        .into_iter()
-        .flat_map(|it| it.partitions_from(0));
-    let short = partitions.filter(|(_, it)| {
-        it.replicas.len() < wanted_count
-            && !it.is_reassigning()
-            && !it.has_shrunk()
-            && it.leader.is_some()
-            && it.isr.len() == it.replicas.len()
+    let factors = [
+        (
+            OFFSETS_TOPIC,
+            config.replication.offsets_factor(serving_count),
+        ),
+        (
+            TRANSACTION_STATE_TOPIC,
+            config.transactions.state_factor(serving_count),
+        ),
+    ];
+    let short = factors.into_iter().flat_map(|(name, factor)| {
+        let wanted_count = serving_count.min(factor as usize);
+        let topic = image.topic(name).into_iter();
+        let partitions = topic.flat_map(|topic| topic.partitions_from(0));
+        partitions.filter(move |(_, partition)| {
+            partition.replicas.len() < wanted_count
+                && !partition.is_reassigning()
+                && !partition.has_shrunk()
+                && partition.leader.is_some()
+                && partition.isr.len() == partition.replicas.len()
+        })
     });
     let mut placement = None;
     let grown = short.filter_map(|(id, before)| {

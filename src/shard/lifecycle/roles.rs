@@ -8,7 +8,7 @@ use crate::config::TopicConfig;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metadata::Partition;
-use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::internal_topic::is_internal;
 use crate::partition::follower::Follower;
 use crate::partition::leader::Leadership;
 use crate::shard::command::PartitionError;
@@ -17,6 +17,7 @@ use crate::shard::groups::host::GroupHost;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::lifecycle::opening::log_settings;
+use crate::shard::transactions::host::TransactionHost;
 use crate::shard::upkeep::retention::Retention;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::syncer::Syncer;
@@ -31,6 +32,7 @@ pub struct Roles {
     activity: Rc<Activity>,
     retention: Rc<Retention>,
     groups: Rc<GroupHost>,
+    transactions: Rc<TransactionHost>,
 }
 
 impl Roles {
@@ -41,6 +43,7 @@ impl Roles {
         activity: &Rc<Activity>,
         retention: &Rc<Retention>,
         groups: &Rc<GroupHost>,
+        transactions: &Rc<TransactionHost>,
     ) -> Rc<Self> {
         Rc::new(Self {
             context: context.clone(),
@@ -49,6 +52,7 @@ impl Roles {
             activity: activity.clone(),
             retention: retention.clone(),
             groups: groups.clone(),
+            transactions: transactions.clone(),
         })
     }
 
@@ -131,7 +135,7 @@ impl Roles {
         if !continues {
             self.end_role(partition, &PartitionError::NotLeader);
             // Parked batches have no epoch yet, and keep their place; but the next coordinator knows nothing of those of the one before.
-            if partition.topic.as_str() == OFFSETS_TOPIC {
+            if is_internal(partition.topic.as_str()) {
                 self.replies
                     .refuse_parked(partition, &PartitionError::NotLeader);
             }
@@ -147,6 +151,7 @@ impl Roles {
         });
         if !continues {
             self.groups.on_elected(partition);
+            self.transactions.on_elected(partition);
             if state.adding.contains(&self.context.me()) {
                 // The reassignment completes only when this log is synced, and `flush.ms` may never ask for that.
                 self.syncer.request(partition);
@@ -162,6 +167,7 @@ impl Roles {
 
     fn end_role(&self, partition: &HostedPartition, why: &PartitionError) {
         self.groups.on_resigned(partition.partition);
+        self.transactions.on_resigned(partition.partition);
         partition.streams.dismiss();
         partition.parked.drop_copied();
         partition.replication.on_role_ended();

@@ -19,7 +19,7 @@ use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::metadata::{Partition, Wish};
 use crate::model::NodeId;
-use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::internal_topic::is_internal;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::partition::HostedPartition;
@@ -325,7 +325,7 @@ impl LeadershipTransfers {
 
 /// Whether a broker at this disk guard level accepts client writes to the partition.
 fn can_lead(room: Room, partition: &HostedPartition) -> bool {
-    room.takes(partition.topic.as_str() == OFFSETS_TOPIC)
+    room.takes(is_internal(partition.topic.as_str()))
 }
 
 /// Whether all in-sync replicas have the whole log.

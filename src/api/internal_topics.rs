@@ -1,4 +1,4 @@
-//! Creates the `__consumer_offsets` topic when it is first needed.
+//! Creates `__consumer_offsets` and `__transaction_state` when they are first needed.
 
 use std::sync::Arc;
 
@@ -9,22 +9,35 @@ use crate::api::error_code;
 use crate::config::BrokerConfig;
 use crate::controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
 use crate::metadata::Topic;
-use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
-/// The topic as the broker creates it.
-pub fn as_created(config: &BrokerConfig) -> NewTopic {
-    let settings = [
+/// The internal topic `name` as the broker creates it.
+pub fn as_created(name: &str, config: &BrokerConfig) -> NewTopic {
+    let (groups, transactions) = (&config.groups, &config.transactions);
+    let mut settings = vec![
         ("cleanup.policy", "compact".to_owned()),
         ("compression.type", "producer".to_owned()),
-        (
-            "segment.bytes",
-            config.groups.offsets_segment_bytes.to_string(),
-        ),
     ];
+    let (partition_count, segment_bytes) = match name {
+        OFFSETS_TOPIC => (groups.offsets_partition_count, groups.offsets_segment_bytes),
+        TRANSACTION_STATE_TOPIC => {
+            // A lost outcome would leave a transaction half committed.
+            settings.push(("unclean.leader.election.enable", "false".to_owned()));
+            let min_in_sync_count = transactions.state_min_in_sync_count;
+            settings
+                .extend(min_in_sync_count.map(|count| ("min.insync.replicas", count.to_string())));
+            (
+                transactions.state_partition_count,
+                transactions.state_segment_bytes,
+            )
+        }
+        _ => unreachable!("{name} is not an internal topic"),
+    };
+    settings.push(("segment.bytes", segment_bytes.to_string()));
     NewTopic {
-        name: OFFSETS_TOPIC.to_owned(),
+        name: name.to_owned(),
         layout: NewTopicLayout::Counts {
-            partition_count: config.groups.offsets_partition_count,
+            partition_count,
             replication_factor: -1,
         },
         settings: settings
@@ -35,11 +48,11 @@ pub fn as_created(config: &BrokerConfig) -> NewTopic {
 }
 
 /// Completes when the topic is there and every shard has followed.
-pub async fn ensure(context: &impl AdminContext) -> Result<Arc<Topic>, ResponseError> {
-    if let Some(topic) = context.image().topic(OFFSETS_TOPIC) {
+pub async fn ensure(context: &impl AdminContext, name: &str) -> Result<Arc<Topic>, ResponseError> {
+    if let Some(topic) = context.image().topic(name) {
         return Ok(topic.clone());
     }
-    let topics = vec![as_created(&context.config())];
+    let topics = vec![as_created(name, &context.config())];
     let command = |reply| ControllerCommand::CreateTopics {
         topics,
         validate_only: false,
@@ -52,12 +65,12 @@ pub async fn ensure(context: &impl AdminContext) -> Result<Arc<Topic>, ResponseE
             // shard has not followed yet.
             Err(CreateTopicError::Exists(_) | CreateTopicError::NotFollowed(_)) => context
                 .image()
-                .topic(OFFSETS_TOPIC)
+                .topic(name)
                 .cloned()
                 .ok_or(ResponseError::CoordinatorNotAvailable),
             Err(error) => {
                 let code = error_code::of_create_topic(&error);
-                tracing::error!(topic = OFFSETS_TOPIC, %error, ?code, "cannot create the __consumer_offsets topic");
+                tracing::error!(topic = name, %error, ?code, "cannot create the internal topic");
                 Err(ResponseError::CoordinatorNotAvailable)
             }
         },

@@ -1,0 +1,36 @@
+//! AddOffsetsToTxn (key 25), versions 0 to 4. KIP-98. It adds the group's partition of `__consumer_offsets` to the transaction.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
+
+use crate::api::context::ApiContext;
+use crate::api::transaction_coordinator::{ask, code_for, producer};
+use crate::api::{error_code, internal_topics};
+use crate::model::internal_topic::OFFSETS_TOPIC;
+use crate::model::{TransactionFlow, TransactionalId};
+use crate::transaction::TransactionRequest;
+
+const PRODUCER_FENCED_FROM: i16 = 2;
+
+pub async fn handle(
+    context: ApiContext,
+    request: AddOffsetsToTxnRequest,
+    version: i16,
+) -> AddOffsetsToTxnResponse {
+    let error = add(&context, &request).await.err();
+    let code = error.map_or(0, |error| code_for(error, version >= PRODUCER_FENCED_FROM));
+    AddOffsetsToTxnResponse::default().with_error_code(code)
+}
+
+async fn add(context: &ApiContext, request: &AddOffsetsToTxnRequest) -> Result<(), ResponseError> {
+    // A producer may send offsets before any consumer has looked for a group coordinator.
+    let offsets_topic = internal_topics::ensure(context, OFFSETS_TOPIC).await?;
+    let add = TransactionRequest::Add {
+        id: TransactionalId::new(&request.transactional_id),
+        producer: producer(request.producer_id, request.producer_epoch),
+        partitions: vec![offsets_topic.coordinator_partition(&request.group_id)],
+        flow: TransactionFlow::Classic,
+    };
+    let reply = ask(context, add).await;
+    reply.map(drop).map_err(error_code::of_transaction)
+}

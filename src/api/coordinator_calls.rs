@@ -1,0 +1,56 @@
+//! Sends requests to the shards that host their group or transaction coordinators.
+
+use crate::api::admin_context::AdminContext;
+use crate::api::context::ApiContext;
+use crate::api::owners::ByOwner;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{Command, CoordinatorItem};
+
+/// The request once for each partition of `topic` that this broker leads.
+pub fn items_of_all<R: Clone>(
+    context: &ApiContext,
+    topic: &str,
+    request: &R,
+) -> Vec<Option<CoordinatorItem<R>>> {
+    let (image, node) = (context.image(), context.config().node_id);
+    let partitions = image.topic(topic).into_iter();
+    partitions
+        .flat_map(|topic| topic.partitions_from(0))
+        .filter(|(_, state)| state.leader == Some(node))
+        .map(|(partition, _)| {
+            let request = request.clone();
+            Some(CoordinatorItem { partition, request })
+        })
+        .collect()
+}
+
+type CommandOf<R, A, E> = fn(Vec<CoordinatorItem<R>>, ReplyTo<Vec<Result<A, E>>>) -> Command;
+
+/// Asks now. An item is `None` if the internal topic does not exist, and gets the error `absent`. The client then looks for the
+/// coordinator, which creates the topic.
+pub fn ask_items<R, A, E: Copy>(
+    context: &ApiContext,
+    items: Vec<Option<CoordinatorItem<R>>>,
+    absent: E,
+    command: CommandOf<R, A, E>,
+) -> impl Future<Output = Vec<Result<A, E>>> + use<R, A, E> {
+    let mut by_owner = ByOwner::default();
+    let mut replies = Vec::with_capacity(items.len());
+    for (index, item) in items.into_iter().enumerate() {
+        replies.push(match item {
+            None => Some(Err(absent)),
+            Some(item) => {
+                by_owner.push(context.shard.router(), item.partition, index, item);
+                None
+            }
+        });
+    }
+    let asked = by_owner.ask(|owner, items| context.shard.call(owner, |to| command(items, to)));
+    async move {
+        asked.collect_into(&mut replies).await;
+        let replies = replies.into_iter();
+        replies
+            .map(|reply| reply.expect("every coordinator answers"))
+            .collect()
+    }
+}

@@ -1,0 +1,113 @@
+//! ListTransactions (key 66), versions 0 to 2. KIP-664, KIP-994 (a minimum duration, from version 1 on) and KIP-1152 (a pattern for the id,
+//! from version 2 on).
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::list_transactions_response::TransactionState as WireTransaction;
+use kafka_protocol::messages::{
+    ListTransactionsRequest, ListTransactionsResponse, ProducerId as WireProducerId,
+    TransactionalId as WireTransactionalId,
+};
+use regex_lite::{Regex, RegexBuilder};
+
+use crate::api::context::ApiContext;
+use crate::api::error_code;
+use crate::api::reply::{PendingReply, Reply, RequestId};
+use crate::api::text::text;
+use crate::api::transaction_coordinator::{list, wrong_answer};
+use crate::io::executor;
+use crate::model::TimestampMs;
+use crate::transaction::{ListedTransaction, TransactionAnswer, TransactionState};
+
+/// These bound the time for one match. A larger pattern gets INVALID_REGULAR_EXPRESSION.
+const PATTERN_BYTES_MAX: usize = 1024;
+const COMPILED_PATTERN_BYTES_MAX: usize = 64 * 1024;
+
+pub fn dispatch(
+    context: &ApiContext,
+    id: RequestId,
+    request: ListTransactionsRequest,
+) -> PendingReply {
+    let context = context.clone();
+    Box::pin(async move {
+        let response = match Filter::of(&request, context.shard.clock().now()) {
+            Ok(filter) => list_matching(&context, &filter).await,
+            Err(error) => ListTransactionsResponse::default().with_error_code(error.code()),
+        };
+        let mut unknown_states = request.state_filters;
+        unknown_states.retain(|name| !TransactionState::is_kafka_name(name));
+        let response = response.with_unknown_state_filters(unknown_states);
+        Ok(Reply::of(&id, &response)?.with_error_codes([response.error_code]))
+    })
+}
+
+/// If one coordinator cannot answer, the response has its error beside the ids of the others.
+async fn list_matching(context: &ApiContext, filter: &Filter<'_>) -> ListTransactionsResponse {
+    let mut response = ListTransactionsResponse::default();
+    for reply in list(context).await {
+        let transactions = match reply {
+            Ok(TransactionAnswer::Listed(transactions)) => transactions,
+            Ok(other) => wrong_answer(&other),
+            Err(error) => {
+                response.error_code = error_code::of_transaction(error).code();
+                continue;
+            }
+        };
+        for listed in transactions {
+            if filter.matches(&listed) {
+                let transaction = WireTransaction::default()
+                    .with_transactional_id(WireTransactionalId(text(listed.id.as_str())))
+                    .with_producer_id(WireProducerId(listed.producer_id.0))
+                    .with_transaction_state(text(listed.state.name()));
+                response.transaction_states.push(transaction);
+            }
+            executor::yield_if_needed().await;
+        }
+    }
+    response
+}
+
+/// An empty set matches everything.
+struct Filter<'a> {
+    states: BTreeSet<&'a str>,
+    producer_ids: BTreeSet<i64>,
+    started_before: Option<TimestampMs>,
+    pattern: Option<Regex>,
+}
+
+impl<'a> Filter<'a> {
+    fn of(request: &'a ListTransactionsRequest, now: TimestampMs) -> Result<Self, ResponseError> {
+        let pattern = request.transactional_id_pattern.as_deref();
+        let pattern = pattern.filter(|pattern| !pattern.is_empty());
+        let pattern =
+            pattern.map(|text| compile(text).ok_or(ResponseError::InvalidRegularExpression));
+        let duration_ms = request.duration_filter;
+        Ok(Self {
+            states: request.state_filters.iter().map(|name| &**name).collect(),
+            producer_ids: request.producer_id_filters.iter().map(|id| id.0).collect(),
+            started_before: (duration_ms >= 0)
+                .then(|| TimestampMs(now.0.saturating_sub(duration_ms))),
+            pattern: pattern.transpose()?,
+        })
+    }
+
+    fn matches(&self, listed: &ListedTransaction) -> bool {
+        let id = listed.id.as_str();
+        (self.states.is_empty() || self.states.contains(listed.state.name()))
+            && (self.producer_ids.is_empty() || self.producer_ids.contains(&listed.producer_id.0))
+            && self.started_before.is_none_or(|time| listed.started < time)
+            && self.pattern.as_ref().is_none_or(|regex| regex.is_match(id))
+    }
+}
+
+/// The pattern has to match the whole id.
+fn compile(pattern: &str) -> Option<Regex> {
+    let build = |pattern: &str| {
+        let mut builder = RegexBuilder::new(pattern);
+        builder.size_limit(COMPILED_PATTERN_BYTES_MAX).build().ok()
+    };
+    // A pattern such as `a)(b` is valid only inside the added group.
+    (pattern.len() <= PATTERN_BYTES_MAX && build(pattern).is_some())
+        .then(|| build(&format!("^(?:{pattern})$")))?
+}

@@ -1,0 +1,115 @@
+//! Routes a transactional id to its coordinator, and holds what the coordinator's APIs share.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::ProducerId as WireProducerId;
+
+use crate::api::admin_context::AdminContext;
+use crate::api::context::ApiContext;
+use crate::api::coordinator_calls::{ask_items, items_of_all};
+use crate::api::error_code;
+use crate::controller::ControllerCommand;
+use crate::metadata::{ClusterLevel, MetadataImage};
+use crate::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use crate::model::{ProducerEpoch, ProducerId};
+use crate::shard::command::{Command, TransactionItem, TransactionReply};
+use crate::transaction::{Producer, TransactionAnswer, TransactionError, TransactionRequest};
+
+/// The refusal below the cluster level of transactions. Every client takes this code as final. With COORDINATOR_NOT_AVAILABLE some would
+/// retry for a minute and others forever.
+pub const LEVEL_TOO_LOW: (ResponseError, &str) = (
+    ResponseError::TransactionalIdAuthorizationFailed,
+    "transactions need cluster level 3: upgrade all nodes, and remove cluster.level.pin",
+);
+
+/// An older node could lead a partition, and would not understand its markers.
+pub fn are_available(image: &MetadataImage) -> bool {
+    image.level().allows(ClusterLevel::Security)
+}
+
+/// Asks the coordinator of the request's id, now.
+pub fn ask(
+    context: &ApiContext,
+    request: TransactionRequest,
+) -> impl Future<Output = TransactionReply> + use<> {
+    let replies = ask_each(context, vec![request]);
+    async move { replies.await.remove(0) }
+}
+
+/// The replies have the order of the requests.
+pub fn ask_each(
+    context: &ApiContext,
+    requests: Vec<TransactionRequest>,
+) -> impl Future<Output = Vec<TransactionReply>> + use<> {
+    let image = context.image();
+    let topic = image.topic(TRANSACTION_STATE_TOPIC);
+    let topic = topic.filter(|_| are_available(&image));
+    let items = requests.into_iter().map(|request| {
+        let partition = topic?.coordinator_partition(request.id()?.as_str());
+        Some(TransactionItem { partition, request })
+    });
+    ask_coordinators(context, items.collect())
+}
+
+/// Lists the ids of all coordinators on this broker.
+pub fn list(context: &ApiContext) -> impl Future<Output = Vec<TransactionReply>> + use<> {
+    let items = items_of_all(context, TRANSACTION_STATE_TOPIC, &TransactionRequest::List);
+    ask_coordinators(context, items)
+}
+
+fn ask_coordinators(
+    context: &ApiContext,
+    items: Vec<Option<TransactionItem>>,
+) -> impl Future<Output = Vec<TransactionReply>> + use<> {
+    let absent = TransactionError::NotCoordinator;
+    ask_items(context, items, absent, Command::Transactions)
+}
+
+/// Asks for the producer's next id and epoch. `request` gets an unused producer id if the coordinator needs one.
+pub fn ask_for_producer<R: Fn(Option<ProducerId>) -> TransactionRequest>(
+    context: &ApiContext,
+    request: R,
+) -> impl Future<Output = Result<Producer, ResponseError>> + use<R> {
+    let (context, first) = (context.clone(), ask(context, request(None)));
+    async move {
+        let mut reply = first.await;
+        if reply == Ok(TransactionAnswer::NeedsProducerId) {
+            let unused_id = allocate_producer_id(&context).await?;
+            reply = ask(&context, request(Some(unused_id))).await;
+        }
+        match reply.map_err(error_code::of_transaction)? {
+            TransactionAnswer::Producer(producer) => Ok(producer),
+            other => wrong_answer(&other),
+        }
+    }
+}
+
+pub async fn allocate_producer_id(
+    context: &impl AdminContext,
+) -> Result<ProducerId, ResponseError> {
+    let command = |reply| ControllerCommand::AllocateProducerId { reply };
+    match context.controller().ask(command).await {
+        Ok(allocated) => allocated.map_err(|error| error_code::of_producer_id(&error)),
+        Err(_gone) => Err(ResponseError::CoordinatorLoadInProgress),
+    }
+}
+
+pub fn producer(id: WireProducerId, epoch: i16) -> Producer {
+    Producer {
+        id: ProducerId(id.0),
+        epoch: ProducerEpoch(epoch),
+    }
+}
+
+/// Versions before KIP-588 do not know PRODUCER_FENCED.
+pub fn code_for(error: ResponseError, knows_producer_fenced: bool) -> i16 {
+    match error {
+        ResponseError::ProducerFenced if !knows_producer_fenced => {
+            ResponseError::InvalidProducerEpoch.code()
+        }
+        _ => error.code(),
+    }
+}
+
+pub fn wrong_answer(answer: &TransactionAnswer) -> ! {
+    unreachable!("the coordinator's answer does not match the request: {answer:?}")
+}

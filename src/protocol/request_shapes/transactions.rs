@@ -1,0 +1,45 @@
+//! The shapes of the requests to a transaction coordinator.
+
+use crate::protocol::field::{BOOL, Field, INT16, INT32, INT64, Kind, array, field};
+
+pub(super) const INIT_PRODUCER_ID: &[Field] = &[
+    field("TransactionalId", Kind::String).nullable(),
+    field("TransactionTimeoutMs", INT32),
+    field("ProducerId", INT64).since(3),
+    field("ProducerEpoch", INT16).since(3),
+];
+
+pub(super) const ADD_PARTITIONS: &[Field] = &[
+    field("V3AndBelowTransactionalId", Kind::String),
+    field("V3AndBelowProducerId", INT64),
+    field("V3AndBelowProducerEpoch", INT16),
+    array(
+        "V3AndBelowTopics",
+        &Kind::Struct(&[field("Name", Kind::String), array("Partitions", &INT32)]),
+    ),
+];
+
+pub(super) const ADD_OFFSETS: &[Field] = &[
+    field("TransactionalId", Kind::String),
+    field("ProducerId", INT64),
+    field("ProducerEpoch", INT16),
+    field("GroupId", Kind::String),
+];
+
+pub(super) const END: &[Field] = &[
+    field("TransactionalId", Kind::String),
+    field("ProducerId", INT64),
+    field("ProducerEpoch", INT16),
+    field("Committed", BOOL),
+];
+
+pub(super) const DESCRIBE: &[Field] = &[array("TransactionalIds", &Kind::String)];
+
+pub(super) const LIST: &[Field] = &[
+    array("StateFilters", &Kind::String),
+    array("ProducerIdFilters", &INT64),
+    field("DurationFilter", INT64).since(1),
+    field("TransactionalIdPattern", Kind::String)
+        .since(2)
+        .nullable_since(2),
+];

@@ -1,0 +1,111 @@
+//! The transaction coordinators of a shard: one for each partition of `__transaction_state` that the shard leads.
+
+use std::rc::Rc;
+
+use crate::io::executor;
+use crate::metrics::Gauge;
+use crate::model::TopicPartition;
+use crate::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use crate::shard::call::ReplyTo;
+use crate::shard::command::{TransactionItem, TransactionReply};
+use crate::shard::context::ShardContext;
+use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::shard::coordinators::table::CoordinatorTable;
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::hosted::table::PartitionTable;
+use crate::shard::transaction_calls::calls::TransactionCalls;
+use crate::shard::transactions::hosted_transactions::{HostedTransactions, SharedMemory};
+use crate::shard::write::intake::Intake;
+
+pub struct TransactionHost {
+    context: Rc<ShardContext>,
+    intake: Rc<Intake>,
+    calls: TransactionCalls,
+    memory: Rc<SharedMemory>,
+    hosted: CoordinatorTable<HostedTransactions>,
+}
+
+impl TransactionHost {
+    pub fn new(
+        context: &Rc<ShardContext>,
+        table: &Rc<PartitionTable>,
+        intake: &Rc<Intake>,
+        calls: &TransactionCalls,
+    ) -> Rc<Self> {
+        let host = Self {
+            context: context.clone(),
+            intake: intake.clone(),
+            calls: calls.clone(),
+            memory: Rc::default(),
+            hosted: CoordinatorTable::new(context, table),
+        };
+        host.share_memory(0);
+        Rc::new(host)
+    }
+
+    /// This broker has begun to lead the partition. If it is one of `__transaction_state`, its ids are loaded in the background.
+    pub fn on_elected(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
+        if partition.topic.as_str() != TRANSACTION_STATE_TOPIC {
+            return;
+        }
+        let transactions = HostedTransactions::start(
+            &self.context,
+            &self.intake,
+            &self.calls,
+            &self.memory,
+            partition,
+        );
+        self.hosted.insert(&transactions);
+        if transactions.tenure().is_loading() {
+            let host = self.clone();
+            executor::spawn_background(async move { transactions.load(host.hosted.loads()).await })
+                .detach();
+        }
+    }
+
+    /// This broker does not lead the partition any more, or not in the same epoch.
+    pub fn on_resigned(&self, id: TopicPartition) {
+        self.hosted.on_resigned(id);
+    }
+
+    pub fn ask(&self, items: Vec<TransactionItem>, reply: ReplyTo<Vec<TransactionReply>>) {
+        self.hosted.ask(items, reply);
+    }
+
+    pub fn bytes(&self) -> usize {
+        self.memory.used_bytes()
+    }
+
+    /// Transactions may use what the groups leave of the coordinators' memory, and at most half of that memory.
+    pub fn share_memory(&self, used_by_groups_bytes: usize) {
+        let total_bytes = self.context.memory().group_bytes;
+        let left_bytes = total_bytes.saturating_sub(used_by_groups_bytes);
+        self.memory.set_bytes_max(left_bytes.min(total_bytes / 2));
+    }
+
+    pub fn publish_gauges(&self) {
+        let now = self.context.clock().monotonic();
+        let (mut id_count, mut open_count, mut loading_count, mut oldest_age) = (0, 0, 0, None);
+        for hosted in self.hosted.all() {
+            if hosted.tenure().is_loading() {
+                loading_count += 1;
+                continue;
+            }
+            let coordinator = hosted.coordinator();
+            id_count += coordinator.id_count();
+            open_count += coordinator.open_count();
+            oldest_age = oldest_age.max(coordinator.oldest_open_age(now));
+        }
+        let metrics = self.context.metrics();
+        metrics.set_gauge(Gauge::TransactionalIds, id_count as u64);
+        metrics.set_gauge(Gauge::TransactionsOpen, open_count as u64);
+        metrics.set_gauge(Gauge::TransactionBytes, self.bytes() as u64);
+        metrics.set_gauge(Gauge::TransactionPartitionsLoading, loading_count);
+        let oldest_age_s = oldest_age.unwrap_or_default().as_secs();
+        metrics.set_gauge(Gauge::CoordinatorOldestTransactionAgeS, oldest_age_s);
+    }
+
+    pub async fn stop(&self) {
+        self.hosted.stop().await;
+    }
+}

@@ -1,0 +1,274 @@
+//! Runs the transaction coordinator of one partition of `__transaction_state`, for one leader epoch. It carries out the effects of each
+//! call to the coordinator: it answers pending requests, wakes the writer, and starts a task for the markers of each prepared transaction.
+
+use std::cell::{Cell, Ref, RefCell};
+use std::rc::{Rc, Weak};
+use std::time::Duration;
+
+use futures_lite::FutureExt;
+
+use crate::coordinator::WriteOutcome;
+use crate::io::clock::Monotonic;
+use crate::io::event::Event;
+use crate::io::executor;
+use crate::io::turns::Turns;
+use crate::metrics::Counter;
+use crate::model::{CoordinatorEpoch, Marker, TransactionOutcome};
+use crate::record::header::RecordBatchHeader;
+use crate::record::records::Record;
+use crate::shard::context::ShardContext;
+use crate::shard::coordinators::batches::{BatchPacker, StateBatch, record_bytes_max};
+use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
+use crate::shard::coordinators::loader::{self, Unreadable};
+use crate::shard::coordinators::state_writer::{StateWriter, apply_late_appends};
+use crate::shard::coordinators::tenure::{NotServing, Tenure};
+use crate::shard::hosted::partition::HostedPartition;
+use crate::shard::reply_group::ReplySlot;
+use crate::shard::transaction_calls::calls::TransactionCalls;
+use crate::shard::write::intake::Intake;
+use crate::transaction::{
+    Coordinator, Effects, Memory, PreparedTransaction, Time, TransactionAnswer, TransactionError,
+    TransactionReply, TransactionRequest, TransactionWriteId,
+};
+
+/// How long a coordinator waits after a partition has refused its epoch. Normally it resigns before it tries again.
+const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);
+
+type Slot = ReplySlot<TransactionReply>;
+
+/// The memory of all transaction coordinators of a shard.
+#[derive(Default)]
+pub struct SharedMemory {
+    used_bytes: Cell<usize>,
+    bytes_max: Cell<usize>,
+}
+
+impl SharedMemory {
+    pub fn used_bytes(&self) -> usize {
+        self.used_bytes.get()
+    }
+
+    pub fn set_bytes_max(&self, bytes_max: usize) {
+        self.bytes_max.set(bytes_max);
+    }
+}
+
+pub struct HostedTransactions {
+    this: Weak<Self>,
+    tenure: Tenure,
+    writer: StateWriter<TransactionWriteId>,
+    calls: TransactionCalls,
+    epoch: CoordinatorEpoch,
+    coordinator: RefCell<Coordinator<Slot>>,
+    /// Ends the tasks that write markers.
+    stopped: Event,
+    memory: Rc<SharedMemory>,
+    /// This coordinator's part of the shared memory.
+    counted_bytes: Cell<usize>,
+}
+
+impl HostedTransactions {
+    /// Serves at once if the log is empty, else after `load`.
+    pub fn start(
+        context: &Rc<ShardContext>,
+        intake: &Rc<Intake>,
+        calls: &TransactionCalls,
+        memory: &Rc<SharedMemory>,
+        partition: &Rc<HostedPartition>,
+    ) -> Rc<Self> {
+        let leader_epoch = partition.leader_epoch().expect("the partition is led");
+        let transactions = Rc::new_cyclic(|this| Self {
+            this: this.clone(),
+            tenure: Tenure::new(context, partition),
+            writer: StateWriter::new(intake),
+            calls: calls.clone(),
+            epoch: CoordinatorEpoch(leader_epoch.0),
+            coordinator: RefCell::new(Coordinator::new(context.config().transactions)),
+            stopped: Event::new(),
+            memory: memory.clone(),
+            counted_bytes: Cell::new(0),
+        });
+        start_tasks(&transactions);
+        transactions
+    }
+
+    pub fn coordinator(&self) -> Ref<'_, Coordinator<Slot>> {
+        self.coordinator.borrow()
+    }
+
+    fn context(&self) -> &ShardContext {
+        self.tenure.context()
+    }
+
+    /// Completes when the coordinator serves, or never will.
+    pub async fn load(&self, loads: &Turns) {
+        let context = self.context();
+        let image = context.committed_image();
+        let (now, judging) = (context.clock().monotonic(), context.judging_time());
+        let replay = |_: &RecordBatchHeader, record: &Record<'_>| {
+            let key = record.key.ok_or(Unreadable::NoKey)?;
+            let topic_id = |name: &str| image.topic(name).map(|topic| topic.id);
+            let mut coordinator = self.coordinator.borrow_mut();
+            Ok(coordinator.replay(key, record.value, topic_id, now, judging)?)
+        };
+        let skipped = Counter::TransactionRecordsSkipped;
+        if loader::load(self, loads, skipped, replay).await.is_some() {
+            self.tenure.begin_serving();
+            self.run(|coordinator, time| coordinator.loaded(time.now));
+        }
+    }
+
+    /// The marker of a deleted topic is skipped, so a topic joins a transaction only if every later coordinator knows it too.
+    fn check_topic_ids(&self, request: &TransactionRequest) -> Result<(), TransactionError> {
+        if let TransactionRequest::Add { partitions, .. } = request {
+            let image = self.tenure.current_image()?;
+            if partitions.iter().any(|id| image.partition(*id).is_none()) {
+                return Err(TransactionError::UnknownTopic);
+            }
+        }
+        Ok(())
+    }
+
+    /// Calls the coordinator, unless it has resigned, and carries out the effects.
+    fn run(&self, call: impl FnOnce(&mut Coordinator<Slot>, Time) -> Effects<Slot>) {
+        if self.tenure.has_resigned() {
+            return;
+        }
+        let context = self.context();
+        let time = Time {
+            now: context.clock().monotonic(),
+            wall: context.append_time(),
+        };
+        let mut coordinator = self.coordinator.borrow_mut();
+        coordinator.set_memory(Memory {
+            used_by_others_bytes: self.memory.used_bytes() - self.counted_bytes.get(),
+            bytes_max: self.memory.bytes_max.get(),
+        });
+        let effects = call(&mut coordinator, time);
+        self.count_memory(coordinator.bytes());
+        if coordinator.has_writes() {
+            self.writer.wake();
+        }
+        self.tenure.set_deadline(coordinator.next_deadline());
+        drop(coordinator);
+        for (slot, reply) in effects.answers {
+            if let Err(TransactionError::Limit(limit)) = reply {
+                context
+                    .metrics()
+                    .count(Counter::TransactionLimitRefusals, 1);
+                tracing::warn!(reason = %limit, "refused a transactional request");
+            }
+            context.router().fill(slot, reply);
+        }
+        for id in effects.timed_out {
+            context.metrics().count(Counter::TransactionTimeouts, 1);
+            tracing::info!(transactional_id = ?id.as_str(), "aborting a transaction that has exceeded its timeout");
+        }
+        for prepared in effects.prepared {
+            let this = self.this.upgrade().expect("the caller holds a reference");
+            executor::spawn_local(self.stopped.wait().or(this.write_markers(prepared))).detach();
+        }
+    }
+
+    fn count_memory(&self, bytes: usize) {
+        let before_bytes = self.counted_bytes.replace(bytes);
+        let used_bytes = &self.memory.used_bytes;
+        used_bytes.update(|used_bytes| used_bytes - before_bytes + bytes);
+    }
+
+    async fn write_markers(self: Rc<Self>, prepared: PreparedTransaction) {
+        let PreparedTransaction { id, outcome, .. } = &prepared;
+        let marker = Marker {
+            producer_id: prepared.producer.id,
+            producer_epoch: prepared.producer.epoch,
+            coordinator_epoch: self.epoch,
+            outcome: *outcome,
+        };
+        let write = || {
+            self.calls
+                .write_markers(marker, prepared.flow, prepared.partitions.clone())
+        };
+        while write().await.is_err() {
+            tracing::warn!(transactional_id = ?id.as_str(), coordinator_epoch = %self.epoch, "a partition has seen a newer transaction coordinator");
+            executor::sleep(FENCED_MARKERS_RETRY).await;
+        }
+        let counter = match outcome {
+            TransactionOutcome::Commit => Counter::TransactionCommits,
+            TransactionOutcome::Abort => Counter::TransactionAborts,
+        };
+        self.context().metrics().count(counter, 1);
+        self.run(|coordinator, time| coordinator.on_markers_written(id, time));
+    }
+}
+
+impl HostedCoordinator for HostedTransactions {
+    type Request = TransactionRequest;
+    type Answer = TransactionAnswer;
+    type Error = TransactionError;
+    type WriteId = TransactionWriteId;
+
+    fn tenure(&self) -> &Tenure {
+        &self.tenure
+    }
+
+    fn writer(&self) -> &StateWriter<TransactionWriteId> {
+        &self.writer
+    }
+
+    fn execute(&self, request: TransactionRequest, slot: Slot) {
+        if let Err(error) = self.check_topic_ids(&request) {
+            return self.context().router().fill(slot, Err(error));
+        }
+        apply_late_appends(self);
+        self.run(|coordinator, time| coordinator.execute(request, slot, time));
+    }
+
+    fn take_batches(&self) -> Vec<StateBatch<TransactionWriteId>> {
+        let image = self.context().committed_image();
+        let topic_name = |id| image.topic_by_id(id).map(|topic| topic.name.clone());
+        let now = self.context().clock().now();
+        let mut packer = BatchPacker::default();
+        for write in self.coordinator.borrow_mut().take_writes(topic_name) {
+            let write_bytes = record_bytes_max(&write.key, write.value.as_ref());
+            let batch = packer.batch_for(write.id, write_bytes);
+            batch.push(now, Some(&write.key[..]), write.value.as_deref(), &[]);
+        }
+        packer.finish()
+    }
+
+    fn has_unwritten(&self) -> bool {
+        self.coordinator().has_writes()
+    }
+
+    fn on_write(&self, write: TransactionWriteId, outcome: WriteOutcome) {
+        self.run(|coordinator, time| coordinator.on_write(write, outcome, time.now));
+    }
+
+    fn next_deadline(&self) -> Option<Monotonic> {
+        self.coordinator().next_deadline()
+    }
+
+    fn tick(&self) {
+        let judging = self.context().judging_time();
+        self.run(|coordinator, time| coordinator.tick(time, judging));
+    }
+
+    fn stop(&self) {
+        self.stopped.notify();
+        self.count_memory(0);
+        let slots = self.coordinator.borrow_mut().stop();
+        for slot in slots {
+            let reply = Err(TransactionError::NotCoordinator);
+            self.context().router().fill(slot, reply);
+        }
+    }
+}
+
+impl From<NotServing> for TransactionError {
+    fn from(why: NotServing) -> Self {
+        match why {
+            NotServing::Loading => Self::Loading,
+            NotServing::NotCoordinator => Self::NotCoordinator,
+        }
+    }
+}

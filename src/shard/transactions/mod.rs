@@ -1,0 +1,10 @@
+//! Hosts the transaction coordinators. The rules of transactions are in `crate::transaction`.
+//!
+//! Owns: what the shared hosting in `coordinators` needs to know about transactions, the tasks that write markers, and the memory limit of
+//! transactional ids.
+//! Must never know: how leaders are chosen, and how a marker reaches its partition.
+//! Runs on: the core that owns the id's partition of `__transaction_state`.
+//! After a crash: the committed records of that partition remain.
+
+pub(super) mod host;
+mod hosted_transactions;

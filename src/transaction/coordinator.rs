@@ -1,0 +1,460 @@
+//! The coordinator of all transactional ids in one `__transaction_state` partition.
+//!
+//! A request changes the state in memory at once, so the next request does not wait for the log. Nothing leaves the coordinator before the
+//! state that it depends on is committed: every answer about an id waits for the id's last write, and so do its markers. Each record holds
+//! the whole state of its id, so a refused write is never undone. Its clients get a retriable error, and the state is written again.
+
+mod deadlines;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use self::deadlines::Deadlines;
+use super::answer::{Limit, ListedTransaction, TransactionAnswer, TransactionError};
+use super::effects::{Effects, PreparedTransaction, TransactionWrite, TransactionWriteId};
+use super::pending_writes::PendingWrites;
+use super::producer_transaction::{ProducerTransaction, Step};
+use super::record;
+use super::request::{InitRequest, Producer, TransactionRequest};
+use super::state::TransactionState;
+use crate::config::TransactionConfig;
+use crate::coordinator::WriteOutcome;
+use crate::coordinator::bad_record::BadRecord;
+use crate::io::clock::Monotonic;
+use crate::io::planted::Planted;
+use crate::model::{
+    TimestampMs, TopicId, TopicName, TopicPartition, TransactionFlow, TransactionalId,
+};
+
+/// The record's key stores the length in 16 bits. Longer: `InvalidId`.
+const ID_BYTES_MAX: usize = i16::MAX as usize;
+
+/// Keeps a record below 1 MiB, the smallest segment size. More: `Limit::Partitions`.
+const TOPICS_PER_TRANSACTION_MAX: usize = 2_000;
+
+/// Requests that wait for prepared transactions to complete. At the limit further ones get `Concurrent` at once.
+const BLOCKED_REQUESTS_MAX: usize = 10_000;
+
+/// Estimates of the memory for an id without its text, and for a partition of an open transaction.
+const ENTRY_BYTES: usize = 320;
+const PARTITION_BYTES: usize = 64;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Time {
+    pub now: Monotonic,
+    /// What records are stamped with.
+    pub wall: TimestampMs,
+}
+
+/// The memory limit that a coordinator shares with others.
+#[derive(Clone, Copy, Debug)]
+pub struct Memory {
+    pub used_by_others_bytes: usize,
+    /// New ids may fill three quarters of it, so that the existing ids can still open transactions.
+    pub bytes_max: usize,
+}
+
+#[derive(Debug)]
+struct Entry {
+    transaction: ProducerTransaction,
+    /// The last write, until it has ended.
+    write: Option<TransactionWriteId>,
+    /// What this entry counts as in `Coordinator::bytes`.
+    bytes: usize,
+}
+
+#[derive(Debug)]
+struct BlockedRequest<T> {
+    request: TransactionRequest,
+    token: T,
+    since: Monotonic,
+}
+
+/// When an open transaction began: `earlier` before `at`. A loaded transaction may be older than the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+struct Began {
+    at: Monotonic,
+    earlier: Duration,
+}
+
+impl Began {
+    fn age(self, now: Monotonic) -> Duration {
+        now.since(self.at) + self.earlier
+    }
+}
+
+/// `T` is where an answer goes. Each token is returned with its answer exactly once.
+///
+/// The order of calls: `new`, `replay` of every record, `loaded`, then all others in any order, and last `stop`.
+#[derive(Debug)]
+pub struct Coordinator<T> {
+    config: TransactionConfig,
+    entries: BTreeMap<TransactionalId, Entry>,
+    open: BTreeMap<TransactionalId, Began>,
+    /// In arrival order, for ids in `Prepare`.
+    blocked: BTreeMap<TransactionalId, Vec<BlockedRequest<T>>>,
+    blocked_count: usize,
+    /// Ids whose last write was refused.
+    unwritten: BTreeSet<TransactionalId>,
+    writes: PendingWrites<T>,
+    deadlines: Deadlines,
+    bytes: usize,
+    memory: Memory,
+}
+
+impl<T> Coordinator<T> {
+    pub fn new(config: TransactionConfig) -> Self {
+        Self {
+            config,
+            entries: BTreeMap::new(),
+            open: BTreeMap::new(),
+            blocked: BTreeMap::new(),
+            blocked_count: 0,
+            unwritten: BTreeSet::new(),
+            writes: PendingWrites::default(),
+            deadlines: Deadlines::default(),
+            bytes: 0,
+            memory: Memory {
+                used_by_others_bytes: 0,
+                bytes_max: usize::MAX,
+            },
+        }
+    }
+
+    pub fn set_memory(&mut self, memory: Memory) {
+        self.memory = memory;
+    }
+
+    /// An estimate of the memory in use.
+    pub fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub fn id_count(&self) -> usize {
+        self.entries.len()
+    }
+
+    /// Transactions that are ongoing or prepared.
+    pub fn open_count(&self) -> usize {
+        self.open.len()
+    }
+
+    pub fn oldest_open_age(&self, now: Monotonic) -> Option<Duration> {
+        self.open.values().map(|began| began.age(now)).max()
+    }
+
+    /// Applies one record of the log. `value` is `None` for a tombstone. A bad record changes nothing. `judging` is the wall clock time
+    /// by which the age of an open transaction is judged.
+    pub fn replay(
+        &mut self,
+        key: &[u8],
+        value: Option<&[u8]>,
+        topic_id: impl Fn(&str) -> Option<TopicId>,
+        now: Monotonic,
+        judging: TimestampMs,
+    ) -> Result<(), BadRecord> {
+        let id = record::decode_key(key)?;
+        let value = value.map(|value| record::decode_value(value, topic_id));
+        let transaction = value.transpose()?;
+        self.remove(&id);
+        if let Some(transaction) = transaction {
+            let age_ms = judging.0.saturating_sub(transaction.started.0).max(0);
+            let earlier = Duration::from_millis(age_ms as u64);
+            self.insert(&id, transaction);
+            self.account(&id, Began { at: now, earlier });
+        }
+        Ok(())
+    }
+
+    /// The previous coordinator may have acknowledged an outcome and stopped before it wrote the markers.
+    pub fn loaded(&mut self, now: Monotonic) -> Effects<T> {
+        let mut effects = Effects::default();
+        if !Planted::MarkersNotResent.is_here() {
+            let prepared = self.open.keys().filter_map(|id| self.prepared(id));
+            effects.prepared.extend(prepared);
+        }
+        self.schedule(now);
+        effects
+    }
+
+    /// The caller has checked that the topics of an `Add` exist.
+    pub fn execute(&mut self, request: TransactionRequest, token: T, time: Time) -> Effects<T> {
+        let mut effects = Effects::default();
+        let since = time.now;
+        let request = BlockedRequest {
+            request,
+            token,
+            since,
+        };
+        self.attempt(request, time, &mut effects);
+        self.schedule(time.now);
+        effects
+    }
+
+    fn attempt(&mut self, waiting: BlockedRequest<T>, time: Time, effects: &mut Effects<T>) {
+        let Some(id) = waiting.request.id().cloned() else {
+            return effects.answers.push((waiting.token, Ok(self.list())));
+        };
+        let step = self.step(&id, &waiting.request, time.wall);
+        if matches!(step, Step::Changed(_) | Step::Aborted) || self.unwritten.contains(&id) {
+            self.store(&id, time.now);
+        }
+        let reply = match step {
+            Step::Unchanged(reply) => reply,
+            Step::Changed(answer) => Ok(answer),
+            Step::Blocked | Step::Aborted if self.blocked_count < BLOCKED_REQUESTS_MAX => {
+                self.blocked_count += 1;
+                return self.blocked.entry(id).or_default().push(waiting);
+            }
+            Step::Blocked | Step::Aborted => Err(TransactionError::Concurrent),
+        };
+        let is_early = Planted::EndTxnBeforePrepare.is_here()
+            && matches!(waiting.request, TransactionRequest::End { .. });
+        match self.entries.get(&id).and_then(|entry| entry.write) {
+            Some(write) if !is_early => {
+                self.writes
+                    .answer_after(write, waiting.token, reply, effects);
+            }
+            _ => effects.answers.push((waiting.token, reply)),
+        }
+    }
+
+    fn step(
+        &mut self,
+        id: &TransactionalId,
+        request: &TransactionRequest,
+        wall: TimestampMs,
+    ) -> Step {
+        if !(1..=ID_BYTES_MAX).contains(&id.as_str().len()) {
+            return TransactionError::InvalidId.into();
+        }
+        if let TransactionRequest::Init(init) = request
+            && !(1..=self.config.timeout_ms_max).contains(&init.timeout_ms)
+        {
+            return TransactionError::InvalidTimeout.into();
+        }
+        let room = Room {
+            partitions_max: self.config.partitions_max,
+            may_open: self.open.len() < self.config.open_max,
+            free_bytes: self.free_bytes(self.memory.bytes_max),
+        };
+        let Some(Entry { transaction, .. }) = self.entries.get_mut(id) else {
+            return match request {
+                TransactionRequest::Init(init) => self.create(init, wall),
+                TransactionRequest::Describe(_) => TransactionError::NotFound.into(),
+                _ => TransactionError::WrongProducerId.into(),
+            };
+        };
+        match *request {
+            TransactionRequest::Init(ref init) => transaction.init(init, wall),
+            TransactionRequest::Add {
+                producer,
+                ref partitions,
+                flow,
+                ..
+            } => transaction.add(producer, partitions, flow, wall, |transaction, added| {
+                room.admit(transaction, added)
+                    .map_err(TransactionError::Limit)
+            }),
+            TransactionRequest::Verify {
+                producer,
+                partition,
+                ..
+            } => Step::Unchanged(transaction.verify(producer, partition)),
+            TransactionRequest::End {
+                producer,
+                outcome,
+                flow,
+                unused_id,
+                ..
+            } => match flow {
+                TransactionFlow::Classic => transaction.end_classic(producer, outcome, wall),
+                TransactionFlow::V2 => transaction.end_v2(producer, outcome, unused_id, wall),
+            },
+            TransactionRequest::Describe(_) => {
+                Step::Unchanged(Ok(TransactionAnswer::Described(transaction.describe())))
+            }
+            TransactionRequest::List => unreachable!("a list names no id"),
+        }
+    }
+
+    fn create(&mut self, request: &InitRequest, wall: TimestampMs) -> Step {
+        let free_bytes = self.free_bytes(self.memory.bytes_max / 4 * 3);
+        if ENTRY_BYTES + request.id.as_str().len() > free_bytes {
+            return TransactionError::Limit(Limit::Ids).into();
+        }
+        let Some(producer) = request.unused_id.map(Producer::first_of) else {
+            return Step::Unchanged(Ok(TransactionAnswer::NeedsProducerId));
+        };
+        let transaction = ProducerTransaction::initialized(producer, request, wall);
+        self.insert(&request.id, transaction);
+        Step::Changed(TransactionAnswer::Producer(producer))
+    }
+
+    fn free_bytes(&self, bytes_max: usize) -> usize {
+        bytes_max.saturating_sub(self.memory.used_by_others_bytes + self.bytes)
+    }
+
+    /// Includes changes that are not committed yet.
+    fn list(&self) -> TransactionAnswer {
+        let listed = self.entries.iter().map(|(id, entry)| ListedTransaction {
+            id: id.clone(),
+            producer_id: entry.transaction.producer.id,
+            state: entry.transaction.state,
+            started: entry.transaction.started,
+        });
+        TransactionAnswer::Listed(listed.collect())
+    }
+
+    pub fn has_writes(&self) -> bool {
+        self.writes.has_untaken()
+    }
+
+    /// One record for each id that has changed since the last call. The host appends them in this order and reports to `on_write`.
+    pub fn take_writes(
+        &mut self,
+        topic_name: impl Fn(TopicId) -> Option<TopicName>,
+    ) -> Vec<TransactionWrite> {
+        let encode = |entry: &Entry| record::encode_value(&entry.transaction, &topic_name);
+        let writes = self.writes.take().map(|(write, id)| TransactionWrite {
+            id: write,
+            key: record::encode_key(id),
+            value: self.entries.get(id).map(&encode),
+        });
+        writes.collect()
+    }
+
+    pub fn on_write(
+        &mut self,
+        write: TransactionWriteId,
+        outcome: WriteOutcome,
+        now: Monotonic,
+    ) -> Effects<T> {
+        let mut effects = Effects::default();
+        if let Some(id) = self.writes.on_outcome(write, outcome, &mut effects)
+            && let Some(entry) = self.entries.get_mut(&id)
+            && entry.write == Some(write)
+        {
+            entry.write = None;
+            if outcome == WriteOutcome::Committed {
+                // A prepared transaction does not change, so this happens once for each.
+                effects.prepared.extend(self.prepared(&id));
+            } else {
+                self.unwritten.insert(id);
+                self.schedule(now);
+            }
+        }
+        effects
+    }
+
+    /// The markers of a `PreparedTransaction` are committed in all its partitions. The record that says so shares its write with the
+    /// requests that were blocked.
+    pub fn on_markers_written(&mut self, id: &TransactionalId, time: Time) -> Effects<T> {
+        let mut effects = Effects::default();
+        let entry = self.entries.get_mut(id).expect("an open id never expires");
+        entry.transaction.complete(time.wall);
+        self.store(id, time.now);
+        let blocked = self.blocked.remove(id).unwrap_or_default();
+        self.blocked_count -= blocked.len();
+        for waiting in blocked {
+            self.attempt(waiting, time, &mut effects);
+        }
+        self.schedule(time.now);
+        effects
+    }
+
+    /// Returns the tokens of all pending requests.
+    pub fn stop(&mut self) -> Vec<T> {
+        self.blocked_count = 0;
+        let blocked = std::mem::take(&mut self.blocked).into_values().flatten();
+        let blocked = blocked.map(|waiting| waiting.token);
+        self.writes.drain().chain(blocked).collect()
+    }
+
+    fn prepared(&self, id: &TransactionalId) -> Option<PreparedTransaction> {
+        let transaction = &self.entries.get(id)?.transaction;
+        let TransactionState::Prepare(outcome) = transaction.state else {
+            return None;
+        };
+        Some(PreparedTransaction {
+            id: id.clone(),
+            producer: transaction.producer,
+            outcome,
+            flow: transaction.flow,
+            partitions: transaction.partitions.iter().copied().collect(),
+        })
+    }
+
+    fn insert(&mut self, id: &TransactionalId, transaction: ProducerTransaction) {
+        let entry = Entry {
+            transaction,
+            write: None,
+            bytes: 0,
+        };
+        let before = self.entries.insert(id.clone(), entry);
+        assert!(before.is_none(), "the id is new");
+    }
+
+    fn remove(&mut self, id: &TransactionalId) {
+        self.bytes -= self.entries.remove(id).map_or(0, |entry| entry.bytes);
+        self.open.remove(id);
+    }
+
+    /// Queues a write of the id's state.
+    fn store(&mut self, id: &TransactionalId, now: Monotonic) {
+        let entry = self.entries.get_mut(id).expect("the id exists");
+        entry.write = Some(self.writes.begin(id, entry.write));
+        self.unwritten.remove(id);
+        let earlier = Duration::ZERO;
+        self.account(id, Began { at: now, earlier });
+    }
+
+    /// Brings `bytes` and `open` up to date. `began` counts only if the transaction was not open before.
+    fn account(&mut self, id: &TransactionalId, began: Began) {
+        let entry = self.entries.get_mut(id).expect("the id exists");
+        let transaction = &entry.transaction;
+        assert!(transaction.is_valid(), "{transaction:?}");
+        let bytes =
+            ENTRY_BYTES + id.as_str().len() + PARTITION_BYTES * transaction.partitions.len();
+        self.bytes = self.bytes - std::mem::replace(&mut entry.bytes, bytes) + bytes;
+        if transaction.state.is_open() {
+            self.open.entry(id.clone()).or_insert(began);
+        } else {
+            self.open.remove(id);
+        }
+    }
+}
+
+/// How much a transaction may grow.
+struct Room {
+    partitions_max: usize,
+    may_open: bool,
+    free_bytes: usize,
+}
+
+impl Room {
+    fn admit(
+        &self,
+        transaction: &ProducerTransaction,
+        added: &BTreeSet<TopicPartition>,
+    ) -> Result<(), Limit> {
+        let partition_count = transaction.partitions.len() + added.len();
+        let topic_count = || {
+            let partitions = transaction.partitions.union(added);
+            let topics: BTreeSet<_> = partitions.map(|partition| partition.topic).collect();
+            topics.len()
+        };
+        if partition_count > self.partitions_max
+            || partition_count > TOPICS_PER_TRANSACTION_MAX
+                && topic_count() > TOPICS_PER_TRANSACTION_MAX
+        {
+            return Err(Limit::Partitions);
+        }
+        if !(self.may_open || transaction.state.is_open())
+            || PARTITION_BYTES * added.len() > self.free_bytes
+        {
+            return Err(Limit::Open);
+        }
+        Ok(())
+    }
+}

@@ -10,6 +10,7 @@ mod bootstrap_name;
 mod controller_executor;
 pub mod core_plan;
 pub mod descriptor_budget;
+mod initial_users;
 mod journal_start;
 mod leftovers;
 pub mod memory_budget;
@@ -36,13 +37,14 @@ use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::io::periodic_thread::PeriodicThread;
 use crate::metrics::MetricsRegistry;
-use crate::server::per_ip::UnresolvedOverride;
+use crate::server::connection_rules::RulesError;
 use crate::storage::cache::CacheBudget;
 use crate::storage::journal::stored::JournalError;
 
 use bootstrap_name::SharedBootstrapName;
 use core_plan::CorePlan;
 use descriptor_budget::{DescriptorBudget, TooFewDescriptors};
+pub use initial_users::InitialUsersError;
 use memory_budget::{MemoryBudget, TooLittleMemory};
 use node::{JoiningNode, Node, NodeParts};
 pub use recovery::{Progress, RecoverAllError};
@@ -68,7 +70,9 @@ pub enum StartError {
     #[error(transparent)]
     BootstrapName(#[from] SharedBootstrapName),
     #[error(transparent)]
-    ConnectionLimits(#[from] UnresolvedOverride),
+    ConnectionRules(#[from] RulesError),
+    #[error(transparent)]
+    InitialUsers(#[from] InitialUsersError),
     #[error(
         "process.roles does not include controller, but this node is a voter: remove it from the \
          voters first (corelog cluster voter remove)"

@@ -23,6 +23,7 @@ pub mod peer;
 pub mod protocol;
 pub mod record;
 pub mod replication;
+pub mod sasl;
 pub mod server;
 pub mod shard;
 pub mod skew;

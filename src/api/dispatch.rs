@@ -20,6 +20,7 @@ use crate::api::{
 use crate::api::{
     add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
 };
+use crate::api::{sasl_session, scram_credentials};
 use crate::protocol::request::Request;
 
 /// A request that has taken its place in the order of effects.
@@ -50,6 +51,7 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         | ApiKey::DescribeLogDirs
         | ApiKey::DescribeProducers
         | ApiKey::DescribeTopicPartitions
+        | ApiKey::DescribeUserScramCredentials
         | ApiKey::DescribeGroups
         | ApiKey::ListConfigResources
         | ApiKey::ListGroups
@@ -142,6 +144,10 @@ pub fn dispatch(
         ApiKey::DescribeConfigs => body.answer(context, describe_configs::handle),
         ApiKey::AlterConfigs => body.answer(context, alter_configs::handle),
         ApiKey::IncrementalAlterConfigs => body.answer(context, incremental_alter_configs::handle),
+        ApiKey::SaslHandshake => body.answer(context, sasl_session::refuse_handshake),
+        ApiKey::SaslAuthenticate => body.answer(context, sasl_session::refuse_authenticate),
+        ApiKey::DescribeUserScramCredentials => body.answer(context, scram_credentials::describe),
+        ApiKey::AlterUserScramCredentials => body.answer(context, scram_credentials::alter),
         ApiKey::DescribeCluster => body.answer(context, describe_cluster::handle),
         ApiKey::DescribeTopicPartitions => body.answer(context, describe_topic_partitions::handle),
         ApiKey::ListConfigResources => body.answer(context, list_config_resources::handle),

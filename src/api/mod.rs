@@ -69,6 +69,8 @@ pub mod produce;
 mod read_client;
 pub mod reply;
 pub mod reply_budget;
+pub mod sasl_session;
+pub mod scram_credentials;
 pub mod sync_group;
 #[cfg(test)]
 mod test_context;

@@ -10,7 +10,7 @@ use crate::admin::{Phase, Readiness};
 use crate::api::fetch_session_cache::SessionSlots;
 use crate::config::{BrokerConfig, HostPort, SHARD_COUNT};
 use crate::controller::{
-    ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog,
+    ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog, ScramChange,
     write_meta_properties,
 };
 use crate::io::answer::{Answer, AnswerSender, answer};
@@ -24,7 +24,7 @@ use crate::metadata::{DirectoryId, MetadataImage, Registration};
 use crate::metrics::MetricsRegistry;
 use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use crate::model::{BrokerEpoch, ShardId};
-use crate::server::per_ip::ConnectionsPerIp;
+use crate::server::connection_rules::ConnectionRules;
 use crate::storage::cache::CacheBudget;
 
 use crate::shard::lifecycle::created_replicas::CreatedReplicas;
@@ -41,7 +41,7 @@ use super::node_life::{NodeLife, Service, StartedShards};
 use super::recovery::{self, Progress, RecoveredAll};
 use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
-use super::{StartError, StopError, journal_start, leftovers};
+use super::{StartError, StopError, initial_users, journal_start, leftovers};
 
 /// Messages from outside the mesh that wait for a shard: the updates of the metadata, one preview, and one each to start, hand over, stop and end.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
@@ -79,7 +79,7 @@ pub struct JoiningNode {
     parts: NodeParts,
     /// Where the system chose a port, the sockets keep it. Others are bound late, so that clients are refused and not kept waiting.
     bound: Option<SocketsByShard>,
-    connections_per_ip: ConnectionsPerIp,
+    connection_rules: ConnectionRules,
     service: AnswerSender<Service>,
     commands: ForeignSender<ControllerCommand>,
     executors: Vec<ExecutorThread<()>>,
@@ -89,6 +89,7 @@ pub struct JoiningNode {
 pub struct OpenedNode {
     node: Node,
     shards: Option<StartedShards>,
+    initial_users: Vec<ScramChange>,
     stop: ForeignReceiver<()>,
     service: AnswerSender<Service>,
 }
@@ -120,7 +121,7 @@ impl JoiningNode {
         if image.is_none() {
             super::bootstrap_name::check(&parts.config.cluster, parts.peer_listener)?;
         }
-        let connections_per_ip = ConnectionsPerIp::new(&parts.config.connections_per_ip_overrides)?;
+        let connection_rules = ConnectionRules::new(&parts.config, parts.shard_cores.len())?;
         let bound = bind_all(&parts)?;
         let listener = bind_peer_listener(&mut parts, image.as_ref())?;
         let clock = Clock::system();
@@ -185,7 +186,7 @@ impl JoiningNode {
             clock,
             parts,
             bound,
-            connections_per_ip,
+            connection_rules,
             service,
             commands,
             executors: vec![executor],
@@ -219,6 +220,7 @@ impl JoiningNode {
                  partitions have no leader"
             );
         }
+        let initial_users = initial_users::read(config, &image)?;
         let (asks_to_stop, stop) = foreign_lane(1);
         let mut node = Node {
             addresses: Vec::new(),
@@ -235,7 +237,7 @@ impl JoiningNode {
                     &self.parts,
                     image,
                     self.bound,
-                    &self.connections_per_ip,
+                    &self.connection_rules,
                     self.clock,
                     progress,
                 )
@@ -244,6 +246,7 @@ impl JoiningNode {
         Ok(OpenedNode {
             node,
             shards,
+            initial_users,
             stop,
             service: self.service,
         })
@@ -255,6 +258,7 @@ impl OpenedNode {
         let ((serves, serving), (ends, ended)) = (answer(), answer());
         self.service.send(Service {
             shards: self.shards,
+            initial_users: self.initial_users,
             serving: serves,
             stop: self.stop,
             ended: ends,
@@ -284,7 +288,7 @@ impl Node {
         parts: &NodeParts,
         image: Arc<MetadataImage>,
         bound: Option<SocketsByShard>,
-        connections_per_ip: &ConnectionsPerIp,
+        connection_rules: &ConnectionRules,
         clock: Clock,
         progress: &dyn Progress,
     ) -> Result<StartedShards, StartError> {
@@ -364,7 +368,7 @@ impl Node {
                 memory: parts.memory,
                 open_files_max: parts.open_segments_per_shard,
                 connection_descriptors: connection_descriptors.clone(),
-                connections_per_ip: connections_per_ip.clone(),
+                connection_rules: connection_rules.clone(),
                 fetch_session_slots: fetch_session_slots.clone(),
                 ended,
             };

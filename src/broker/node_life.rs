@@ -12,7 +12,7 @@ use std::time::Duration;
 use futures_lite::future;
 
 use crate::config::BrokerConfig;
-use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life};
+use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life, ScramChange};
 use crate::io::answer::{Answer, AnswerSender, answer};
 use crate::io::executor;
 use crate::io::mesh::{ForeignReceiver, ForeignSender};
@@ -26,6 +26,7 @@ use crate::shard::command::{Command, Message};
 
 use super::StopError;
 use super::controller_executor::ControllerExecutor;
+use super::initial_users;
 use super::metadata_publisher::MetadataPublisher;
 use super::shard_lanes::ShardLanes;
 
@@ -40,6 +41,9 @@ const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 /// How long a broker that was just unfenced keeps clients waiting for directories of new topics. It already leads other partitions.
 const NEW_TOPICS_AWAITED: Duration = Duration::from_millis(200);
 
+/// How long a starting node waits for its initial SCRAM users. It then serves, and keeps trying to create them.
+const INITIAL_USERS_AWAITED: Duration = Duration::from_secs(2);
+
 pub struct NodeLife {
     pub config: BrokerConfig,
     /// `None`: it is no broker.
@@ -53,6 +57,7 @@ pub struct NodeLife {
 /// What the process hands over when the logs are open.
 pub struct Service {
     pub shards: Option<StartedShards>,
+    pub initial_users: Vec<ScramChange>,
     pub serving: AnswerSender<Result<(), ControllerError>>,
     pub stop: ForeignReceiver<()>,
     pub ended: AnswerSender<Result<(), StopError>>,
@@ -79,6 +84,7 @@ impl NodeLife {
         );
         let Ok(Service {
             shards,
+            initial_users,
             serving,
             mut stop,
             ended,
@@ -86,6 +92,10 @@ impl NodeLife {
         else {
             return;
         };
+        let create_users = || initial_users::create(controller, &initial_users);
+        if !initial_users.is_empty() {
+            let _late = executor::timeout(INITIAL_USERS_AWAITED, create_users()).await;
+        }
         if let Some(shards) = &shards
             && let Err(failure) = controller
                 .unless_failed(serve(controller, shards, self.boot_id))
@@ -95,8 +105,12 @@ impl NodeLife {
         }
         controller.tell(|it, _| it.note_started());
         serving.send(Ok(()));
+        let meanwhile = async {
+            create_users().await;
+            future::pending().await
+        };
         let mut result = controller
-            .unless_failed(stop.recv())
+            .unless_failed(future::or(stop.recv(), meanwhile))
             .await
             .map(drop)
             .map_err(StopError::Controller);

@@ -25,7 +25,7 @@ use crate::model::ShardId;
 use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
 use crate::server::accept::Server;
-use crate::server::per_ip::ConnectionsPerIp;
+use crate::server::connection_rules::ConnectionRules;
 use crate::shard::command::Message;
 use crate::shard::context::ShardSetup;
 use crate::shard::log_dir::LogDir;
@@ -58,7 +58,7 @@ pub struct ShardSeat {
     pub memory: MemoryShare,
     pub open_files_max: usize,
     pub connection_descriptors: DescriptorShare,
-    pub connections_per_ip: ConnectionsPerIp,
+    pub connection_rules: ConnectionRules,
     pub fetch_session_slots: SessionSlots,
     /// Told when the shard has stopped and its clients have their answers.
     pub ended: AnswerSender<()>,
@@ -115,7 +115,7 @@ pub async fn run(seat: ShardSeat) {
     let server = Server::new(
         shard.clone(),
         seat.connection_descriptors,
-        seat.connections_per_ip,
+        seat.connection_rules,
     );
     let fetch_sessions = SessionCache::new(
         seat.fetch_session_slots,

@@ -12,6 +12,7 @@ use super::group::GroupCommand;
 use super::produce::ProduceArguments;
 use super::reassign::partitions::PartitionCommand;
 use super::topic::TopicCommand;
+use super::user::UserCommand;
 
 /// Where a broker keeps its data if nothing else is said (`log.dirs`).
 const DATA_DEFAULT: &str = "./corelog-data";
@@ -74,6 +75,11 @@ pub(super) enum Command {
     },
     /// List all configs, or show and change the configs of a topic or broker.
     Config(ConfigArguments),
+    /// Create, alter, delete and list SCRAM users.
+    User {
+        #[command(subcommand)]
+        command: UserCommand,
+    },
     /// Produce one record per line of stdin or a file.
     Produce(ProduceArguments),
     /// Consume and print records, alone or as a member of a consumer group.

@@ -33,6 +33,7 @@ mod signals;
 mod table;
 mod time;
 mod topic;
+mod user;
 mod watch;
 
 use std::io::{self, Write};
@@ -82,6 +83,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Partition { command } => reassign::partitions::run(command),
         Command::Group { command } => group::run(command),
         Command::Config(arguments) => config::run(arguments),
+        Command::User { command } => user::run(command),
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Completions { shell } => completions::run(shell),

@@ -33,4 +33,5 @@ pub mod reassignments;
 pub mod response_shapes;
 pub(crate) mod sizes;
 pub mod topics;
+pub mod users;
 pub mod wait;

@@ -7,6 +7,7 @@
 mod consumer_groups;
 mod nodes;
 mod replicas;
+mod users;
 
 use kafka_protocol::messages::ApiKey;
 
@@ -539,6 +540,13 @@ pub const SPOKEN: &[SpokenApi] = &[
         replicas::LIST,
     ),
     api(ApiKey::OffsetDelete, (0, 0), i16::MAX, OFFSET_DELETE),
+    api(
+        ApiKey::DescribeUserScramCredentials,
+        (0, 0),
+        0,
+        users::DESCRIBE,
+    ),
+    api(ApiKey::AlterUserScramCredentials, (0, 0), 0, users::ALTER),
     api(ApiKey::DescribeQuorum, (2, 2), 0, nodes::DESCRIBE_QUORUM),
     api(ApiKey::DescribeCluster, (2, 2), 0, nodes::DESCRIBE_CLUSTER),
     api(ApiKey::UnregisterBroker, (0, 0), 0, nodes::VOTER_CHANGE),

@@ -7,7 +7,7 @@ use super::alter::check_broker_value;
 use super::broker_table::broker_setting;
 use super::check::{parse_boolean, parse_double, parse_int};
 use super::cluster::{ClusterConfig, ProcessRoles, parse_bootstrap_servers, parse_voters};
-use super::connection_limits::parse_overrides;
+use super::connection_limits::{ListenerLimits, broker_rate_max, parse_overrides};
 use super::cores::Cores;
 use super::disk_rates::DiskRates;
 use super::error::ConfigError;
@@ -54,6 +54,8 @@ pub struct BrokerConfig {
     pub cleaner_backoff_ms: u64,
     pub cleaner_dedupe_buffer_bytes: usize,
     pub cluster: ClusterConfig,
+    /// New connections per second.
+    pub connection_rate_max: Option<u32>,
     pub connections_max: u32,
     pub connections_max_idle_ms: u64,
     pub connections_per_ip_max: u32,
@@ -72,6 +74,8 @@ pub struct BrokerConfig {
     pub inter_broker_listener: String,
     /// For clients: at least one on a broker, none on a node that is only a controller.
     pub listeners: Vec<Listener>,
+    /// In the order of `listeners`.
+    pub listener_limits: Vec<ListenerLimits>,
     pub log_dir: PathBuf,
     pub log_format: LogFormat,
     /// For each shard. `None`: it depends on the free space.
@@ -219,6 +223,7 @@ impl BrokerConfig {
             cleaner_backoff_ms: values.number("log.cleaner.backoff.ms")?,
             cleaner_dedupe_buffer_bytes: values.number("log.cleaner.dedupe.buffer.size")?,
             cluster,
+            connection_rate_max: broker_rate_max(&values),
             connections_max: values.number("max.connections")?,
             connections_max_idle_ms: u64::try_from(
                 values.number::<i64>("connections.max.idle.ms")?,
@@ -278,6 +283,9 @@ impl BrokerConfig {
                 disk_usage_max: disk_high_watermark
                     .min(values.parsed("self.healing.disk.usage.max", parse_double)?),
             },
+            listener_limits: (listeners.iter())
+                .map(|listener| ListenerLimits::read(&values.for_listener(&listener.name)))
+                .collect(),
             listeners,
             log_dir: values.text("log.dirs").unwrap_or_default().into(),
             log_format: match values.text("log.format").as_deref() {

@@ -1,7 +1,36 @@
-//! `max.connections.per.ip` and its overrides.
+//! The limits on connections: per address, per listener, and on the rate of their creation.
 
 use super::check::parse_list;
 use super::error::ConfigError;
+use super::values::Values;
+
+const CREATION_RATE: &str = "max.connection.creation.rate";
+
+/// The limits that a listener has in addition to the broker's.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListenerLimits {
+    pub connections_max: Option<u32>,
+    /// New connections per second.
+    pub rate_max: Option<u32>,
+}
+
+impl ListenerLimits {
+    pub(super) fn read(listener: &Values<'_>) -> Self {
+        Self {
+            connections_max: limit(listener.own_text("max.connections")),
+            rate_max: limit(listener.own_text(CREATION_RATE)),
+        }
+    }
+}
+
+pub(super) fn broker_rate_max(values: &Values<'_>) -> Option<u32> {
+    limit(values.text(CREATION_RATE))
+}
+
+/// The largest value means no limit. The table has checked the text.
+fn limit(text: Option<String>) -> Option<u32> {
+    text?.parse().ok().filter(|limit| *limit < i32::MAX as u32)
+}
 
 /// `host:count,host:count`. The count follows the last colon, so an IPv6 address needs no brackets.
 pub(super) fn parse_overrides(raw: &str) -> Result<Vec<(String, u32)>, String> {

@@ -1,5 +1,6 @@
 //! Reads `KAFKA_*` environment variables as configs, using the naming rules of the Apache, Confluent and Bitnami images.
 
+use super::sasl_settings::JAAS_FILE;
 use crate::model::Secret;
 
 /// Variables that those images use for the JVM, for logging and for their own scripts, without `KAFKA_`.
@@ -21,7 +22,14 @@ pub fn config_variables(
 ) -> Vec<ConfigVariable> {
     let mut variables: Vec<ConfigVariable> = environment
         .filter_map(|(variable, value)| {
-            let name = config_name(&variable).filter(|_| !is_service_link(&variable, &value))?;
+            let (name, value) = if variable == "KAFKA_OPTS" {
+                (JAAS_FILE.to_owned(), jaas_file(&value)?.to_owned())
+            } else {
+                (
+                    config_name(&variable).filter(|_| !is_service_link(&variable, &value))?,
+                    value,
+                )
+            };
             Some(ConfigVariable {
                 variable,
                 name,
@@ -36,6 +44,19 @@ pub fn config_variables(
         )
     });
     variables
+}
+
+/// The path in `-Djava.security.auth.login.config=PATH`. Java also accepts `==PATH` and a `file:` URL.
+fn jaas_file(java_options: &str) -> Option<&str> {
+    let mut options = java_options.split_whitespace().rev();
+    let value = options.find_map(|option| {
+        option
+            .strip_prefix("-D")?
+            .strip_prefix(JAAS_FILE)?
+            .strip_prefix('=')
+    })?;
+    let path = value.trim_start_matches('=').trim_matches(['"', '\'']);
+    Some(path.strip_prefix("file:").unwrap_or(path))
 }
 
 /// One underscore is a dot, two are an underscore, and three are a dash.

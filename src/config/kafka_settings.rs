@@ -17,7 +17,6 @@ pub(super) enum Meaning {
 
 use Meaning::{NoEffect, Only, ReplacedBy};
 
-const INT_MAX: &str = "2147483647";
 const LONG_MAX: &str = "9223372036854775807";
 const NO_CLASSES: &str = "Java classes cannot be loaded";
 
@@ -61,11 +60,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["false"], "share groups are not supported"), "errors.deadletterqueue.auto.create.topics.enable group.share.enable"),
     (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(&["true"], "a leader always verifies that its partition is in the transaction"), "transaction.partition.verification.enable"),
-    (
-        Only(&[INT_MAX], "only the number of connections can be limited: see max.connections and \
-             max.connections.per.ip"),
-        "max.connection.creation.rate",
-    ),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
     (Only(&[LONG_MAX], "quotas are not supported"), "quota.consumer.default quota.producer.default"),
     (Only(&["-1"], "an offset commit always waits for all in-sync replicas"), "offsets.commit.required.acks"),
@@ -130,14 +124,12 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          metrics.sample.window.ms quota.window.num quota.window.size.seconds
          replication.quota.window.num replication.quota.window.size.seconds telemetry.max.bytes",
     ),
-    // Listeners other than PLAINTEXT:
+    // Delegation tokens, Kerberos, and the logins of the broker as a SASL client:
     (
         NoEffect,
-        "connection.failed.authentication.delay.ms connections.max.reauth.ms delegation.token.expiry.check.interval.ms
-         delegation.token.expiry.time.ms delegation.token.master.key delegation.token.max.lifetime.ms delegation.token.secret.key
-         security.providers
-         sasl.client.callback.handler.class sasl.enabled.mechanisms sasl.jaas.config sasl.kerberos.kinit.cmd
-         sasl.kerberos.min.time.before.relogin sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
+        "delegation.token.expiry.check.interval.ms delegation.token.expiry.time.ms delegation.token.master.key
+         delegation.token.max.lifetime.ms delegation.token.secret.key security.providers sasl.client.callback.handler.class
+         sasl.kerberos.kinit.cmd sasl.kerberos.min.time.before.relogin sasl.kerberos.principal.to.local.rules sasl.kerberos.service.name
          sasl.kerberos.ticket.renew.jitter sasl.kerberos.ticket.renew.window.factor sasl.login.callback.handler.class sasl.login.class
          sasl.login.connect.timeout.ms sasl.login.read.timeout.ms sasl.login.refresh.buffer.seconds sasl.login.refresh.min.period.seconds
          sasl.login.refresh.window.factor sasl.login.refresh.window.jitter sasl.login.retry.backoff.max.ms sasl.login.retry.backoff.ms
@@ -147,12 +139,8 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          sasl.oauthbearer.assertion.claim.nbf.seconds sasl.oauthbearer.assertion.claim.sub sasl.oauthbearer.assertion.file
          sasl.oauthbearer.assertion.private.key.file sasl.oauthbearer.assertion.private.key.passphrase
          sasl.oauthbearer.assertion.template.file sasl.oauthbearer.client.credentials.client.id
-         sasl.oauthbearer.client.credentials.client.secret sasl.oauthbearer.clock.skew.seconds sasl.oauthbearer.expected.audience
-         sasl.oauthbearer.expected.issuer sasl.oauthbearer.header.urlencode sasl.oauthbearer.jwks.endpoint.refresh.ms
-         sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms sasl.oauthbearer.jwks.endpoint.retry.backoff.ms
-         sasl.oauthbearer.jwks.endpoint.url sasl.oauthbearer.jwt.retriever.class sasl.oauthbearer.jwt.validator.class
-         sasl.oauthbearer.scope sasl.oauthbearer.scope.claim.name sasl.oauthbearer.sub.claim.name sasl.oauthbearer.token.endpoint.url
-         sasl.server.callback.handler.class sasl.server.max.receive.size",
+         sasl.oauthbearer.client.credentials.client.secret sasl.oauthbearer.header.urlencode sasl.oauthbearer.jwt.retriever.class
+         sasl.oauthbearer.scope sasl.oauthbearer.scope.claim.name sasl.oauthbearer.token.endpoint.url",
     ),
     // The choice of Java's TLS implementation, and Kafka's checks of a reloaded certificate.
     (
@@ -248,12 +236,6 @@ pub(super) fn kafka_setting(name: &str) -> Option<Meaning> {
 
 /// What follows `listener.name.NAME.`: a config, which may have a SASL mechanism before it.
 fn of_one_listener(name: &str) -> Option<Meaning> {
-    if name == "max.connections" {
-        return Some(Only(
-            &[INT_MAX],
-            "max.connections limits all listeners together",
-        ));
-    }
     kafka_setting(name).or_else(|| kafka_setting(name.split_once('.')?.1))
 }
 
@@ -313,15 +295,9 @@ mod tests {
     fn a_config_of_one_listener_means_what_it_means_for_all() {
         for name in [
             "listener.name.out.ssl.provider",
-            "listener.name.out.scram-sha-512.sasl.jaas.config",
+            "listener.name.out.oauthbearer.sasl.login.class",
         ] {
             assert_eq!(kafka_setting(name), Some(NoEffect), "{name}");
-        }
-        for name in [
-            "listener.name.out.max.connections",
-            "listener.name.out.max.connection.creation.rate",
-        ] {
-            assert!(matches!(kafka_setting(name), Some(Only(..))), "{name}");
         }
         assert_eq!(kafka_setting("listener.name.out.nonsense"), None);
     }

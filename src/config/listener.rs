@@ -181,10 +181,6 @@ impl ListenerConfigs {
                 })
             });
             let protocol = protocol.map_err(|reason| self.wrong_listeners(reason))?;
-            // no login yet
-            if protocol.uses_sasl() {
-                return Err(self.wrong_listeners(format!("{name}: {protocol} is not supported")));
-            }
             Ok(Listener {
                 name,
                 protocol,

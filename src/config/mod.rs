@@ -46,6 +46,7 @@ pub use alter::{AlterOperation, AlterScope, Alteration, alter, check_topic_overr
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
 pub use broker_table::BROKER_SETTINGS;
 pub use cluster::{ClusterConfig, ProcessRoles};
+pub use connection_limits::ListenerLimits;
 pub use cores::{Cores, SHARD_COUNT};
 pub use describe::DescribedSetting;
 pub use disk_rates::DiskRates;
@@ -62,6 +63,9 @@ pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
 pub use properties::{decode as decode_text, parse_properties};
 pub use replication::ReplicationConfig;
+pub use sasl_settings::{
+    INITIAL_USERS_FILE, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings,
+};
 pub use setting::{Importance, Scope, Setting, Unit, Update, ValueType};
 pub use throttled_replicas::ThrottleSide;
 pub use topic::{CleanupPolicy, CompressionType, RecordValidation, TimestampType, TopicConfig};

@@ -193,7 +193,6 @@ impl Setting {
         self
     }
 
-    #[allow(dead_code)]
     pub(super) const fn per_mechanism(mut self) -> Self {
         self.scope = Scope::Mechanism;
         self

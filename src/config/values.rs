@@ -33,7 +33,6 @@ impl<'a> Values<'a> {
     }
 
     /// The listener's configs, where `listener.name.LISTENER.MECHANISM.NAME` overrides the others.
-    #[allow(dead_code)]
     pub fn for_mechanism(&self, mechanism: &'a str) -> Self {
         assert!(self.listener.is_some(), "a mechanism belongs to a listener");
         Self {
@@ -67,7 +66,6 @@ impl<'a> Values<'a> {
     }
 
     /// An empty value counts as unset.
-    #[allow(dead_code)]
     pub fn secret(&self, name: &str) -> Option<Secret> {
         self.text(name)
             .filter(|value| !value.is_empty())

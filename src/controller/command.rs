@@ -271,6 +271,8 @@ pub struct ScramChange {
     pub user: String,
     /// `None` deletes the credential, which must exist.
     pub credentials: Vec<(ScramMechanism, Option<ScramCredential>)>,
+    /// The change does nothing if the cluster has ever had a SCRAM credential, so a deleted initial user stays deleted.
+    pub is_initial: bool,
 }
 
 /// An atomic change to the quotas of one entity.

@@ -27,6 +27,7 @@ pub mod descriptors;
 pub mod dir;
 pub mod dir_lock;
 pub mod disk;
+pub mod download;
 pub mod event;
 pub mod executor;
 pub mod exercise;
@@ -49,5 +50,7 @@ pub mod reached;
 pub mod recv;
 #[cfg(feature = "simulation")]
 pub mod simulation;
+pub mod terminal;
 pub mod tls;
 pub mod turns;
+pub mod worker_pool;

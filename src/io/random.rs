@@ -20,6 +20,17 @@ pub fn uuid() -> Uuid {
     Uuid::new_v4()
 }
 
+/// Bytes from a cryptographic generator, for salts and nonces.
+pub fn secret_bytes<const COUNT: usize>() -> [u8; COUNT] {
+    #[cfg(feature = "simulation")]
+    if simulation::here().is_some() {
+        return std::array::from_fn(|_| simulation::random_u64() as u8);
+    }
+    let mut bytes = [0; COUNT];
+    aws_lc_rs::rand::fill(&mut bytes).expect("the system provides random bytes");
+    bytes
+}
+
 /// A number from 0 to `most`, which is far below 2^62.
 pub fn up_to(most: u64) -> u64 {
     uuid().as_u64_pair().1 % (most + 1)

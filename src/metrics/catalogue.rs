@@ -37,6 +37,12 @@ catalogue! {
         ConnectionsRefused => ("connections_refused", "Client connections closed immediately because a connection limit was reached"),
         ConnectionsRejected => ("connections_rejected", "Connections closed because of invalid input: another protocol, an unknown API or \
              version, or a wrong length"),
+        Logins => ("logins", "Successful SASL logins of new connections"),
+        LoginsFailed => ("logins_failed", "SASL logins and re-authentications that were refused, timed out or broke the protocol"),
+        Reauthentications => ("reauthentications", "Successful SASL re-authentications of open connections"),
+        SessionsExpired => ("sessions_expired", "Connections closed because they sent a request after their SASL session had expired"),
+        ConnectionsThrottled => ("connections_throttled", "New connections that waited because of max.connection.creation.rate or a \
+             flood of failed logins"),
         ReadPauses => ("read_pauses", "Times that reading from a connection paused because the connection or shard reached \
              its limit of bytes in flight"),
         MeshMessages => ("mesh_messages", "Messages sent to other shards"),

@@ -7,6 +7,7 @@ use kafka_protocol::messages::ApiKey;
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
 mod reassignments;
+mod sasl;
 mod transactions;
 mod write_txn_markers;
 
@@ -535,6 +536,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::SyncGroup, 4, SYNC_GROUP),
     request(ApiKey::DescribeGroups, 5, DESCRIBE_GROUPS),
     request(ApiKey::ListGroups, 3, LIST_GROUPS),
+    request(ApiKey::SaslHandshake, i16::MAX, sasl::HANDSHAKE),
     request(ApiKey::ApiVersions, 3, API_VERSIONS),
     request(ApiKey::CreateTopics, 5, CREATE_TOPICS),
     request(ApiKey::DeleteTopics, 4, DELETE_TOPICS),
@@ -551,6 +553,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DescribeConfigs, 4, DESCRIBE_CONFIGS),
     request(ApiKey::AlterConfigs, 2, ALTER_CONFIGS),
     request(ApiKey::DescribeLogDirs, 2, DESCRIBE_LOG_DIRS),
+    request(ApiKey::SaslAuthenticate, 2, sasl::AUTHENTICATE),
     request(ApiKey::CreatePartitions, 2, CREATE_PARTITIONS),
     request(ApiKey::DeleteGroups, 2, DELETE_GROUPS),
     request(ApiKey::ElectLeaders, 2, ELECT_LEADERS),
@@ -563,6 +566,16 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::ListPartitionReassignments, 0, reassignments::LIST),
     // Never flexible.
     request(ApiKey::OffsetDelete, i16::MAX, OFFSET_DELETE),
+    request(
+        ApiKey::DescribeUserScramCredentials,
+        0,
+        sasl::DESCRIBE_CREDENTIALS,
+    ),
+    request(
+        ApiKey::AlterUserScramCredentials,
+        0,
+        sasl::ALTER_CREDENTIALS,
+    ),
     request(ApiKey::DescribeQuorum, 0, DESCRIBE_QUORUM),
     request(ApiKey::UpdateFeatures, 0, UPDATE_FEATURES),
     request(ApiKey::DescribeCluster, 0, DESCRIBE_CLUSTER),

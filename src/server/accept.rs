@@ -9,17 +9,19 @@ use std::time::Duration;
 use crate::api::context::ApiContext;
 use crate::api::reply_budget::ShardReplies;
 use crate::io::clock::Monotonic;
-use crate::io::descriptors::DescriptorShare;
+use crate::io::descriptors::{DescriptorPlace, DescriptorShare};
 use crate::io::executor::{self, Task};
-use crate::io::net::Listener;
+use crate::io::net::{Accepted, Listener};
 use crate::io::recv::RecvPool;
 use crate::metrics::{Counter, Gauge};
 use crate::model::Principal;
 use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
+use crate::server::connection_rules::ConnectionRules;
 use crate::server::in_flight::ShardQuota;
-use crate::server::per_ip::ConnectionsPerIp;
+use crate::server::login::Login;
+use crate::server::pending_logins::PendingLogins;
 use crate::server::roster::{Roster, SweepLimits};
 use crate::shard::runtime::Shard;
 
@@ -31,6 +33,11 @@ const SWEEP_MS: u64 = 250;
 
 /// At most one line in this time tells of connections that were closed for what they sent.
 const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
+
+/// A connection over its address's rate quota is closed after at most this time, which slows its client down. A shard holds at most
+/// `OVER_QUOTA_HELD_MAX` such connections, and closes further ones at once.
+const OVER_QUOTA_HOLD_MAX: Duration = Duration::from_secs(1);
+const OVER_QUOTA_HELD_MAX: usize = 64;
 
 pub struct Server {
     state: Rc<State>,
@@ -46,7 +53,9 @@ struct State {
     pool: RecvPool,
     /// Descriptors for connections, shared by all shards.
     descriptors: DescriptorShare,
-    per_ip: ConnectionsPerIp,
+    rules: ConnectionRules,
+    pending_logins: Rc<PendingLogins>,
+    over_quota: DescriptorShare,
     is_draining: Cell<bool>,
     rejections: RareLine,
     refusals: RareLine,
@@ -76,7 +85,10 @@ impl RareLine {
 }
 
 impl Server {
-    pub fn new(shard: Rc<Shard>, descriptors: DescriptorShare, per_ip: ConnectionsPerIp) -> Self {
+    pub fn new(shard: Rc<Shard>, descriptors: DescriptorShare, rules: ConnectionRules) -> Self {
+        let connections_max = descriptors
+            .count_max()
+            .min(shard.config().connections_max as usize);
         let memory = shard.memory();
         let state = Rc::new(State {
             shard,
@@ -85,7 +97,9 @@ impl Server {
             replies: ShardReplies::with_limits(REPLY_BYTES_PER_CONNECTION_MAX, memory.reply_bytes),
             pool: RecvPool::new(memory.free_buffers_bytes),
             descriptors,
-            per_ip,
+            pending_logins: Rc::new(PendingLogins::new(connections_max / rules.shard_count)),
+            rules,
+            over_quota: DescriptorShare::new(OVER_QUOTA_HELD_MAX),
             is_draining: Cell::new(false),
             rejections: RareLine::default(),
             refusals: RareLine::default(),
@@ -131,6 +145,10 @@ impl Server {
 
 impl State {
     async fn accept(self: Rc<Self>, listener: Listener, context: ApiContext) {
+        let index = (self.shard.config().listeners.iter())
+            .position(|configured| configured.name == *context.listener)
+            .expect("every listener is configured");
+        let own_rules = &self.rules.listeners[index];
         while !self.is_draining.get() {
             let accepted = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -146,6 +164,7 @@ impl State {
                     continue;
                 }
             };
+            self.pause_for_rate(index).await;
             let metrics = self.shard.metrics();
             let peer = accepted.peer_addr();
             let connections_max = self.shard.config().connections_max as usize;
@@ -157,19 +176,40 @@ impl State {
                     continue;
                 }
             };
-            let per_ip_max = self.shard.config().connections_per_ip_max;
-            let Some(counted) = self.per_ip.admit(peer.ip(), per_ip_max) else {
-                metrics.count(Counter::ConnectionsRefused, 1);
-                if let Some(unlogged) = self.refusals.turn(self.now()) {
-                    tracing::warn!(
-                        %peer,
-                        unlogged_before = unlogged,
-                        "connection refused: its address has reached max.connections.per.ip or \
-                         its override"
-                    );
-                }
+            let config = self.shard.config();
+            let Some(counted) = self
+                .rules
+                .per_ip
+                .admit(peer.ip(), config.connections_per_ip_max)
+            else {
+                self.refuse(
+                    peer,
+                    "its address has reached max.connections.per.ip or its override",
+                );
                 continue;
             };
+            let own_max = config.listener_limits[index]
+                .connections_max
+                .unwrap_or(u32::MAX);
+            let Some(in_listener) = own_rules.connections.take(own_max as usize) else {
+                self.refuse(peer, "its listener has reached its own max.connections");
+                continue;
+            };
+            let image = self.shard.newest_image();
+            if let Err(wait) = self
+                .rules
+                .rates
+                .admit(image.client_quotas(), peer.ip(), self.now())
+            {
+                self.refuse(
+                    peer,
+                    "its address is over its connection_creation_rate quota",
+                );
+                self.close_after(wait, accepted, place);
+                continue;
+            }
+            let login = (own_rules.login.clone())
+                .map(|listener| Box::new(Login::new(listener, self.pending_logins.clone())));
             metrics.count(Counter::ConnectionsAccepted, 1);
             let connection = accepted.into_connection();
             let admission = Admission {
@@ -190,9 +230,10 @@ impl State {
                 ..context.clone()
             };
             executor::spawn_local(async move {
-                let _given_back_last = (place, counted);
+                let _given_back_last = (place, counted, in_listener);
                 let pool = state.pool.clone();
-                let served = connection::serve(connection, context, pool, admission, entry).await;
+                let served =
+                    connection::serve(connection, context, login, pool, admission, entry).await;
                 if let Err(end) = served
                     && !end.is_ordinary()
                 {
@@ -200,6 +241,38 @@ impl State {
                 }
             })
             .detach();
+        }
+    }
+
+    /// Meanwhile further connections wait in the listener's backlog.
+    async fn pause_for_rate(&self, listener: usize) {
+        let mut pause = self
+            .rules
+            .rates
+            .reserve(&self.shard.config(), listener, self.now());
+        if self.rules.listeners[listener].login.is_some() {
+            pause = pause.max(self.pending_logins.accept_pause(self.now()));
+        }
+        if !pause.is_zero() {
+            self.shard.metrics().count(Counter::ConnectionsThrottled, 1);
+            executor::sleep(pause).await;
+        }
+    }
+
+    fn close_after(&self, wait: Duration, accepted: Accepted, place: DescriptorPlace) {
+        if let Some(held) = self.over_quota.take(OVER_QUOTA_HELD_MAX) {
+            executor::spawn_local(async move {
+                executor::sleep(wait.min(OVER_QUOTA_HOLD_MAX)).await;
+                drop((accepted, place, held));
+            })
+            .detach();
+        }
+    }
+
+    fn refuse(&self, peer: SocketAddr, reason: &str) {
+        self.shard.metrics().count(Counter::ConnectionsRefused, 1);
+        if let Some(unlogged) = self.refusals.turn(self.now()) {
+            tracing::warn!(%peer, unlogged_before = unlogged, "connection refused: {reason}");
         }
     }
 

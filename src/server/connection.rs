@@ -21,6 +21,7 @@ use crate::protocol::request::{Request, RequestError};
 use crate::server::admission::Admission;
 use crate::server::frame_receiver::{FrameReceiver, ReceiveError, Received};
 use crate::server::in_flight::Unfinished;
+use crate::server::login::Login;
 use crate::server::pace::Pace;
 use crate::server::response_order::{Completed, Dispatched, ResponseOrder};
 use crate::server::roster::{Entry, Presence, Sending};
@@ -59,18 +60,31 @@ enum First {
     Sent(Result<(), NetError>),
 }
 
-/// Serves a connection until one side ends it.
+/// Serves a connection until one side ends it. On a SASL listener, the login comes first.
 pub async fn serve(
     connection: Connection,
-    context: ApiContext,
+    mut context: ApiContext,
+    mut login: Option<Box<Login>>,
     pool: RecvPool,
     admission: Admission,
     entry: Entry,
 ) -> Result<(), ConnectionEnd> {
     context.shard.metrics().raise_gauge(Gauge::Connections, 1);
-    let closer = connection.closer();
+    let (closer, login_closer) = (connection.closer(), connection.closer());
     let mark = connection.low_water_mark();
-    let (reader, mut writer) = connection.split();
+    let (mut reader, mut writer) = connection.split();
+    if let Some(login) = &mut login {
+        // Boxed, so that connections without SASL do not carry its state.
+        let running = login.run(&context, (&mut reader, &mut writer), login_closer);
+        match Box::pin(running).await {
+            Ok(Some(principal)) => context.principal = principal,
+            ended => {
+                closer.close();
+                context.shard.metrics().lower_gauge(Gauge::Connections, 1);
+                return ended.map(drop);
+            }
+        }
+    }
     writer.lend_pages();
     let order = ResponseOrder::default();
     let pace = Rc::new(Pace::new(mark, order.clone()));
@@ -80,7 +94,7 @@ pub async fn serve(
         async move { send_replies(writer, order, &pace, &context, &presence).await }
     });
     let receiving = receive(
-        reader,
+        (reader, login),
         &context,
         pool,
         admission,
@@ -112,7 +126,7 @@ pub async fn serve(
 }
 
 async fn receive(
-    mut reader: Reader,
+    (mut reader, mut login): (Reader, Option<Box<Login>>),
     context: &ApiContext,
     pool: RecvPool,
     admission: Admission,
@@ -161,13 +175,23 @@ async fn receive(
             let ready = admission.ready_to_dispatch(router, size);
             presence.without_haste(context.shard.clock(), ready).await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);
-            let (id, dispatched) = match request {
-                Ok(request) => {
+            let mut continues = true;
+            let (id, dispatched) = match (request, &mut login) {
+                (Ok(request), Some(login)) if login.intercepts(&request, now) => {
+                    let (id, dispatched) = (
+                        RequestId::from(&request),
+                        login.dispatch(context, request, now),
+                    );
+                    let (dispatched, is_open) = Box::pin(dispatched).await;
+                    continues = is_open;
+                    (id, dispatched)
+                }
+                (Ok(request), _) => {
                     let id = RequestId::from(&request);
                     let dispatched = dispatch::dispatch(context, &admission.replies, request);
                     (id, dispatched.map_err(ConnectionEnd::Decode)?)
                 }
-                Err(correlation_id) => dispatch::unsupported_api_versions(correlation_id),
+                (Err(correlation_id), _) => dispatch::unsupported_api_versions(correlation_id),
             };
             if !dispatched.holds_bytes {
                 admitted.permit.release_bytes();
@@ -179,6 +203,9 @@ async fn receive(
                 frame_bytes,
                 admitted,
             });
+            if !continues {
+                return Ok(());
+            }
             if dispatched.is_exclusive {
                 let drained = order.drained();
                 presence.without_haste(context.shard.clock(), drained).await;

@@ -18,7 +18,12 @@ const LAYERS: &[(u8, &[&str])] = &[
         &["replication", "group", "transaction", "controller", "skew"],
     ),
     (3, &["partition", "peer", "client", "coordinator"]),
-    (2, &["storage", "protocol", "metadata", "balance", "health"]),
+    (
+        2,
+        &[
+            "storage", "protocol", "metadata", "balance", "health", "sasl",
+        ],
+    ),
     (1, &["io", "record", "metrics", "config"]),
     (0, &["model"]),
 ];

@@ -77,8 +77,12 @@ pub(super) fn alter_scram_credentials(
 ) -> SecurityPlan<()> {
     let existing = image.scram_credentials();
     let mut user_count = existing.user_count();
-    plan_each(image, changes, |ScramChange { user, credentials }| {
+    plan_each(image, changes, |change| {
+        let (user, credentials) = (&change.user, &change.credentials);
         let mut records = Vec::new();
+        if change.is_initial && image.has_had_scram_credential() {
+            return Ok(((), records));
+        }
         for (mechanism, credential) in credentials {
             let (user, mechanism) = (user.clone(), *mechanism);
             records.push(match credential.clone() {

@@ -49,6 +49,7 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
         Some(""),
     ),
     ("log.roll.jitter.ms", ClusterLevel::Reassignment, Some("0")),
+    ("max.connection.creation.rate", ClusterLevel::Security, None),
     ("segment.jitter.ms", ClusterLevel::Reassignment, Some("0")),
     (
         "self.healing.enable",

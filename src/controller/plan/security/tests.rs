@@ -30,6 +30,7 @@ fn scram(user: &str, is_set: bool) -> ScramChange {
         iterations: 4096,
     });
     ScramChange {
+        is_initial: false,
         user: user.into(),
         credentials: vec![(ScramMechanism::Sha256, credential)],
     }

@@ -1,0 +1,432 @@
+//! SaslHandshake (key 17), versions 0 and 1, and SaslAuthenticate (key 36), versions 0 to 2. KIP-43, KIP-152 and KIP-368.
+//!
+//! ```text
+//! ApiVersions* -> SaslHandshake -> SaslAuthenticate+ -> other requests -> SaslHandshake 1 -> SaslAuthenticate+ -> ...
+//! ```
+//!
+//! After SaslHandshake 0 the mechanism's messages travel in bare frames, and a failure only closes the connection.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    ApiKey, SaslAuthenticateRequest, SaslAuthenticateResponse, SaslHandshakeRequest,
+    SaslHandshakeResponse,
+};
+use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
+
+use crate::api::admin_context::AdminContext;
+use crate::api::api_versions;
+use crate::api::context::ApiContext;
+use crate::api::reply::{Reply, RequestId};
+use crate::api::text::message;
+use crate::config::SaslSettings;
+use crate::io::clock::Monotonic;
+use crate::io::worker_pool::WorkerPool;
+use crate::metrics::Counter;
+use crate::model::{Principal, ScramMechanism};
+use crate::protocol::request::Request;
+use crate::sasl::{Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step};
+
+/// Password and token checks that may wait for a worker. At the limit the connection is closed without an error code, so that the
+/// client retries.
+const CHECKS_QUEUED_MAX: usize = 256;
+
+/// The limit for re-authentication is higher, so that a flood of new connections cannot end established sessions.
+const RECHECKS_QUEUED_MAX: usize = 1024;
+
+/// As in Kafka.
+const REAUTHENTICATION_INTERVAL_MIN: Duration = Duration::from_secs(1);
+
+/// A session is at most this long, which keeps the arithmetic on times in range.
+const SESSION_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
+
+/// What all connections of a SASL listener share.
+pub struct ListenerLogin {
+    pub authenticator: Authenticator,
+    pub settings: SaslSettings,
+    pub workers: WorkerPool,
+}
+
+/// The text is for the broker's log.
+#[derive(Debug, thiserror::Error)]
+pub enum LoginError {
+    #[error("{0}: {1}")]
+    Refused(Mechanism, LoginFailure),
+    #[error("the client's mechanism ({}) is not in sasl.enabled.mechanisms", .0.map_or("unknown", Mechanism::name))]
+    DisabledMechanism(Option<Mechanism>),
+    #[error(
+        "{0:?} arrived before a login: is the client's security.protocol SASL_PLAINTEXT or SASL_SSL?"
+    )]
+    NotLoggedIn(ApiKey),
+    #[error("{0:?} arrived out of order during a login")]
+    OutOfOrder(ApiKey),
+    #[error("cannot decode {0:?}")]
+    Undecodable(ApiKey),
+    #[error("re-authentication changed the {0}")]
+    Changed(&'static str),
+    #[error("the session of {0} expired without re-authentication")]
+    Expired(Principal),
+    #[error("too many logins are in progress")]
+    Busy,
+    #[error("no login within sasl.server.login.timeout.ms")]
+    TimedOut,
+    #[error("too many connections have not logged in, and this was the oldest")]
+    Evicted,
+    #[error("too many requests before a login")]
+    TooManyRequests,
+    #[error("a frame of {length} bytes arrived before a login, when the limit is {bytes_max}")]
+    FrameTooLarge { length: usize, bytes_max: usize },
+}
+
+/// The result of one request or bare frame.
+#[derive(Default)]
+pub struct Turn {
+    /// May be empty, and may close the connection.
+    pub reply: Reply,
+    /// To be logged and counted. The reply must then wait for the failure delay.
+    pub error: Option<LoginError>,
+}
+
+/// The SASL state of one connection.
+pub struct Session {
+    listener: Arc<ListenerLogin>,
+    exchange: Option<Exchange>,
+    is_bare: bool,
+    established: Option<Established>,
+    reauthenticated_at: Option<Monotonic>,
+}
+
+enum Exchange {
+    Running(Mechanism, ServerLogin),
+    /// The client has been sent this reason. Its next message ends the connection.
+    TokenRefused(&'static str),
+    /// Kafka reports this in answer to the first SaslAuthenticate.
+    MechanismChanged,
+}
+
+struct Established {
+    mechanism: Mechanism,
+    principal: Principal,
+    expires_at: Option<Monotonic>,
+}
+
+/// The answer to one message of a mechanism, before it is framed.
+enum Answer {
+    Message { bytes: Vec<u8>, lifetime: Duration },
+    Refusal(String),
+    Close,
+}
+
+impl Session {
+    pub fn new(listener: Arc<ListenerLogin>) -> Self {
+        Self {
+            listener,
+            exchange: None,
+            is_bare: false,
+            established: None,
+            reauthenticated_at: None,
+        }
+    }
+
+    pub fn settings(&self) -> &SaslSettings {
+        &self.listener.settings
+    }
+
+    /// The user who has logged in. Re-authentication cannot change it.
+    pub fn principal(&self) -> Option<&Principal> {
+        Some(&self.established.as_ref()?.principal)
+    }
+
+    /// Whether a handshake has chosen a mechanism whose exchange is not over.
+    pub fn is_in_exchange(&self) -> bool {
+        self.exchange.is_some()
+    }
+
+    pub fn expects_bare_frame(&self) -> bool {
+        self.is_bare && self.exchange.is_some()
+    }
+
+    /// Whether the request must go to [`Self::answer`] instead of being dispatched.
+    pub fn intercepts(&self, request: &Request, now: Monotonic) -> bool {
+        match &self.established {
+            Some(established) if self.exchange.is_none() => established
+                .expires_at
+                .is_some_and(|end| now >= end || self.may_reauthenticate(request, now)),
+            _ => true,
+        }
+    }
+
+    fn may_reauthenticate(&self, request: &Request, now: Monotonic) -> bool {
+        let is_recent = |at| now.since(at) < REAUTHENTICATION_INTERVAL_MIN;
+        request.key == ApiKey::SaslHandshake
+            && request.version >= 1
+            && !self.reauthenticated_at.is_some_and(is_recent)
+    }
+
+    /// `now` is the time that was passed to [`Self::intercepts`].
+    pub async fn answer(&mut self, context: &ApiContext, request: Request, now: Monotonic) -> Turn {
+        let id = RequestId::from(&request);
+        if let (Some(established), None) = (&self.established, &self.exchange) {
+            if !self.may_reauthenticate(&request, now) {
+                return Turn::closing(LoginError::Expired(established.principal.clone()));
+            }
+            self.reauthenticated_at = Some(now);
+        }
+        let out_of_order = Some(LoginError::OutOfOrder(id.key));
+        let turn = match (id.key, self.exchange.take()) {
+            (ApiKey::ApiVersions, None) => match decode(request) {
+                Some(body) => {
+                    let response = api_versions::handle(context.clone(), body, id.version).await;
+                    Some(Turn::of(&id, &response, 0, None))
+                }
+                None => None,
+            },
+            (ApiKey::SaslHandshake, None) => decode(request).map(|body| self.handshake(&id, &body)),
+            (ApiKey::SaslAuthenticate, Some(exchange)) => {
+                match decode::<SaslAuthenticateRequest>(request) {
+                    Some(body) => {
+                        let (answer, error) = self.step(context, exchange, body.auth_bytes).await;
+                        Some(answer.framed(&id, error))
+                    }
+                    None => None,
+                }
+            }
+            (ApiKey::SaslHandshake, Some(_)) => {
+                let response = illegal_handshake();
+                Some(Turn::of(&id, &response, response.error_code, out_of_order))
+            }
+            (ApiKey::SaslAuthenticate, None) => {
+                let response = illegal_authenticate("SaslHandshake must come first");
+                Some(Turn::of(&id, &response, response.error_code, out_of_order))
+            }
+            (key, None) => Some(Turn::closing(LoginError::NotLoggedIn(key))),
+            (key, Some(_)) => Some(Turn::closing(LoginError::OutOfOrder(key))),
+        };
+        turn.unwrap_or_else(|| Turn::closing(LoginError::Undecodable(id.key)))
+    }
+
+    /// Panics unless [`Self::expects_bare_frame`].
+    pub async fn answer_bare(&mut self, context: &ApiContext, frame: Bytes) -> Turn {
+        let exchange = self.exchange.take().expect("SaslHandshake 0 came first");
+        let (answer, error) = self.step(context, exchange, frame).await;
+        let mut reply = Reply::default();
+        match answer {
+            Answer::Message { bytes, .. } => {
+                let length = (bytes.len() as u32).to_be_bytes();
+                reply.pieces.push([&length[..], &bytes].concat().into());
+            }
+            Answer::Refusal(_) | Answer::Close => reply.closes = true,
+        }
+        Turn { reply, error }
+    }
+
+    fn handshake(&mut self, id: &RequestId, request: &SaslHandshakeRequest) -> Turn {
+        let enabled = self.listener.authenticator.mechanisms();
+        let names = enabled
+            .iter()
+            .map(|own| StrBytes::from_static_str(own.name()));
+        let response = SaslHandshakeResponse::default().with_mechanisms(names.collect());
+        let asked = request.mechanism.as_str();
+        let Some(&mechanism) = enabled.iter().find(|own| own.name() == asked) else {
+            let code = ResponseError::UnsupportedSaslMechanism.code();
+            let error = LoginError::DisabledMechanism(Mechanism::parse(asked));
+            return Turn::of(id, &response.with_error_code(code), code, Some(error));
+        };
+        self.is_bare = id.version == 0;
+        self.exchange = Some(match &self.established {
+            Some(established) if established.mechanism != mechanism => Exchange::MechanismChanged,
+            _ => Exchange::Running(mechanism, ServerLogin::new(mechanism)),
+        });
+        Turn::of(id, &response, 0, None)
+    }
+
+    async fn step(
+        &mut self,
+        context: &ApiContext,
+        exchange: Exchange,
+        message: Bytes,
+    ) -> (Answer, Option<LoginError>) {
+        let changed = |what| {
+            let reason = format!("Re-authentication cannot change the {what}");
+            (Answer::Refusal(reason), Some(LoginError::Changed(what)))
+        };
+        let send = |bytes, lifetime| Answer::Message { bytes, lifetime };
+        let (mechanism, login) = match exchange {
+            Exchange::Running(mechanism, login) => (mechanism, login),
+            Exchange::TokenRefused(reason) => return (Answer::Refusal(reason.into()), None),
+            Exchange::MechanismChanged => return changed("mechanism"),
+        };
+        let Some(step) = self.check(context, mechanism, login, message).await else {
+            return (Answer::Close, Some(LoginError::Busy));
+        };
+        match step {
+            Step::Challenge(login, bytes) => {
+                self.exchange = Some(Exchange::Running(mechanism, login));
+                (send(bytes, Duration::ZERO), None)
+            }
+            Step::LoggedIn(identity, bytes) => {
+                if self
+                    .principal()
+                    .is_some_and(|own| *own != identity.principal)
+                {
+                    return changed("principal");
+                }
+                (
+                    send(bytes, self.establish(context, mechanism, identity)),
+                    None,
+                )
+            }
+            Step::TokenRefused(failure, reason) => {
+                self.exchange = Some(Exchange::TokenRefused(reason));
+                let error = LoginError::Refused(mechanism, failure);
+                (send(reason.into(), Duration::ZERO), Some(error))
+            }
+            Step::Failed(failure) => {
+                // Clients match these texts of Kafka's. They do not say whether the user exists.
+                let reason = match mechanism {
+                    Mechanism::Plain => {
+                        "Authentication failed: Invalid username or password".into()
+                    }
+                    _ => format!(
+                        "Authentication failed during authentication due to invalid credentials \
+                         with SASL mechanism {mechanism}"
+                    ),
+                };
+                let error = LoginError::Refused(mechanism, failure);
+                (Answer::Refusal(reason), Some(error))
+            }
+        }
+    }
+
+    /// Runs one step of the mechanism, on a worker if it is slow. Returns `None` if the workers' queue is full.
+    async fn check(
+        &self,
+        context: &ApiContext,
+        mechanism: Mechanism,
+        login: ServerLogin,
+        message: Bytes,
+    ) -> Option<Step> {
+        let (image, listener) = (context.image(), self.listener.clone());
+        let (credentials, now) = (
+            image.scram_credentials().clone(),
+            context.shard.clock().now(),
+        );
+        // A client learns the cluster id only after it has logged in.
+        let decoy_seed = image.cluster_id().to_bits().to_be_bytes();
+        // Every mechanism refuses a message of this length, so a queued check keeps no more, and none of a receive buffer.
+        let message = message[..message.len().min(ServerLogin::MESSAGE_BYTES_MAX + 1)].to_vec();
+        let run = move || {
+            let lookup = |user: &str, scram: ScramMechanism| credentials.get(user, scram).cloned();
+            login.step(&message, &listener.authenticator, &lookup, &decoy_seed, now)
+        };
+        if !self.listener.authenticator.is_slow(mechanism) {
+            return Some(run());
+        }
+        let queued_max = match self.established {
+            Some(_) => RECHECKS_QUEUED_MAX,
+            None => CHECKS_QUEUED_MAX,
+        };
+        self.listener.workers.submit(queued_max, run)?.await.ok()
+    }
+
+    /// Returns the session's lifetime, where zero means no limit.
+    fn establish(
+        &mut self,
+        context: &ApiContext,
+        mechanism: Mechanism,
+        identity: Identity,
+    ) -> Duration {
+        let clock = context.shard.clock();
+        let configured = (self.listener.settings.mechanisms.iter())
+            .find(|own| Mechanism::parse(&own.name) == Some(mechanism))
+            .and_then(|own| own.session_max);
+        let of_token = (identity.expires_at)
+            .map(|end| Duration::from_millis(end.0.saturating_sub(clock.now().0).max(1) as u64));
+        let lifetime = configured.into_iter().chain(of_token).min();
+        let lifetime = lifetime.map(|lifetime| lifetime.min(SESSION_MAX));
+        let counter = match self.established {
+            Some(_) => Counter::Reauthentications,
+            None => Counter::Logins,
+        };
+        context.shard.metrics().count(counter, 1);
+        self.established = Some(Established {
+            mechanism,
+            principal: identity.principal,
+            expires_at: lifetime.map(|lifetime| clock.monotonic() + lifetime),
+        });
+        lifetime.unwrap_or_default()
+    }
+}
+
+impl Answer {
+    fn framed(self, id: &RequestId, error: Option<LoginError>) -> Turn {
+        let response = SaslAuthenticateResponse::default().with_error_message(None);
+        let response = match self {
+            Self::Message { bytes, lifetime } => response
+                .with_auth_bytes(bytes.into())
+                .with_session_lifetime_ms(lifetime.as_millis() as i64),
+            Self::Refusal(reason) => response
+                .with_error_code(ResponseError::SaslAuthenticationFailed.code())
+                .with_error_message(message(reason)),
+            Self::Close => return error.map(Turn::closing).unwrap_or_default(),
+        };
+        Turn::of(id, &response, response.error_code, error)
+    }
+}
+
+impl Turn {
+    /// A response with an error code ends the connection.
+    fn of(id: &RequestId, body: &impl Encodable, code: i16, error: Option<LoginError>) -> Self {
+        let encoded = Reply::of(id, body);
+        let closes = code != 0 || encoded.is_err();
+        let reply = Reply {
+            closes,
+            ..encoded.unwrap_or_default().with_error_codes([code])
+        };
+        Self { reply, error }
+    }
+
+    pub fn closing(error: LoginError) -> Self {
+        let reply = Reply {
+            closes: true,
+            ..Reply::default()
+        };
+        let error = Some(error);
+        Self { reply, error }
+    }
+}
+
+fn decode<T: Decodable>(mut request: Request) -> Option<T> {
+    T::decode(&mut request.body, request.version).ok()
+}
+
+fn illegal_handshake() -> SaslHandshakeResponse {
+    SaslHandshakeResponse::default().with_error_code(ResponseError::IllegalSaslState.code())
+}
+
+fn illegal_authenticate(reason: &str) -> SaslAuthenticateResponse {
+    SaslAuthenticateResponse::default()
+        .with_error_code(ResponseError::IllegalSaslState.code())
+        .with_error_message(message(reason))
+}
+
+/// Answers SaslHandshake on a listener without SASL, or when no re-authentication is due. The connection stays open, as in Kafka.
+pub async fn refuse_handshake(
+    _context: ApiContext,
+    _request: SaslHandshakeRequest,
+    _version: i16,
+) -> SaslHandshakeResponse {
+    illegal_handshake()
+}
+
+/// Answers SaslAuthenticate outside a login.
+pub async fn refuse_authenticate(
+    _context: ApiContext,
+    _request: SaslAuthenticateRequest,
+    _version: i16,
+) -> SaslAuthenticateResponse {
+    illegal_authenticate("the connection is already logged in, or its listener does not use SASL")
+}

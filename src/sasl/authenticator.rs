@@ -1,0 +1,91 @@
+//! Checks passwords and tokens by the settings of one listener.
+
+use super::failure::{LoginFailure, TokenError};
+use super::jwt::{self, ClaimRules};
+use super::key_source::KeySource;
+use super::mechanism::Mechanism;
+use super::plain::PlainUsers;
+use super::scram;
+use crate::model::{Principal, ScramCredential, ScramMechanism, TimestampMs};
+
+/// Finds the stored credential of a user.
+pub trait ScramLookup: Fn(&str, ScramMechanism) -> Option<ScramCredential> {}
+
+impl<F: Fn(&str, ScramMechanism) -> Option<ScramCredential>> ScramLookup for F {}
+
+/// Who has logged in.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    pub principal: Principal,
+    /// When the token expires. Passwords do not expire.
+    pub expires_at: Option<TimestampMs>,
+}
+
+/// Any number of threads may share it.
+pub struct Authenticator {
+    pub(super) mechanisms: Vec<Mechanism>,
+    pub(super) plain_users: PlainUsers,
+    pub(super) tokens: Option<(KeySource, ClaimRules)>,
+}
+
+impl Authenticator {
+    /// The enabled mechanisms, at least one.
+    pub fn mechanisms(&self) -> &[Mechanism] {
+        &self.mechanisms
+    }
+
+    /// Whether a login hashes a password or verifies a signature, which must not happen on a shard. In a SCRAM exchange the client
+    /// hashes the password.
+    pub fn is_slow(&self, mechanism: Mechanism) -> bool {
+        match mechanism {
+            Mechanism::Plain => self.scram_mechanisms().next().is_some(),
+            Mechanism::ScramSha256 | Mechanism::ScramSha512 => false,
+            Mechanism::OauthBearer => true,
+        }
+    }
+
+    /// Checks a password against the PLAIN users, and then against the user's credentials for the SCRAM mechanisms that this listener
+    /// enables. Blocks for some milliseconds in the second case.
+    pub fn check_password(
+        &self,
+        user: &str,
+        password: &str,
+        lookup: &impl ScramLookup,
+    ) -> Result<Principal, LoginFailure> {
+        let Err(mut failure) = self.plain_users.check(user, password) else {
+            return Ok(Principal::user(user));
+        };
+        // A failed check hashes once for each mechanism, whether or not the user exists.
+        for mechanism in self.scram_mechanisms() {
+            let stored = lookup(user, mechanism);
+            let is_known = stored.is_some();
+            let credential =
+                stored.unwrap_or_else(|| scram::decoy_credential(mechanism, &[], user));
+            if scram::is_password_of(&credential, mechanism, password) && is_known {
+                return Ok(Principal::user(user));
+            }
+            if is_known {
+                failure = LoginFailure::WrongPassword(user.to_owned());
+            }
+        }
+        Err(failure)
+    }
+
+    /// Validates a bearer token. Blocks for up to 2 s if the token names an unknown key and the key set is reloaded.
+    pub fn check_token(&self, token: &str, now: TimestampMs) -> Result<Identity, LoginFailure> {
+        let (source, rules) = self.tokens.as_ref().ok_or(LoginFailure::TokensDisabled)?;
+        let validate = || jwt::validate(token, &source.keys(), rules, now);
+        match validate() {
+            Err(TokenError::UnknownKey) => {
+                source.reload_for_unknown_key();
+                Ok(validate()?)
+            }
+            validated => Ok(validated?),
+        }
+    }
+
+    pub(super) fn scram_mechanisms(&self) -> impl Iterator<Item = ScramMechanism> {
+        let mechanisms = self.mechanisms.iter();
+        mechanisms.filter_map(|mechanism| mechanism.scram())
+    }
+}

@@ -1,0 +1,184 @@
+//! Builds a listener's [`Authenticator`] from the broker's configs, or names what is wrong with them.
+
+use super::authenticator::Authenticator;
+use super::jaas::{self, LoginModule};
+use super::jwt::ClaimRules;
+use super::key_source::KeySource;
+use super::mechanism::Mechanism;
+use super::plain::PlainUsers;
+use crate::config::{
+    BrokerConfig, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings, decode_text,
+};
+use crate::io::download::Download;
+use crate::io::fs;
+use crate::model::Secret;
+
+const SUPPORTED: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
+
+/// Kafka's classes whose work Corelog does. Any other class would decide differently who may log in.
+const KAFKA_PACKAGE: &str = "org.apache.kafka.common.security.";
+const BUILT_IN_CLASSES: [&str; 6] = [
+    "plain.internals.PlainServerCallbackHandler",
+    "scram.internals.ScramServerCallbackHandler",
+    "oauthbearer.OAuthBearerValidatorCallbackHandler",
+    "oauthbearer.secured.OAuthBearerValidatorCallbackHandler",
+    "oauthbearer.BrokerJwtValidator",
+    "oauthbearer.DefaultJwtValidator",
+];
+
+/// The reason names the config and contains no secret.
+#[derive(Debug, thiserror::Error)]
+#[error("SASL on listener {listener}: {reason}")]
+pub struct SetupError {
+    listener: String,
+    reason: String,
+}
+
+impl Authenticator {
+    /// Blocks while it reads the JAAS file and loads the token issuer's keys.
+    pub fn for_listener(config: &BrokerConfig, listener: &str) -> Result<Self, SetupError> {
+        let settings = config.sasl_settings(listener);
+        let settings = settings.map_err(|error| error.to_string());
+        let built = settings.and_then(|settings| build(&settings, &listener.to_ascii_lowercase()));
+        built.map_err(|reason| SetupError {
+            listener: listener.to_owned(),
+            reason,
+        })
+    }
+}
+
+fn build(settings: &SaslSettings, listener: &str) -> Result<Authenticator, String> {
+    let mut built = Authenticator {
+        mechanisms: Vec::new(),
+        plain_users: PlainUsers::default(),
+        tokens: None,
+    };
+    for own in &settings.mechanisms {
+        let name = &own.name;
+        let mechanism = Mechanism::parse(name).ok_or_else(|| {
+            format!("sasl.enabled.mechanisms has {name}, but only {SUPPORTED} are supported")
+        })?;
+        if built.mechanisms.contains(&mechanism) {
+            continue;
+        }
+        check_class("sasl.server.callback.handler.class", &own.callback_handler)?;
+        let modules = login_modules(settings, own, mechanism, listener)?;
+        match mechanism {
+            Mechanism::Plain => built.plain_users = PlainUsers::from_modules(&modules),
+            Mechanism::OauthBearer => built.tokens = Some(tokens(&settings.oauth, &modules)?),
+            Mechanism::ScramSha256 | Mechanism::ScramSha512 => {}
+        }
+        built.mechanisms.push(mechanism);
+    }
+    if built.mechanisms.is_empty() {
+        return Err(format!("set sasl.enabled.mechanisms to any of {SUPPORTED}"));
+    }
+    if built.mechanisms.contains(&Mechanism::Plain)
+        && built.plain_users.is_empty()
+        && built.scram_mechanisms().next().is_none()
+    {
+        return Err(format!(
+            "PLAIN has no users: add options user_NAME=\"PASSWORD\" to \
+             listener.name.{listener}.plain.sasl.jaas.config, or to the section KafkaServer of the \
+             file in {JAAS_FILE}"
+        ));
+    }
+    Ok(built)
+}
+
+/// The mechanism's modules from the first source that has any. Kafka has the same order, but ignores the last source.
+fn login_modules(
+    settings: &SaslSettings,
+    own: &MechanismSettings,
+    mechanism: Mechanism,
+    listener: &str,
+) -> Result<Vec<LoginModule>, String> {
+    let class = match mechanism {
+        Mechanism::Plain => "PlainLoginModule",
+        Mechanism::ScramSha256 | Mechanism::ScramSha512 => "ScramLoginModule",
+        Mechanism::OauthBearer => "OAuthBearerLoginModule",
+    };
+    let parse = |name: &str, text: &Secret| {
+        jaas::parse_config(text.expose()).map_err(|error| format!("{name}: {error}"))
+    };
+    let mut modules = Vec::new();
+    if let Some(text) = &own.own_jaas {
+        let prefix = own.name.to_ascii_lowercase();
+        let name = format!("listener.name.{listener}.{prefix}.sasl.jaas.config");
+        let module = parse(&name, text)?;
+        // SCRAM reads no options, and Kafka accepts any module for it.
+        if module.simple_name() != class && mechanism.scram().is_none() {
+            return Err(format!("{name}: {mechanism} needs Kafka's {class}"));
+        }
+        modules.push(module);
+    } else if let Some(path) = &settings.jaas_file {
+        let in_file = |reason: String| format!("{JAAS_FILE}={}: {reason}", path.display());
+        let text = decode_text(&fs::read(path).map_err(|error| in_file(error.to_string()))?);
+        for section in [&format!("{listener}.KafkaServer"), "KafkaServer"] {
+            if modules.is_empty() {
+                let parsed = jaas::parse_section(&text, section);
+                modules = parsed.map_err(|error| in_file(error.to_string()))?;
+            }
+        }
+    }
+    if let Some(text) = own.shared_jaas.as_ref().filter(|_| modules.is_empty()) {
+        modules.push(parse("sasl.jaas.config", text)?);
+    }
+    modules.retain(|module| module.simple_name() == class);
+    Ok(modules)
+}
+
+fn tokens(
+    settings: &OauthSettings,
+    modules: &[LoginModule],
+) -> Result<(KeySource, ClaimRules), String> {
+    for (name, is_missing) in [
+        ("jwks.endpoint.url", settings.key_set_url.is_empty()),
+        ("expected.issuer", settings.issuer.is_empty()),
+        ("expected.audience", settings.audiences.is_empty()),
+    ] {
+        if is_missing {
+            return Err(format!(
+                "OAUTHBEARER needs sasl.oauthbearer.{name}: the signature, the issuer and the \
+                 audience of a token are always checked"
+            ));
+        }
+    }
+    check_class("sasl.oauthbearer.jwt.validator.class", &settings.validator)?;
+    let source = Download::new(&settings.key_set_url, issuer_roots(modules)?)
+        .and_then(|download| KeySource::start(download, settings))
+        .map_err(|error| format!("sasl.oauthbearer.jwks.endpoint.url: {error}"))?;
+    let rules = ClaimRules {
+        issuer: settings.issuer.clone(),
+        audiences: settings.audiences.clone(),
+        subject_claim: settings.subject_claim.clone(),
+        clock_skew_ms: settings.clock_skew.as_millis() as i64,
+    };
+    Ok((source, rules))
+}
+
+/// As in Kafka, `ssl.truststore.*` options of the login module name the CAs of the issuer's HTTPS server.
+fn issuer_roots(
+    modules: &[LoginModule],
+) -> Result<Option<Vec<rustls::pki_types::CertificateDer<'static>>>, String> {
+    let option = |name: &str| Some(modules.first()?.option(name)?.to_owned());
+    let in_module = |reason: String| format!("the options of OAuthBearerLoginModule: {reason}");
+    let tls = crate::model::TlsSettings::from_properties(option).map_err(in_module)?;
+    let roots = tls
+        .trust_store
+        .as_ref()
+        .map(crate::io::tls::trusted_certificates);
+    roots
+        .transpose()
+        .map_err(|error| in_module(error.to_string()))
+}
+
+fn check_class(config: &str, class: &str) -> Result<(), String> {
+    let name = class.strip_prefix(KAFKA_PACKAGE);
+    if class.is_empty() || name.is_some_and(|name| BUILT_IN_CLASSES.contains(&name)) {
+        return Ok(());
+    }
+    Err(format!(
+        "{config}={class} is not supported, because Java classes cannot be loaded"
+    ))
+}

@@ -1,0 +1,73 @@
+//! What all shards share to decide which new connections they serve: limits, and the login of each SASL listener.
+
+use std::io;
+use std::sync::Arc;
+
+use crate::api::sasl_session::ListenerLogin;
+use crate::config::{BrokerConfig, ConfigError};
+use crate::io::descriptors::DescriptorShare;
+use crate::io::worker_pool::WorkerPool;
+use crate::sasl::{Authenticator, SetupError};
+use crate::server::connection_rates::ConnectionRates;
+use crate::server::per_ip::{ConnectionsPerIp, UnresolvedOverride};
+
+/// Password and token checks get one thread for this many shards, and at least one.
+const SHARDS_PER_LOGIN_WORKER: usize = 4;
+
+#[derive(Debug, thiserror::Error)]
+pub enum RulesError {
+    #[error(transparent)]
+    Override(#[from] UnresolvedOverride),
+    #[error(transparent)]
+    Config(#[from] ConfigError),
+    #[error(transparent)]
+    Sasl(#[from] SetupError),
+    #[error("cannot start the threads that check logins: {0}")]
+    Workers(#[from] io::Error),
+}
+
+/// A clone shares all counts.
+#[derive(Clone)]
+pub struct ConnectionRules {
+    pub(super) per_ip: ConnectionsPerIp,
+    pub(super) rates: ConnectionRates,
+    /// In the order of `BrokerConfig::listeners`.
+    pub(super) listeners: Vec<ListenerRules>,
+    pub(super) shard_count: usize,
+}
+
+#[derive(Clone)]
+pub(super) struct ListenerRules {
+    /// Counts the listener's open connections.
+    pub connections: DescriptorShare,
+    pub login: Option<Arc<ListenerLogin>>,
+}
+
+impl ConnectionRules {
+    /// Blocks while it resolves host names, and reads JAAS files and the keys of token issuers.
+    pub fn new(config: &BrokerConfig, shard_count: usize) -> Result<Self, RulesError> {
+        let uses_sasl = config.listeners.iter().any(|own| own.protocol.uses_sasl());
+        let worker_count = shard_count.div_ceil(SHARDS_PER_LOGIN_WORKER);
+        let workers = uses_sasl.then(|| WorkerPool::start("login", worker_count));
+        let workers = workers.transpose()?;
+        let mut listeners = Vec::new();
+        for listener in &config.listeners {
+            let login = match workers.clone().filter(|_| listener.protocol.uses_sasl()) {
+                Some(workers) => Some(Arc::new(ListenerLogin {
+                    authenticator: Authenticator::for_listener(config, &listener.name)?,
+                    settings: config.sasl_settings(&listener.name)?,
+                    workers,
+                })),
+                None => None,
+            };
+            let connections = DescriptorShare::new(usize::MAX);
+            listeners.push(ListenerRules { connections, login });
+        }
+        Ok(Self {
+            per_ip: ConnectionsPerIp::new(&config.connections_per_ip_overrides)?,
+            rates: ConnectionRates::default(),
+            listeners,
+            shard_count,
+        })
+    }
+}

@@ -21,13 +21,14 @@ mod node_life;
 mod recovery;
 mod shard_executor;
 mod shard_lanes;
+mod tls_stores;
 
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use crate::admin::{AdminError, AdminServer, Phase, Readiness};
 use crate::config::{BrokerConfig, HostPort};
-use crate::controller::{ClusterWatch, ControllerError};
+use crate::controller::ControllerError;
 use crate::io::answer::Answer;
 use crate::io::dir;
 use crate::io::dir_lock::{DirLock, DirLockError};
@@ -36,6 +37,7 @@ use crate::io::file_error::FileError;
 use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::io::periodic_thread::PeriodicThread;
+use crate::io::tls::TlsError;
 use crate::metrics::MetricsRegistry;
 use crate::server::connection_rules::RulesError;
 use crate::storage::cache::CacheBudget;
@@ -67,6 +69,10 @@ pub enum StartError {
     Listen(#[from] NetError),
     #[error("peer.listener (or the controller listener): {0}")]
     PeerListener(NetError),
+    #[error("listener {listener}: {source}")]
+    Tls { listener: String, source: TlsError },
+    #[error("cannot start the thread that reloads certificates: {0}")]
+    TlsReload(std::io::Error),
     #[error(transparent)]
     BootstrapName(#[from] SharedBootstrapName),
     #[error(transparent)]
@@ -99,6 +105,7 @@ pub struct Broker {
     running: Mutex<Option<Running>>,
     shard_count: usize,
     _memory_watch: Option<PeriodicThread>,
+    _tls_reload: Option<PeriodicThread>,
 }
 
 struct Running {
@@ -111,11 +118,8 @@ impl Broker {
     /// Returns once clients are served. Blocks until the cluster has taken the node in, and while partitions are recovered;
     /// `progress` is told how far that is.
     pub fn start(mut config: BrokerConfig, progress: &dyn Progress) -> Result<Self, StartError> {
-        // Until connections are encrypted.
-        if let Some(listener) = config.listeners.iter().find(|it| it.protocol.uses_tls()) {
-            let (listener, reason) = (listener.bind.clone(), "TLS is not supported".into());
-            return Err(StartError::Address { listener, reason });
-        }
+        let cluster = tls_stores::load(&config)?;
+        let tls_reload = tls_stores::watch(&config, &cluster)?;
         let data = config.log_dir.clone();
         dir::create_dir_all(&data)?;
         let lock = DirLock::acquire(&data)?;
@@ -155,7 +159,6 @@ impl Broker {
         config.limit_request_bytes(memory.share.request_bytes);
         let readiness = Arc::new(Readiness::default());
         let metrics = MetricsRegistry::new(u16::try_from(shard_count).expect("cores are bounded"));
-        let cluster = ClusterWatch::default();
         metrics.set_memory_budget(memory.parts());
         metrics.set_descriptor_budget(descriptors.parts());
         let static_config = config.clone();
@@ -177,7 +180,7 @@ impl Broker {
             .collect::<Result<_, _>>()?;
         let parts = NodeParts {
             peer_listener: resolve(&config.cluster.peer_listener)?,
-            cluster,
+            cluster: cluster.clone(),
             config,
             shard_cores: plan.shards,
             controller_core: plan.controller,
@@ -190,6 +193,8 @@ impl Broker {
             readiness: readiness.clone(),
         };
         let node = JoiningNode::start(parts)?.open(progress)?;
+        // The metadata may name other stores than the file does.
+        tls_stores::reload(&static_config, &cluster);
         let locks = [lock];
         DirLock::tie_to_rings(&locks)?;
         let [lock] = locks;
@@ -199,6 +204,7 @@ impl Broker {
         let admin_address = admin.address();
         Ok(Self {
             _memory_watch: memory_watch.flatten(),
+            _tls_reload: tls_reload,
             readiness,
             node,
             admin_address,

@@ -17,6 +17,7 @@ mod process;
 mod readiness;
 mod series;
 mod server;
+mod tls_figures;
 
 pub use readiness::{Phase, Readiness};
 pub use server::{AdminError, AdminServer};

@@ -27,6 +27,7 @@ use super::metrics_page::Figures;
 use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
 use super::series::Series;
+use super::tls_figures::TlsFigures;
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::ClusterWatch;
 use crate::metrics::{Gauge, MetricsRegistry};
@@ -174,6 +175,7 @@ impl Pages {
             growth: Arc::clone(&growth),
         }));
         registry.register_collector(Box::new(ClusterFigures(cluster.clone())));
+        registry.register_collector(Box::new(TlsFigures(cluster.clone())));
         let series = Series::new(&metrics, &cluster, &config);
         registry.register_collector(series.collector());
         Self {

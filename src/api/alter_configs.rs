@@ -7,6 +7,7 @@ use kafka_protocol::messages::alter_configs_response::{
 
 use crate::api::admin_context::AdminContext;
 use crate::api::config_changes::{self, ChangeRefusal};
+use crate::api::store_changes;
 use crate::api::text::message;
 use crate::controller::SettingsChange;
 
@@ -22,12 +23,9 @@ pub async fn handle(
             Ok(settings(resource)),
         )
     });
-    let results = config_changes::ask(
-        context.controller(),
-        changes.collect(),
-        request.validate_only,
-    )
-    .await;
+    let mut changes: Vec<_> = changes.collect();
+    store_changes::check(&context, &mut changes).await;
+    let results = config_changes::ask(context.controller(), changes, request.validate_only).await;
     let responses = request
         .resources
         .into_iter()

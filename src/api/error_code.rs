@@ -112,6 +112,7 @@ fn of_config(error: &ConfigError) -> ResponseError {
         | ConfigError::Invalid { .. }
         | ConfigError::Listener { .. }
         | ConfigError::ReadOnly(_)
+        | ConfigError::DynamicPassword(_)
         | ConfigError::NotAList(_)
         | ConfigError::Syntax(_)
         | ConfigError::Unreadable(_)

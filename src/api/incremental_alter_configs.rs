@@ -9,6 +9,7 @@ use kafka_protocol::messages::incremental_alter_configs_response::{
 
 use crate::api::admin_context::AdminContext;
 use crate::api::config_changes::{self, ChangeRefusal};
+use crate::api::store_changes;
 use crate::api::text::message;
 use crate::config::{AlterOperation, Alteration};
 use crate::controller::SettingsChange;
@@ -25,12 +26,9 @@ pub async fn handle(
             alterations(resource),
         )
     });
-    let results = config_changes::ask(
-        context.controller(),
-        changes.collect(),
-        request.validate_only,
-    )
-    .await;
+    let mut changes: Vec<_> = changes.collect();
+    store_changes::check(&context, &mut changes).await;
+    let results = config_changes::ask(context.controller(), changes, request.validate_only).await;
     let responses = request
         .resources
         .into_iter()

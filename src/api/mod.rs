@@ -71,6 +71,7 @@ pub mod reply;
 pub mod reply_budget;
 pub mod sasl_session;
 pub mod scram_credentials;
+mod store_changes;
 pub mod sync_group;
 #[cfg(test)]
 mod test_context;

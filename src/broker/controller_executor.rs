@@ -16,7 +16,7 @@ use crate::io::mesh::{ForeignReceiver, ForeignSender};
 use crate::io::net::BoundListener;
 use crate::io::{blocking, executor};
 use crate::metadata::MetadataImage;
-use crate::peer::{PeerNetwork, RefusalCounts, ShardStream};
+use crate::peer::{PeerNetwork, PeerTransport, RefusalCounts, ShardStream};
 
 use super::metadata_publisher::MetadataPublisher;
 
@@ -26,6 +26,7 @@ pub struct ControllerSeat {
     pub log: MetadataLog,
     pub clock: Clock,
     pub listener: Option<BoundListener>,
+    pub transport: PeerTransport,
     pub peer_connections_max: usize,
     pub refusals: RefusalCounts,
     pub commands: ForeignReceiver<ControllerCommand>,
@@ -51,6 +52,7 @@ impl ControllerExecutor {
             let network = PeerNetwork::start(
                 identity,
                 seat.listener,
+                seat.transport,
                 seat.peer_connections_max,
                 seat.refusals,
                 move |event| {

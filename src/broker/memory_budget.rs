@@ -16,6 +16,7 @@ use std::path::PathBuf;
 
 use crate::config::BrokerConfig;
 use crate::io::memory_limit::MemoryLimit;
+use crate::io::net::TLS_BYTES_PER_CONNECTION;
 use crate::metrics::BudgetPart;
 use crate::model::limits::{
     FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD,
@@ -151,6 +152,8 @@ pub struct Demand {
     /// `log.tail.cache.bytes`.
     pub tail_cache_bytes: Option<u64>,
     pub connections_max: u64,
+    /// A receive buffer, and TLS buffers if any listener uses TLS.
+    pub bytes_per_connection: usize,
     pub offsets_partition_count: u64,
     /// `log.cleaner.dedupe.buffer.size`.
     pub cleaner_key_bytes: u64,
@@ -163,7 +166,13 @@ impl MemoryBudget {
         shard_count: usize,
         connections_max: usize,
     ) -> Result<Self, TooLittleMemory> {
+        let uses_tls = config
+            .listeners
+            .iter()
+            .any(|listener| listener.protocol.uses_tls());
         let demand = Demand {
+            bytes_per_connection: RECV_BUF_BYTES_MIN
+                + usize::from(uses_tls) * TLS_BYTES_PER_CONNECTION,
             shard_count,
             tail_cache_bytes: config.log_tail_cache_bytes,
             connections_max: connections_max as u64,
@@ -239,7 +248,7 @@ impl MemoryBudget {
                 cleaner_key_bytes: cleaner_keys / shard_count,
                 inflate_window_bytes: inflating / shard_count / INFLATE_WINDOWS_PER_SHARD,
             },
-            connections: connections / RECV_BUF_BYTES_MIN,
+            connections: connections / demand.bytes_per_connection,
             is_plenty: is_cache_whole && beside_cache >= wanted_above,
             parts: process
                 .into_iter()
@@ -315,7 +324,7 @@ impl Wishes {
         let inflating_wanted = (shards * windows * INFLATED_BATCH_BYTES_MAX as u64)
             .min(limit_bytes / INFLATE_PART)
             .max(shards * windows * INFLATE_WINDOW_BYTES_MIN);
-        let connection_bytes = demand.connections_max * RECV_BUF_BYTES_MIN as u64;
+        let connection_bytes = demand.connections_max * demand.bytes_per_connection as u64;
         let elastic = [
             of_process(0, reserve_bytes.min(shards * PARKED_BYTES_PER_SHARD_MAX)),
             of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
@@ -427,6 +436,7 @@ mod tests {
             shard_count,
             tail_cache_bytes: None,
             connections_max: 8_000,
+            bytes_per_connection: RECV_BUF_BYTES_MIN,
             offsets_partition_count: 50,
             cleaner_key_bytes: 128 * MIB,
         }

@@ -161,6 +161,7 @@ impl JoiningNode {
             log,
             clock: clock.clone(),
             listener,
+            transport: parts.cluster.peer_transport().clone(),
             peer_connections_max: parts.config.cluster.peer_connections_max(),
             refusals: parts.cluster.refusals().clone(),
             commands: commanded,

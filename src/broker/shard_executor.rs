@@ -124,6 +124,12 @@ pub async fn run(seat: ShardSeat) {
     );
 
     for (listener, configured) in seat.listeners.into_iter().zip(&shard.config().listeners) {
+        let has_tls = seat.cluster.listener_tls(&configured.name).is_some();
+        assert_eq!(
+            has_tls,
+            configured.protocol.uses_tls(),
+            "a TLS listener has its stores"
+        );
         let context = ApiContext {
             is_tailing: Rc::default(),
             fetch_session: fetch_sessions.connection(),

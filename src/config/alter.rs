@@ -7,7 +7,7 @@ use super::connection_limits::check_some_client_is_admitted;
 use super::error::ConfigError;
 use super::listener_override::listener_override;
 use super::overrides::Overrides;
-use super::setting::{Setting, ValueType};
+use super::setting::{Scope, Setting, ValueType};
 use super::topic::check_topic_value;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
 
@@ -71,9 +71,8 @@ pub fn alter(
             return Err(ConfigError::Twice(name.clone()));
         }
         let setting = scope.setting(name)?;
-        if setting.is_read_only() || setting.name != name {
-            return Err(ConfigError::ReadOnly(name.clone()));
-        }
+        check_is_alterable(name, setting)?;
+        let name = &name.to_ascii_lowercase();
         if *operation == AlterOperation::Delete {
             result.remove(name);
             continue;
@@ -95,6 +94,21 @@ pub fn alter(
         result.set(name, &value);
     }
     Ok(result)
+}
+
+/// `name` is the name of `setting`, with or without a listener's prefix.
+fn check_is_alterable(name: &str, setting: &Setting) -> Result<(), ConfigError> {
+    if setting.value_type == ValueType::Password {
+        return Err(ConfigError::DynamicPassword(name.into()));
+    }
+    let is_alterable = if setting.name == name {
+        !setting.is_read_only()
+    } else {
+        setting.scope == Scope::OnlineListener
+    };
+    is_alterable
+        .then_some(())
+        .ok_or_else(|| ConfigError::ReadOnly(name.into()))
 }
 
 impl AlterScope {

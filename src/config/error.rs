@@ -19,6 +19,11 @@ pub enum ConfigError {
         "{0} cannot be changed at run time; set it in the properties file or with --set, and restart"
     )]
     ReadOnly(String),
+    #[error(
+        "{0} is a secret, which the metadata log does not store; set it in the properties file and restart. To replace a certificate at \
+         run time, keep the store's password, and overwrite its file or change only its location"
+    )]
+    DynamicPassword(String),
     #[error("{0} is not a list, so it does not support append or subtract")]
     NotAList(String),
     #[error("listener {listener}: {reason}")]
@@ -70,6 +75,7 @@ impl ConfigError {
             Self::Unknown { name, .. }
             | Self::Invalid { name, .. }
             | Self::ReadOnly(name)
+            | Self::DynamicPassword(name)
             | Self::NotAList(name)
             | Self::NoValue(name)
             | Self::Twice(name) => Some(name),

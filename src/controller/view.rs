@@ -6,9 +6,10 @@ use std::time::Duration;
 use super::disconnects::Disconnects;
 use super::healing::HealingWatch;
 use super::lease::Grant;
+use crate::io::tls::ServerTls;
 use crate::metadata::{DirectoryId, MetadataImage};
 use crate::model::NodeId;
-use crate::peer::{LeaderReport, MemberProgress, RefusalCounts};
+use crate::peer::{LeaderReport, MemberProgress, PeerTransport, RefusalCounts};
 
 #[derive(Clone, Debug)]
 pub struct ClusterView {
@@ -43,9 +44,33 @@ pub struct ClusterWatch {
     refusals: RefusalCounts,
     disconnects: Disconnects,
     healing: HealingWatch,
+    listener_tls: Arc<[Arc<ServerTls>]>,
+    peer_transport: PeerTransport,
 }
 
 impl ClusterWatch {
+    /// The default has no TLS.
+    pub fn with_tls(listeners: Vec<Arc<ServerTls>>, peer_transport: PeerTransport) -> Self {
+        Self {
+            listener_tls: listeners.into(),
+            peer_transport,
+            ..Self::default()
+        }
+    }
+
+    pub fn listener_tls(&self, listener: &str) -> Option<&Arc<ServerTls>> {
+        self.listener_tls.iter().find(|tls| tls.name() == listener)
+    }
+
+    pub fn peer_transport(&self) -> &PeerTransport {
+        &self.peer_transport
+    }
+
+    /// Of every listener that uses TLS, including the peer listener.
+    pub fn all_tls(&self) -> impl Iterator<Item = &Arc<ServerTls>> {
+        self.listener_tls.iter().chain(self.peer_transport.tls())
+    }
+
     /// Returns `None` while the node is not in a cluster.
     pub fn view(&self) -> Option<Arc<ClusterView>> {
         self.view

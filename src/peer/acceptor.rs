@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -79,8 +79,8 @@ impl Acceptor {
                 executor::sleep(Duration::from_millis(SHORTAGE_RETRY_MS)).await;
                 continue;
             };
-            let source = accepted.peer_addr().ip();
-            if self.make_room(source) {
+            let from = accepted.peer_addr();
+            if self.make_room(from.ip()) {
                 let connection = accepted.into_connection();
                 self.connections.borrow_mut().insert(
                     number,
@@ -89,7 +89,7 @@ impl Acceptor {
                         is_of_cluster: false,
                     },
                 );
-                executor::spawn_local(self.clone().serve(connection, source, number)).detach();
+                executor::spawn_local(self.clone().serve(connection, from, number)).detach();
             }
             executor::yield_now().await;
         }
@@ -109,9 +109,15 @@ impl Acceptor {
         stranger.inspect(|it| it.closer.close()).is_some()
     }
 
-    async fn serve(self: Rc<Self>, connection: Connection, source: IpAddr, number: u64) {
+    async fn serve(self: Rc<Self>, connection: Connection, from: SocketAddr, number: u64) {
+        let source = from.ip();
+        let secured = self.local.transport.accept(&connection, from).await;
         let (mut reader, mut writer) = connection.split();
-        let end = match self.read_hello(&mut reader, source).await {
+        let hello = match secured {
+            Ok(()) => self.read_hello(&mut reader, source).await,
+            Err(end) => Err(end),
+        };
+        let end = match hello {
             Ok(Hello {
                 target: target @ (Target::Shard(shard) | Target::Transactions(shard)),
                 from,

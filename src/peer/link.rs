@@ -35,6 +35,9 @@ const FAILURES_PER_LOOKUP: u64 = 5;
 /// Between two attempts to connect.
 const RECONNECT_PAUSE: Duration = Duration::from_millis(20);
 
+/// After a failed TLS handshake, which is expensive for both nodes.
+const HANDSHAKE_RETRY_PAUSE: Duration = Duration::from_millis(100);
+
 pub(super) struct Link {
     address: HostPort,
     local: Rc<LocalEnd>,
@@ -130,7 +133,15 @@ impl Link {
         let mut why = Unconnected::Unreachable;
         for address in self.resolve().await {
             match timeout(CONNECT_TIMEOUT, Connection::connect(address)).await {
-                Ok(Ok(connection)) => return Ok(connection),
+                Ok(Ok(connection)) => match self
+                    .local
+                    .transport
+                    .connect(&connection, &self.address.host, address)
+                    .await
+                {
+                    Ok(()) => return Ok(connection),
+                    Err(_) => sleep(HANDSHAKE_RETRY_PAUSE).await,
+                },
                 Ok(Err(error)) if error.is_refused() => why = Unconnected::NobodyListens,
                 Ok(Err(_)) | Err(_) => {}
             }

@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use super::hello::Identity;
 use super::message::PeerMessage;
 use super::refusal::Refusal;
+use super::transport::PeerTransport;
 use crate::config::HostPort;
 
 /// Whose message it is.
@@ -30,13 +31,19 @@ pub enum PeerEvent<'a> {
 
 pub(super) struct LocalEnd {
     identity: RefCell<Identity>,
+    pub transport: PeerTransport,
     on_event: Box<dyn Fn(PeerEvent<'_>)>,
 }
 
 impl LocalEnd {
-    pub fn new(identity: Identity, on_event: impl Fn(PeerEvent<'_>) + 'static) -> Self {
+    pub fn new(
+        identity: Identity,
+        transport: PeerTransport,
+        on_event: impl Fn(PeerEvent<'_>) + 'static,
+    ) -> Self {
         Self {
             identity: RefCell::new(identity),
+            transport,
             on_event: Box::new(on_event),
         }
     }

@@ -1,6 +1,6 @@
 //! Implements the protocol between nodes and the connections that carry it.
 //!
-//! Owns: the peer listener, frames, the hello, the messages, and the count of rejections. A node sends on connections that it has opened
+//! Owns: the peer listener, its TLS, frames, the hello, the messages, and the count of rejections. A node sends on connections that it has opened
 //! (`link`) and receives on connections that it has accepted (`acceptor`). Any message may be lost, but no message arrives corrupted.
 //! Must never know: the effect of a message, which node is the leader, or the Kafka protocol.
 //! Runs on: the controller's executor, so that load on the shards cannot delay a hello. A connection for a shard is passed to that shard.
@@ -20,6 +20,7 @@ pub mod replication_message;
 mod shard_stream;
 mod stream;
 pub mod transaction_message;
+mod transport;
 
 pub use disk_report::DiskReport;
 pub use flow::{Flow, Inflow, Outflow, UntilEnd};
@@ -33,3 +34,4 @@ pub use network::PeerNetwork;
 pub use refusal::{Refusal, RefusalCounts};
 pub use shard_stream::ShardStream;
 pub use stream::StreamEnd;
+pub use transport::PeerTransport;

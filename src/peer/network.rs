@@ -11,6 +11,7 @@ use super::local::{LocalEnd, PeerEvent};
 use super::message::PeerMessage;
 use super::refusal::RefusalCounts;
 use super::shard_stream::ShardStream;
+use super::transport::PeerTransport;
 use crate::config::HostPort;
 use crate::io::clock::Monotonic;
 use crate::io::executor::{self, Task};
@@ -41,11 +42,12 @@ impl PeerNetwork {
     pub fn start(
         identity: Identity,
         listener: Option<BoundListener>,
+        transport: PeerTransport,
         connections_max: usize,
         refusals: RefusalCounts,
         on_event: impl Fn(PeerEvent<'_>) + 'static,
     ) -> Self {
-        let local = Rc::new(LocalEnd::new(identity, on_event));
+        let local = Rc::new(LocalEnd::new(identity, transport, on_event));
         let acceptor = Acceptor::new(local.clone(), refusals, connections_max);
         if let Some(listener) = listener {
             let accepting = acceptor.clone().run(listener.open());
@@ -138,6 +140,7 @@ mod tests {
             let network = PeerNetwork::start(
                 identity(1),
                 Some(listener),
+                PeerTransport::default(),
                 CONNECTIONS_MAX,
                 refusals.clone(),
                 |_| {},
@@ -158,8 +161,14 @@ mod tests {
                 }
             });
             let mut flows = Vec::new();
-            while let Ok(flow) =
-                ShardStream::connect(identity(2), address.clone(), Target::Shard(0), &metrics).await
+            while let Ok(flow) = ShardStream::connect(
+                identity(2),
+                address.clone(),
+                Target::Shard(0),
+                &metrics,
+                &PeerTransport::default(),
+            )
+            .await
             {
                 flows.push(flow);
                 assert!(flows.len() < 1_000);

@@ -18,7 +18,7 @@ const LOGGED_MAX: usize = 1024;
 pub enum Refusal {
     #[error(
         "a frame has peer protocol version {found}, expected {spoken} (is a Kafka client \
-         connecting to the peer listener?)"
+         connecting to the peer listener, or does only one node use TLS?)"
     )]
     Version { found: u16, spoken: u16 },
     #[error("a frame of kind {0} is unknown or unexpected")]
@@ -51,6 +51,9 @@ pub enum Refusal {
     Connections,
     #[error("the data directory of node {0} is an outdated copy")]
     OlderCopy(NodeId),
+    /// Sent only over TLS, so never to a release that lacks it.
+    #[error("the connecting side's certificate is not in peer.principals of the listening node")]
+    NotANode,
 }
 
 impl Refusal {
@@ -69,6 +72,7 @@ impl Refusal {
             Self::NoPlace(_) => "no_place",
             Self::OlderCopy(_) => "older_copy",
             Self::Connections => "connections",
+            Self::NotANode => "certificate",
         }
     }
 

@@ -6,6 +6,7 @@ use super::flow::Flow;
 use super::hello::{Hello, Identity, Target};
 use super::refusal::RefusalCounts;
 use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, write_verdict};
+use super::transport::PeerTransport;
 use crate::config::HostPort;
 use crate::io::blocking;
 use crate::io::descriptors::DescriptorPlace;
@@ -66,7 +67,9 @@ impl ShardStream {
         to: HostPort,
         target: Target,
         metrics: &ShardMetrics,
+        transport: &PeerTransport,
     ) -> Result<Flow, StreamEnd> {
+        let host = to.host.clone();
         let addresses = match to.host.parse::<IpAddr>() {
             Ok(ip) => vec![(ip, to.port).into()],
             Err(_) => blocking::run(move || net::resolve(&to.host, to.port))
@@ -76,6 +79,7 @@ impl ShardStream {
         for address in addresses {
             if let Ok(Ok(connection)) = timeout(CONNECT_TIMEOUT, Connection::connect(address)).await
             {
+                transport.connect(&connection, &host, address).await?;
                 let (mut reader, mut writer) = connection.split();
                 greet(&mut reader, &mut writer, &Hello { from, target }).await?;
                 return Ok(Flow::new(reader, writer, metrics));

@@ -19,6 +19,7 @@ use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
 use crate::server::connection_rules::ConnectionRules;
+use crate::server::handshake;
 use crate::server::in_flight::ShardQuota;
 use crate::server::login::Login;
 use crate::server::pending_logins::PendingLogins;
@@ -149,6 +150,7 @@ impl State {
             .position(|configured| configured.name == *context.listener)
             .expect("every listener is configured");
         let own_rules = &self.rules.listeners[index];
+        let tls = context.cluster.listener_tls(&context.listener).cloned();
         while !self.is_draining.get() {
             let accepted = match listener.accept().await {
                 Ok(accepted) => accepted,
@@ -221,8 +223,8 @@ impl State {
                 admission.replies.clone(),
                 self.shard.clock().monotonic(),
             );
-            let state = self.clone();
-            let context = ApiContext {
+            let (state, tls) = (self.clone(), tls.clone());
+            let mut context = ApiContext {
                 is_tailing: Rc::default(),
                 fetch_session: context.fetch_session.for_new_connection(),
                 client_host: peer.ip().to_canonical(),
@@ -231,6 +233,15 @@ impl State {
             };
             executor::spawn_local(async move {
                 let _given_back_last = (place, counted, in_listener);
+                if let Some(tls) = tls {
+                    let limit =
+                        Duration::from_millis(state.shard.config().tls_handshake_timeout_ms);
+                    // Boxed, so that a plaintext connection's task stays small.
+                    match Box::pin(handshake::run(&connection, &tls, peer, limit)).await {
+                        Some(principal) => context.principal = principal,
+                        None => return,
+                    }
+                }
                 let pool = state.pool.clone();
                 let served =
                     connection::serve(connection, context, login, pool, admission, entry).await;

@@ -11,6 +11,7 @@ pub mod connection;
 mod connection_rates;
 pub mod connection_rules;
 pub mod frame_receiver;
+pub mod handshake;
 pub mod in_flight;
 pub mod login;
 pub mod pace;

@@ -1,11 +1,12 @@
 //! Plans changes to topic and broker configs.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::upgrade_gate;
 use crate::config::{
-    AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, Overrides, alter,
-    check_cordoned_dirs, check_not_cordoned,
+    AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError,
+    Overrides, alter, check_cordoned_dirs, check_not_cordoned, listener_override,
 };
 use crate::controller::command::{ConfigChange, ConfigResource, SettingsChange};
 use crate::controller::error::AlterConfigError;
@@ -25,9 +26,56 @@ pub(super) fn plan(
         if named[&change.resource] > 1 {
             return Err(AlterConfigError::Twice);
         }
+        check_stores_are_local(config, change)?;
         plan_change(image, config, change)
     };
     changes.iter().map(plan_one).collect()
+}
+
+impl SettingsChange {
+    pub fn alterations(&self) -> Cow<'_, [Alteration]> {
+        let set = |(name, value): &(String, Option<String>)| Alteration {
+            name: name.clone(),
+            operation: AlterOperation::Set,
+            value: value.clone(),
+        };
+        match self {
+            Self::Incremental(alterations) => Cow::Borrowed(alterations),
+            Self::ReplaceAll(settings) => settings.iter().map(set).collect(),
+        }
+    }
+
+    pub fn applied_to(
+        &self,
+        scope: AlterScope,
+        before: &Overrides,
+        config: &BrokerConfig,
+    ) -> Result<Overrides, ConfigError> {
+        let kept = match self {
+            Self::Incremental(_) => before,
+            Self::ReplaceAll(_) => &Overrides::default(),
+        };
+        alter(scope, kept, &self.alterations(), config)
+    }
+}
+
+/// Only a broker itself can check that its key store or trust store loads. Any broker may remove the config.
+fn check_stores_are_local(config: &BrokerConfig, change: &ConfigChange) -> Result<(), ConfigError> {
+    if change.resource == ConfigResource::Broker(config.node_id) {
+        return Ok(());
+    }
+    let alterations = change.settings.alterations();
+    let mut set = alterations
+        .iter()
+        .filter(|alteration| alteration.operation != AlterOperation::Delete);
+    match set.find_map(|alteration| listener_override(&alteration.name)) {
+        Some((listener, _)) => Err(ConfigError::Listener {
+            listener: listener.chars().take(100).collect(),
+            reason: "its configs can be set only for one broker, by a request to that broker"
+                .into(),
+        }),
+        None => Ok(()),
+    }
 }
 
 fn plan_change(
@@ -98,20 +146,7 @@ fn changed(
     before: &Overrides,
     change: &SettingsChange,
 ) -> Result<Option<Vec<(String, String)>>, AlterConfigError> {
-    let after = match change {
-        SettingsChange::Incremental(alterations) => alter(scope, before, alterations, config)?,
-        SettingsChange::ReplaceAll(settings) => {
-            let sets: Vec<Alteration> = settings
-                .iter()
-                .map(|(name, value)| Alteration {
-                    name: name.clone(),
-                    operation: AlterOperation::Set,
-                    value: value.clone(),
-                })
-                .collect();
-            alter(scope, &Overrides::default(), &sets, config)?
-        }
-    };
+    let after = change.applied_to(scope, before, config)?;
     upgrade_gate::check(image.nodes(), &after)?;
     Ok((after != *before).then(|| {
         after

@@ -1,6 +1,6 @@
 //! Rejects configs that the cluster level does not allow yet. A node of an earlier release cannot start while the metadata has such a config.
 
-use crate::config::{ConfigError, Overrides};
+use crate::config::{ConfigError, Overrides, listener_override};
 use crate::metadata::{ClusterLevel, Nodes};
 
 /// The gated configs, each with the level that introduced it and the only value that lower levels support. `None`: they reject the
@@ -62,7 +62,10 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
 /// Checks that the cluster level allows these topic or broker configs.
 pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigError> {
     let level = nodes.level();
-    for &(name, needed, supported) in GATED {
+    let names = overrides.iter().map(|(name, _)| name);
+    let of_listeners = names.filter(|name| listener_override(name).is_some());
+    let of_listeners = of_listeners.map(|name| (name, ClusterLevel::Security, None));
+    for (name, needed, supported) in GATED.iter().copied().chain(of_listeners) {
         if level.allows(needed) {
             continue;
         }

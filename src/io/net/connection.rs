@@ -1,6 +1,6 @@
 //! A TCP connection, split into a read half and a write half for two tasks on the same executor.
 
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::mem::ManuallyDrop;
@@ -8,6 +8,7 @@ use std::net::{Shutdown, SocketAddr};
 use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd, RawFd};
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
+use std::task::{Context, Poll};
 
 use futures_lite::io::{AsyncRead, AsyncWrite};
 use glommio::net::TcpStream;
@@ -16,6 +17,7 @@ use socket2::SockRef;
 use super::Accepted;
 use super::error::{ConnectionOperation, NetError, io_error};
 use super::sender::Sender;
+use super::tls_session::{RECORD_BYTES, TlsSession};
 use crate::io::executor::yield_if_needed;
 #[cfg(test)]
 use crate::io::recv::RecvBuf;
@@ -30,9 +32,11 @@ pub struct Connection {
 struct Stream {
     socket: Socket,
     peer: SocketAddr,
+    /// Set by a handshake. Borrowed only during a poll.
+    tls: OnceCell<Box<RefCell<TlsSession>>>,
 }
 
-enum Socket {
+pub(super) enum Socket {
     Real {
         /// Borrowed only during a poll, never over an await; reading and writing keep their wakers apart.
         tcp: RefCell<TcpStream>,
@@ -45,13 +49,13 @@ enum Socket {
 impl Drop for Stream {
     /// The end of the stream reaches the peer now. Closing alone would wait until the ring has let go of its polls.
     fn drop(&mut self) {
-        self.shutdown(Shutdown::Both);
+        self.socket.shutdown(Shutdown::Both);
     }
 }
 
-impl Stream {
-    fn shutdown(&self, how: Shutdown) {
-        match &self.socket {
+impl Socket {
+    pub fn shutdown(&self, how: Shutdown) {
+        match self {
             Socket::Real { descriptor, .. } => {
                 // SAFETY: the descriptor is open as long as `tcp`, which drops after this.
                 let descriptor = unsafe { BorrowedFd::borrow_raw(*descriptor) };
@@ -64,6 +68,74 @@ impl Stream {
                 Shutdown::Read | Shutdown::Both => stream.close(),
             },
         }
+    }
+
+    pub fn poll_read(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Real { tcp, .. } => Pin::new(&mut *tcp.borrow_mut()).poll_read(cx, buffer),
+            #[cfg(feature = "simulation")]
+            Self::Simulated(stream) => stream.poll_read(cx, buffer),
+        }
+    }
+
+    /// Copies the start of `parts` into the socket.
+    pub fn poll_copy(
+        &self,
+        cx: &mut Context<'_>,
+        parts: &[IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        match self {
+            Self::Real { tcp, descriptor } => match Sender::Copying.send_now(*descriptor, parts) {
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
+                    ) =>
+                {
+                    Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, &parts[0])
+                }
+                sent => Poll::Ready(sent),
+            },
+            #[cfg(feature = "simulation")]
+            Self::Simulated(stream) => stream.poll_write(cx, parts),
+        }
+    }
+
+    /// Copies what has arrived, without taking it, and returns how many bytes. `None`: the stream has ended.
+    pub fn peek_now(&self, buffer: &mut [u8]) -> Option<usize> {
+        let descriptor = match self {
+            Self::Real { descriptor, .. } => *descriptor,
+            #[cfg(feature = "simulation")]
+            Self::Simulated(_) => return None,
+        };
+        let flags = libc::MSG_PEEK | libc::MSG_DONTWAIT;
+        // SAFETY: the descriptor is open as long as the socket, and the buffer is borrowed for the length of the call.
+        match unsafe { libc::recv(descriptor, buffer.as_mut_ptr().cast(), buffer.len(), flags) } {
+            0 => None,
+            ..0 => (io::Error::last_os_error().kind() == io::ErrorKind::WouldBlock).then_some(0),
+            bytes => Some(bytes as usize),
+        }
+    }
+}
+
+impl Stream {
+    fn new(socket: Socket, peer: SocketAddr) -> Rc<Self> {
+        Rc::new(Self {
+            socket,
+            peer,
+            tls: OnceCell::new(),
+        })
+    }
+
+    /// Completes when the kernel has all that was encrypted, so a connection holds no ciphertext between writes.
+    async fn write_encrypted(
+        &self,
+        tls: &RefCell<TlsSession>,
+        parts: &[IoSlice<'_>],
+    ) -> io::Result<usize> {
+        let unsent = tls.borrow_mut().encrypt(parts)?;
+        poll_fn(|cx| tls.borrow_mut().poll_flush(cx, &self.socket)).await?;
+        Ok(unsent.plaintext_bytes)
     }
 
     fn error(&self, operation: ConnectionOperation, source: io::Error) -> NetError {
@@ -85,7 +157,7 @@ impl Connection {
             descriptor,
         };
         Self {
-            stream: Rc::new(Stream { socket, peer }),
+            stream: Stream::new(socket, peer),
         }
     }
 
@@ -93,7 +165,7 @@ impl Connection {
     pub(super) fn simulated(stream: SimulatedStream, peer: SocketAddr) -> Self {
         let socket = Socket::Simulated(stream);
         Self {
-            stream: Rc::new(Stream { socket, peer }),
+            stream: Stream::new(socket, peer),
         }
     }
 
@@ -120,8 +192,17 @@ impl Connection {
             descriptor,
         };
         Ok(Self {
-            stream: Rc::new(Stream { socket, peer }),
+            stream: Stream::new(socket, peer),
         })
+    }
+
+    pub(super) fn socket(&self) -> &Socket {
+        &self.stream.socket
+    }
+
+    pub(super) fn encrypt_with(&self, session: TlsSession) {
+        let is_first = self.stream.tls.set(Box::new(RefCell::new(session))).is_ok();
+        assert!(is_first, "a connection has one handshake");
     }
 
     pub fn split(self) -> (Reader, Writer) {
@@ -163,7 +244,9 @@ impl Reader {
     pub fn release(self, writer: Writer) -> io::Result<Accepted> {
         drop(writer);
         // Dropping the stream would end the connection.
-        let stream = ManuallyDrop::new(Rc::into_inner(self.stream).expect("both halves are here"));
+        let mut stream =
+            ManuallyDrop::new(Rc::into_inner(self.stream).expect("both halves are here"));
+        let tls = stream.tls.take().map(|tls| Box::new(tls.into_inner()));
         // SAFETY: the stream is never dropped, and its socket is not used through it again.
         match unsafe { std::ptr::read(&raw const stream.socket) } {
             Socket::Real {
@@ -172,7 +255,7 @@ impl Reader {
             } => {
                 // SAFETY: the descriptor is open as long as `_open`, which is beyond the clone.
                 let socket = unsafe { BorrowedFd::borrow_raw(descriptor) }.try_clone_to_owned()?;
-                Accepted::new(socket.into())
+                Accepted::new(socket.into(), tls)
             }
             #[cfg(feature = "simulation")]
             Socket::Simulated(socket) => Ok(Accepted::simulated(SimulatedAccepted::new(
@@ -191,10 +274,9 @@ impl Reader {
             "a read into an empty buffer would look like the end of the stream"
         );
         let stream = &*self.stream;
-        let received = poll_fn(|cx| match &stream.socket {
-            Socket::Real { tcp, .. } => Pin::new(&mut *tcp.borrow_mut()).poll_read(cx, buffer),
-            #[cfg(feature = "simulation")]
-            Socket::Simulated(stream) => stream.poll_read(cx, buffer),
+        let received = poll_fn(|cx| match stream.tls.get() {
+            None => stream.socket.poll_read(cx, buffer),
+            Some(tls) => tls.borrow_mut().poll_read(cx, &stream.socket, buffer),
         });
         received
             .await
@@ -217,7 +299,7 @@ pub struct Writer {
 }
 
 impl Writer {
-    /// From now on, long runs of bytes in chunks and disk reads are lent to the socket instead of copied.
+    /// From now on, long runs of bytes in chunks and disk reads are lent to the socket instead of copied. TLS always copies.
     pub fn lend_pages(&mut self) {
         self.sender = Sender::lending();
     }
@@ -241,18 +323,21 @@ impl Writer {
     /// Waits until the socket has room, and sends the start of `parts`, whose first slice must not be empty. Returns how many bytes.
     pub async fn write_some(&mut self, parts: &[IoSlice<'_>]) -> Result<usize, NetError> {
         let stream = &*self.stream;
-        let sent = match &stream.socket {
-            Socket::Real { tcp, descriptor } => match self.sender.send_now(*descriptor, parts) {
-                Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
-                // glommio's own write of the first slice does nothing either until there is room, and waits for it.
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                    let first = self.sender.first_after_wait(&parts[0]);
-                    poll_fn(|cx| Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, first)).await
+        let sent = match (&stream.socket, stream.tls.get()) {
+            (_, Some(tls)) => stream.write_encrypted(tls, parts).await,
+            (Socket::Real { tcp, descriptor }, None) => {
+                match self.sender.send_now(*descriptor, parts) {
+                    Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
+                    // glommio's own write of the first slice does nothing either until there is room, and waits for it.
+                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
+                        let first = self.sender.first_after_wait(&parts[0]);
+                        poll_fn(|cx| Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, first)).await
+                    }
+                    sent => sent,
                 }
-                sent => sent,
-            },
+            }
             #[cfg(feature = "simulation")]
-            Socket::Simulated(stream) => poll_fn(|cx| stream.poll_write(cx, parts)).await,
+            (Socket::Simulated(stream), None) => poll_fn(|cx| stream.poll_write(cx, parts)).await,
         };
         let sent_bytes = sent.map_err(|source| stream.error(ConnectionOperation::Write, source))?;
         // A peer that reads as fast as this sends would otherwise keep the core.
@@ -262,7 +347,10 @@ impl Writer {
 
     /// Tells the peer that nothing more will come; what was sent still arrives.
     pub fn finish(&mut self) {
-        self.stream.shutdown(Shutdown::Write);
+        if let Some(tls) = self.stream.tls.get() {
+            tls.borrow_mut().finish(&self.stream.socket);
+        }
+        self.stream.socket.shutdown(Shutdown::Write);
     }
 }
 
@@ -285,8 +373,16 @@ impl LowWaterMark {
         if bytes == self.mark_bytes.get() {
             return;
         }
-        let (Some(stream), Ok(value)) = (self.stream.upgrade(), libc::c_int::try_from(bytes))
-        else {
+        let Some(stream) = self.stream.upgrade() else {
+            return;
+        };
+        // Up to one record of the awaited bytes may have left the socket already, and wait in the session for the record's end.
+        let held_bytes = stream.tls.get().map_or(0, |_| RECORD_BYTES);
+        let in_socket = |bytes: usize| bytes.saturating_sub(held_bytes).max(1);
+        if in_socket(bytes) == in_socket(self.mark_bytes.get()) {
+            return self.mark_bytes.set(bytes);
+        }
+        let Ok(value) = libc::c_int::try_from(in_socket(bytes)) else {
             return;
         };
         let descriptor = match &stream.socket {
@@ -323,7 +419,7 @@ pub struct Closer {
 impl Closer {
     pub fn close(&self) {
         if let Some(stream) = self.stream.upgrade() {
-            stream.shutdown(Shutdown::Both);
+            stream.socket.shutdown(Shutdown::Both);
         }
     }
 }

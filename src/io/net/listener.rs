@@ -10,6 +10,7 @@ use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 
 use super::Connection;
 use super::error::{NetError, io_error};
+use super::tls_session::TlsSession;
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, SimulatedAccepted, SimulatedListener};
 
@@ -167,7 +168,7 @@ impl Listener {
         let descriptor = unsafe { BorrowedFd::borrow_raw(stream.as_raw_fd()) };
         let socket = descriptor.try_clone_to_owned().map_err(failed)?;
         drop(stream);
-        Accepted::new(TcpStream::from(socket)).map_err(failed)
+        Accepted::new(TcpStream::from(socket), None).map_err(failed)
     }
 }
 
@@ -180,6 +181,7 @@ enum Arrived {
     Real {
         socket: TcpStream,
         peer: SocketAddr,
+        tls: Option<Box<TlsSession>>,
     },
     #[cfg(feature = "simulation")]
     Simulated(SimulatedAccepted),
@@ -191,13 +193,13 @@ impl Accepted {
         Self(Arrived::Simulated(accepted))
     }
 
-    pub(super) fn new(socket: TcpStream) -> io::Result<Self> {
+    pub(super) fn new(socket: TcpStream, tls: Option<Box<TlsSession>>) -> io::Result<Self> {
         let peer = socket.peer_addr()?;
         // Without it a reply in several segments waits for the client's delayed acknowledgement: 40 ms.
         socket.set_nodelay(true)?;
         let keepalive = TcpKeepalive::new().with_time(Duration::from_secs(TCP_KEEPALIVE_AFTER_S));
         socket2::SockRef::from(&socket.as_fd()).set_tcp_keepalive(&keepalive)?;
-        Ok(Self(Arrived::Real { socket, peer }))
+        Ok(Self(Arrived::Real { socket, peer, tls }))
     }
 
     pub fn peer_addr(&self) -> SocketAddr {
@@ -211,7 +213,13 @@ impl Accepted {
     /// Makes this a connection of the current executor.
     pub fn into_connection(self) -> Connection {
         match self.0 {
-            Arrived::Real { socket, peer } => Connection::new(socket.into(), peer),
+            Arrived::Real { socket, peer, tls } => {
+                let connection = Connection::new(socket.into(), peer);
+                if let Some(session) = tls {
+                    connection.encrypt_with(*session);
+                }
+                connection
+            }
             #[cfg(feature = "simulation")]
             Arrived::Simulated(accepted) => {
                 let peer = accepted.peer_addr();

@@ -2,6 +2,7 @@
 //!
 //! [`bind`] is called once, before the executors start, so that an address in use causes one clear error. The kernel spreads connections
 //! over the listening sockets. An [`Accepted`] socket can still be sent to another executor and become a [`Connection`] there.
+//! After a TLS handshake a connection encrypts, and its session moves with it.
 
 mod connection;
 mod error;
@@ -10,6 +11,8 @@ mod name;
 mod sender;
 #[cfg(test)]
 mod tests;
+mod tls_handshake;
+mod tls_session;
 
 pub use connection::{Closer, Connection, LowWaterMark, Reader, Writer};
 pub use error::{ConnectionOperation, NetError};
@@ -17,3 +20,4 @@ pub use listener::{Accepted, BoundListener, Listener, bind};
 pub use name::{host_name, resolve};
 #[cfg(test)]
 pub(super) use sender::lend_to_pipe;
+pub use tls_session::TLS_BYTES_PER_CONNECTION;

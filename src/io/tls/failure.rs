@@ -1,8 +1,10 @@
 //! Names the cause of a failed handshake, for logs and metrics.
 
+use std::time::Duration;
+
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureCause {
     /// The other side does not speak TLS.
     Plaintext,
@@ -23,6 +25,41 @@ pub enum FailureCause {
     Protocol,
 }
 
+impl FailureCause {
+    pub const ALL: [Self; 12] = [
+        Self::Plaintext,
+        Self::NoCertificate,
+        Self::Expired,
+        Self::UnknownCa,
+        Self::WrongHost,
+        Self::BadCertificate,
+        Self::Rejected,
+        Self::Incompatible,
+        Self::Principal,
+        Self::Timeout,
+        Self::Closed,
+        Self::Protocol,
+    ];
+
+    /// The value of the metric label `reason`.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Plaintext => "plaintext",
+            Self::NoCertificate => "no_certificate",
+            Self::Expired => "expired",
+            Self::UnknownCa => "unknown_ca",
+            Self::WrongHost => "wrong_host",
+            Self::BadCertificate => "bad_certificate",
+            Self::Rejected => "rejected",
+            Self::Incompatible => "incompatible",
+            Self::Principal => "principal",
+            Self::Timeout => "timeout",
+            Self::Closed => "closed",
+            Self::Protocol => "protocol",
+        }
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct TlsFailure {
@@ -31,6 +68,13 @@ pub struct TlsFailure {
 }
 
 impl TlsFailure {
+    pub fn timeout(limit: Duration) -> Self {
+        Self::new(
+            FailureCause::Timeout,
+            format!("it did not complete within {} ms", limit.as_millis()),
+        )
+    }
+
     pub fn new(cause: FailureCause, message: impl Into<String>) -> Self {
         Self {
             cause,

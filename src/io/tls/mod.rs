@@ -9,11 +9,15 @@ mod configs;
 mod der;
 mod error;
 mod failure;
+mod failure_log;
+pub mod handshake_threads;
 mod pem;
 mod principal_rules;
 mod server;
 mod stores;
 mod subject;
+#[cfg(test)]
+mod tests;
 
 pub use configs::client_config;
 pub use error::{StoreProblem, TlsError};

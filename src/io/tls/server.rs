@@ -1,5 +1,8 @@
 //! The TLS configuration of one listener, which follows changes of its stores.
 
+use std::fmt;
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use rustls::pki_types::{CertificateDer, UnixTime};
@@ -8,6 +11,7 @@ use rustls::{ClientConfig, ServerConfig};
 use super::configs::Materials;
 use super::error::{StoreProblem, TlsError};
 use super::failure::{FailureCause, TlsFailure};
+use super::failure_log::FailureLog;
 use super::principal_rules::PrincipalRules;
 use super::stores::fingerprint;
 use super::subject::CertificateFacts;
@@ -21,6 +25,14 @@ pub struct ServerTls {
     in_use: Mutex<InUse>,
     /// Locked during a reload, so never by an executor.
     attempt: Mutex<Attempt>,
+    handshake_count: AtomicU64,
+    failures: Mutex<FailureLog>,
+}
+
+impl fmt::Debug for ServerTls {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ServerTls").field(&self.name).finish()
+    }
 }
 
 struct InUse {
@@ -98,6 +110,8 @@ impl ServerTls {
             rules,
             in_use: Mutex::new(in_use),
             attempt: Mutex::new(attempt),
+            handshake_count: AtomicU64::new(0),
+            failures: Mutex::default(),
         }))
     }
 
@@ -158,6 +172,23 @@ impl ServerTls {
             }
         }
         *latest = attempt;
+    }
+
+    pub fn note_handshake(&self) {
+        self.handshake_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts the failure, and logs it unless one with the same cause was just logged.
+    pub fn note_failure(&self, peer: SocketAddr, failure: &TlsFailure) {
+        lock(&self.failures).note(&self.name, peer, failure);
+    }
+
+    pub fn handshake_count(&self) -> u64 {
+        self.handshake_count.load(Ordering::Relaxed)
+    }
+
+    pub fn failure_counts(&self) -> Vec<(FailureCause, u64)> {
+        lock(&self.failures).counts()
     }
 
     /// The principal of a client whose handshake has verified `chain`. A client without a certificate is anonymous.

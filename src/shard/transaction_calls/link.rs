@@ -122,7 +122,10 @@ impl Link {
         };
         drop(image);
         let target = Target::Transactions(self.to.shard.0);
-        match ShardStream::connect(me, other.address, target, self.context.metrics()).await {
+        let transport = self.context.cluster().peer_transport();
+        match ShardStream::connect(me, other.address, target, self.context.metrics(), transport)
+            .await
+        {
             Ok(flow) => {
                 flow.run(
                     |inflow| self.clone().receive(inflow),

@@ -203,6 +203,7 @@ impl ReplicaFetcher {
             leader.address,
             Target::Shard(self.leader.shard.0),
             self.context.metrics(),
+            self.context.cluster().peer_transport(),
         )
         .await
     }

@@ -1,0 +1,71 @@
+//! Checks a change of `listener.name.NAME.ssl.*` by loading the stores that it names, as Kafka does. A store that does not load is refused.
+
+use std::collections::BTreeSet;
+
+use kafka_protocol::ResponseError;
+
+use crate::api::admin_context::AdminContext;
+use crate::api::config_changes::ChangeRefusal;
+use crate::config::{AlterOperation, AlterScope, listener_override};
+use crate::controller::{ConfigChange, ConfigResource};
+use crate::io::blocking;
+use crate::io::tls::ServerTls;
+
+/// Turns each change whose stores do not load into a refusal. The planner refuses whatever else is wrong.
+pub async fn check(
+    context: &impl AdminContext,
+    changes: &mut [Result<ConfigChange, ChangeRefusal>],
+) {
+    let own = ConfigResource::Broker(context.config().node_id);
+    // The planner refuses a resource that a request names twice.
+    let Some(slot) = changes
+        .iter_mut()
+        .find(|change| matches!(change, Ok(change) if change.resource == own))
+    else {
+        return;
+    };
+    if let Ok(change) = slot
+        && let Err(reason) = load_stores(context, change).await
+    {
+        *slot = Err(ChangeRefusal {
+            error: ResponseError::InvalidRequest,
+            reason,
+        });
+    }
+}
+
+async fn load_stores(context: &impl AdminContext, change: &ConfigChange) -> Result<(), String> {
+    let (image, config) = (context.image(), context.config());
+    let alterations = change.settings.alterations();
+    let set = alterations
+        .iter()
+        .filter(|alteration| alteration.operation != AlterOperation::Delete);
+    let listeners: BTreeSet<&str> = set
+        .filter_map(|alteration| Some(listener_override(&alteration.name)?.0))
+        .collect();
+    if listeners.is_empty() {
+        return Ok(());
+    }
+    let before = image.broker_settings(Some(config.node_id));
+    let Ok(changed) = change
+        .settings
+        .applied_to(AlterScope::Broker, &before, &config)
+        .and_then(|after| config.with_online(&image.broker_settings(None), &after))
+    else {
+        return Ok(());
+    };
+    for name in listeners {
+        let mut all = config.listeners.iter();
+        if !all.any(|listener| {
+            listener.name.eq_ignore_ascii_case(name) && listener.protocol.uses_tls()
+        }) {
+            return Err(format!("this broker has no TLS listener named {name}"));
+        }
+        let settings = changed
+            .tls_settings(name)
+            .map_err(|error| error.to_string())?;
+        let loaded = blocking::run(move || ServerTls::check(&settings)).await;
+        loaded.map_err(|error| format!("listener {name}: {error}"))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,79 @@
+//! Loads the TLS stores of a node's listeners at start, and reloads them when their files or their dynamic configs change.
+
+use std::time::Duration;
+
+use super::StartError;
+use crate::config::BrokerConfig;
+use crate::controller::ClusterWatch;
+use crate::io::periodic_thread::PeriodicThread;
+use crate::io::tls::{ServerTls, handshake_threads};
+use crate::peer::PeerTransport;
+
+const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the watch through which the executors find the stores.
+pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
+    let failed = |listener: &str, source| StartError::Tls {
+        listener: listener.into(),
+        source,
+    };
+    let mut listeners = Vec::new();
+    for listener in config
+        .listeners
+        .iter()
+        .filter(|listener| listener.protocol.uses_tls())
+    {
+        let settings = config
+            .tls_settings(&listener.name)
+            .expect("the config was checked when it was loaded");
+        listeners.push(
+            ServerTls::load(&listener.name, settings)
+                .map_err(|error| failed(&listener.name, error))?,
+        );
+    }
+    let peers = config
+        .peer_tls
+        .clone()
+        .map(PeerTransport::with_tls)
+        .transpose();
+    let peers = peers.map_err(|error| failed("peer", error))?;
+    if peers.is_some() || !listeners.is_empty() {
+        handshake_threads::start();
+    }
+    Ok(ClusterWatch::with_tls(listeners, peers.unwrap_or_default()))
+}
+
+/// Runs no thread on a node without TLS.
+pub(super) fn watch(
+    config: &BrokerConfig,
+    cluster: &ClusterWatch,
+) -> Result<Option<PeriodicThread>, StartError> {
+    if cluster.all_tls().next().is_none() {
+        return Ok(None);
+    }
+    let (config, cluster) = (config.clone(), cluster.clone());
+    let step = move || {
+        reload(&config, &cluster);
+        RELOAD_INTERVAL
+    };
+    PeriodicThread::start("tls-reload", step)
+        .map(Some)
+        .map_err(StartError::TlsReload)
+}
+
+/// The peer listener ignores dynamic configs, because a node needs it to get them.
+pub(super) fn reload(static_config: &BrokerConfig, cluster: &ClusterWatch) {
+    let config = cluster
+        .view()
+        .and_then(|view| view.image.config_of(static_config).ok());
+    let config = config.as_ref().unwrap_or(static_config);
+    for tls in cluster.all_tls() {
+        let is_for_clients = cluster
+            .listener_tls(tls.name())
+            .is_some_and(|other| std::sync::Arc::ptr_eq(other, tls));
+        match config.tls_settings(tls.name()) {
+            Ok(settings) if is_for_clients => tls.follow(settings),
+            _ => tls.reload_if_changed(),
+        }
+    }
+}

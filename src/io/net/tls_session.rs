@@ -1,0 +1,256 @@
+//! Encrypts and decrypts the bytes of one connection.
+//!
+//! rustls takes ciphertext 4 KiB at a time. To save system calls, a read takes as much from the socket as the caller has room for, into a
+//! buffer that all connections of the executor share. A write encrypts several records and sends them with one call.
+//!
+//! Between calls a connection holds at most four records: the incomplete one, one of plaintext that the caller had no room for, one of
+//! ciphertext after that, and one that the socket has not taken. Larger unsent writes share `UNSENT_BYTES_PER_EXECUTOR_MAX`.
+
+use std::cell::{Cell, RefCell};
+use std::io::{self, BufRead, IoSlice, Write};
+use std::task::{Context, Poll, Waker, ready};
+
+use smallvec::SmallVec;
+
+use super::connection::Socket;
+use crate::io::tls::explain;
+
+const PLAINTEXT_BYTES_PER_RECORD_MAX: usize = 16 * 1024;
+
+/// More than the header, nonce and tag of any supported cipher suite.
+const RECORD_OVERHEAD_BYTES: usize = 32;
+
+/// No record carries more plaintext, and no ordinary record is longer.
+pub(super) const RECORD_BYTES: usize = PLAINTEXT_BYTES_PER_RECORD_MAX + RECORD_OVERHEAD_BYTES;
+
+/// What the memory budget counts for each connection: four records and the session's state. A handshake buffers at most 64 KiB.
+pub const TLS_BYTES_PER_CONNECTION: usize = 80 * 1024;
+
+/// The most ciphertext of one read, and plaintext of one write. Both stay in the core's cache between the kernel and the cipher.
+const READ_BYTES_MAX: usize = 256 * 1024;
+const WRITE_BYTES_MAX: usize = 128 * 1024;
+
+/// While the connections of an executor hold this much that their sockets have not taken, each write encrypts only one record.
+const UNSENT_BYTES_PER_EXECUTOR_MAX: usize = 4 * 1024 * 1024;
+
+thread_local! {
+    /// Empty until the executor's first TLS read.
+    static CIPHERTEXT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    static UNSENT_BYTES: Cell<usize> = const { Cell::new(0) };
+}
+
+/// A session whose handshake is complete.
+#[derive(Debug)]
+pub(super) struct TlsSession {
+    tls: rustls::Connection,
+    /// Ciphertext that was read when the caller's buffer filled up.
+    undecrypted: Vec<u8>,
+    has_peer_finished: bool,
+}
+
+/// Counts a write in `UNSENT_BYTES` until it is dropped.
+pub(super) struct Unsent {
+    pub plaintext_bytes: usize,
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        UNSENT_BYTES.set(UNSENT_BYTES.get() - self.plaintext_bytes);
+    }
+}
+
+impl TlsSession {
+    pub fn new(mut tls: rustls::Connection) -> Self {
+        assert!(!tls.is_handshaking(), "the handshake is complete");
+        // `encrypt` sets the limit.
+        tls.set_buffer_limit(None);
+        Self {
+            tls,
+            undecrypted: Vec::new(),
+            has_peer_finished: false,
+        }
+    }
+
+    /// 0 is the end of the stream, with or without a close_notify: frames have lengths, so a truncation is noticed anyway.
+    pub fn poll_read(
+        &mut self,
+        cx: &mut Context<'_>,
+        socket: &Socket,
+        out: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let mut earlier = std::mem::take(&mut self.undecrypted);
+        let mut rest = &earlier[..];
+        let filled_bytes = self.decrypt(&mut rest, out)?;
+        if !rest.is_empty() {
+            let used_bytes = earlier.len() - rest.len();
+            earlier.drain(..used_bytes);
+            self.undecrypted = earlier;
+        }
+        while filled_bytes < out.len() && !self.has_peer_finished {
+            match self.poll_receive(cx, socket, &mut out[filled_bytes..]) {
+                Poll::Ready(Ok(0)) => {}
+                Poll::Ready(Ok(bytes)) => return Poll::Ready(Ok(filled_bytes + bytes)),
+                Poll::Ready(Err(error)) => return Poll::Ready(Err(error)),
+                Poll::Pending if filled_bytes > 0 => break,
+                Poll::Pending => {
+                    // rustls shrinks its buffer only at the start of a read.
+                    let _would_block = self.tls.read_tls(&mut NothingYet);
+                    return Poll::Pending;
+                }
+            }
+        }
+        Poll::Ready(Ok(filled_bytes))
+    }
+
+    /// Reads from the socket once. Returns the bytes of plaintext, which are 0 while a record is incomplete.
+    fn poll_receive(
+        &mut self,
+        cx: &mut Context<'_>,
+        socket: &Socket,
+        out: &mut [u8],
+    ) -> Poll<io::Result<usize>> {
+        let wanted_bytes =
+            out.len() + out.len().div_ceil(PLAINTEXT_BYTES_PER_RECORD_MAX) * RECORD_OVERHEAD_BYTES;
+        CIPHERTEXT.with_borrow_mut(|ciphertext| {
+            ciphertext.resize(READ_BYTES_MAX, 0);
+            let room = &mut ciphertext[..wanted_bytes.clamp(RECORD_BYTES, READ_BYTES_MAX)];
+            let received_bytes = ready!(socket.poll_read(cx, room))?;
+            self.has_peer_finished = received_bytes == 0;
+            let mut rest = &room[..received_bytes];
+            let filled_bytes = self.decrypt(&mut rest, out)?;
+            self.undecrypted = rest.to_vec();
+            Poll::Ready(Ok(filled_bytes))
+        })
+    }
+
+    /// Fills `out` as far as possible, and advances `ciphertext`. Some of it remains only if `out` is full.
+    fn decrypt(&mut self, ciphertext: &mut &[u8], out: &mut [u8]) -> io::Result<usize> {
+        assert!(
+            self.undecrypted.is_empty(),
+            "earlier ciphertext is decrypted first"
+        );
+        let mut filled_bytes = 0;
+        while filled_bytes < out.len() {
+            let mut plaintext = self.tls.reader();
+            match plaintext.fill_buf() {
+                Ok([]) => {
+                    self.has_peer_finished = true;
+                    *ciphertext = &[];
+                    return Ok(filled_bytes);
+                }
+                Ok(record) => {
+                    let bytes = record.len().min(out.len() - filled_bytes);
+                    out[filled_bytes..][..bytes].copy_from_slice(&record[..bytes]);
+                    plaintext.consume(bytes);
+                    filled_bytes += bytes;
+                }
+                Err(error) if error.kind() != io::ErrorKind::WouldBlock => return Err(error),
+                Err(_) if ciphertext.is_empty() => break,
+                Err(_) => {
+                    self.tls.read_tls(ciphertext)?;
+                    self.tls.process_new_packets().map_err(|error| {
+                        io::Error::new(io::ErrorKind::InvalidData, explain(&error))
+                    })?;
+                }
+            }
+        }
+        Ok(filled_bytes)
+    }
+
+    /// Encrypts the start of `parts`. `poll_flush` must complete before the next call.
+    pub fn encrypt(&mut self, parts: &[IoSlice<'_>]) -> io::Result<Unsent> {
+        let mut room_bytes = if UNSENT_BYTES.get() < UNSENT_BYTES_PER_EXECUTOR_MAX {
+            WRITE_BYTES_MAX
+        } else {
+            PLAINTEXT_BYTES_PER_RECORD_MAX
+        };
+        let taken = parts.iter().map_while(|part| {
+            let bytes = (room_bytes > 0).then(|| part.len().min(room_bytes))?;
+            room_bytes -= bytes;
+            Some(IoSlice::new(&part[..bytes]))
+        });
+        let taken: SmallVec<[IoSlice<'_>; 16]> = taken.collect();
+        let plaintext_bytes = self.tls.writer().write_vectored(&taken)?;
+        UNSENT_BYTES.set(UNSENT_BYTES.get() + plaintext_bytes);
+        Ok(Unsent { plaintext_bytes })
+    }
+
+    pub fn poll_flush(&mut self, cx: &mut Context<'_>, socket: &Socket) -> Poll<io::Result<()>> {
+        poll_flush(&mut self.tls, cx, socket)
+    }
+
+    /// Sends a close_notify if the socket has room for it.
+    pub fn finish(&mut self, socket: &Socket) {
+        self.tls.send_close_notify();
+        let _best_effort = self.poll_flush(&mut Context::from_waker(Waker::noop()), socket);
+    }
+}
+
+/// Completes when the kernel has all that rustls wants to send.
+pub(super) fn poll_flush(
+    tls: &mut rustls::Connection,
+    cx: &mut Context<'_>,
+    socket: &Socket,
+) -> Poll<io::Result<()>> {
+    while tls.wants_write() {
+        ready!(as_poll(tls.write_tls(&mut Polled { cx, socket })))?;
+    }
+    Poll::Ready(Ok(()))
+}
+
+/// Gives rustls the next bytes of a handshake. 0 is the end of the stream.
+pub(super) fn poll_feed(
+    tls: &mut rustls::Connection,
+    cx: &mut Context<'_>,
+    socket: &Socket,
+) -> Poll<io::Result<usize>> {
+    as_poll(tls.read_tls(&mut Polled { cx, socket }))
+}
+
+/// A socket as rustls wants it. `WouldBlock` means that the task will be woken.
+struct Polled<'a, 'waker> {
+    cx: &'a mut Context<'waker>,
+    socket: &'a Socket,
+}
+
+impl io::Read for Polled<'_, '_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        as_result(self.socket.poll_read(self.cx, buffer))
+    }
+}
+
+impl Write for Polled<'_, '_> {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.write_vectored(&[IoSlice::new(bytes)])
+    }
+
+    fn write_vectored(&mut self, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+        as_result(self.socket.poll_copy(self.cx, parts))
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+struct NothingYet;
+
+impl io::Read for NothingYet {
+    fn read(&mut self, _buffer: &mut [u8]) -> io::Result<usize> {
+        as_result(Poll::Pending)
+    }
+}
+
+fn as_result(poll: Poll<io::Result<usize>>) -> io::Result<usize> {
+    match poll {
+        Poll::Ready(result) => result,
+        Poll::Pending => Err(io::ErrorKind::WouldBlock.into()),
+    }
+}
+
+fn as_poll(result: io::Result<usize>) -> Poll<io::Result<usize>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::WouldBlock => Poll::Pending,
+        result => Poll::Ready(result),
+    }
+}

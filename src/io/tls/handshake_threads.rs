@@ -1,0 +1,85 @@
+//! Runs the cryptography of TLS handshakes off the executors, on threads of low priority.
+//!
+//! An RSA signature takes longer than most requests, so a flood of handshakes on a shard would delay established clients. Each executor has
+//! one step in flight at a time. Its other handshakes wait in order, until their deadline.
+
+use std::rc::Rc;
+use std::sync::OnceLock;
+use std::thread;
+
+use crossbeam::channel::{Receiver, Sender, unbounded};
+
+use crate::io::mesh::{ForeignSender, foreign_lane};
+use crate::io::turns::Turns;
+
+const CORES_PER_THREAD: usize = 4;
+
+/// Beside a saturated shard, a thread with this nice value gets a quarter of the core.
+const NICE: libc::c_int = 5;
+
+type Processed = (Box<rustls::Connection>, Result<(), rustls::Error>);
+type Step = (Box<rustls::Connection>, ForeignSender<Processed>);
+
+/// Holds one step for each executor, and those that were abandoned at their deadline. `None` if the system refused every thread.
+static STEPS: OnceLock<Option<Sender<Step>>> = OnceLock::new();
+
+thread_local! {
+    static TURNS: Rc<Turns> = Rc::default();
+}
+
+/// The threads inherit the caller's CPU affinity, so a thread that is not pinned should call this first. They end with the process.
+pub fn start() {
+    steps();
+}
+
+fn steps() -> Option<&'static Sender<Step>> {
+    let spawn_all = || {
+        let (sender, steps) = unbounded();
+        let spawn = |index| {
+            let steps = Receiver::clone(&steps);
+            thread::Builder::new()
+                .name(format!("tls-{index}"))
+                .spawn(move || work(&steps))
+        };
+        let core_count = thread::available_parallelism().map_or(1, usize::from);
+        let started_count = (0..core_count.div_ceil(CORES_PER_THREAD))
+            .flat_map(spawn)
+            .count();
+        (started_count > 0).then_some(sender)
+    };
+    STEPS.get_or_init(spawn_all).as_ref()
+}
+
+/// Lets rustls process the bytes that it has been given.
+pub(in crate::io) async fn process(tls: Box<rustls::Connection>) -> Processed {
+    let turns = TURNS.with(Rc::clone);
+    let _turn = turns.take().await;
+    let Some(steps) = steps() else {
+        return process_here(tls);
+    };
+    let (reply, mut processed) = foreign_lane(1);
+    steps
+        .send((tls, reply))
+        .expect("the handshake threads never end");
+    processed
+        .recv()
+        .await
+        .expect("a handshake thread answers every step")
+}
+
+fn process_here(mut tls: Box<rustls::Connection>) -> Processed {
+    let processed = tls.process_new_packets().map(drop);
+    (tls, processed)
+}
+
+fn work(steps: &Receiver<Step>) {
+    // SAFETY: all zeros is a valid `sched_param`, and on Linux both calls affect only this thread. If they fail, it keeps its priority.
+    unsafe {
+        // A batch thread does not preempt a shard when it wakes.
+        libc::sched_setscheduler(0, libc::SCHED_BATCH, &std::mem::zeroed());
+        libc::nice(NICE);
+    }
+    for (tls, reply) in steps {
+        let _abandoned = reply.try_send(process_here(tls));
+    }
+}

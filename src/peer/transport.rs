@@ -1,0 +1,188 @@
+//! Secures connections between nodes with mutual TLS, before any frame is read.
+//!
+//! A valid certificate is not enough, because one CA often signs nodes and clients. Both ends also check that its subject is a node's.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::refusal::Refusal;
+use super::stream::{SILENCE_MAX, StreamEnd};
+use crate::config::PeerTlsConfig;
+use crate::io::executor::timeout;
+use crate::io::net::Connection;
+use crate::io::tls::{CertificateFacts, FailureCause, ServerTls, TlsError, TlsFailure};
+
+/// The default is plaintext. Clones share the certificates.
+#[derive(Clone, Debug, Default)]
+pub struct PeerTransport(Option<Arc<MutualTls>>);
+
+#[derive(Debug)]
+struct MutualTls {
+    config: PeerTlsConfig,
+    stores: Arc<ServerTls>,
+}
+
+impl PeerTransport {
+    /// Reads the stores, so it blocks.
+    pub fn with_tls(config: PeerTlsConfig) -> Result<Self, TlsError> {
+        let stores = ServerTls::load("peer", config.settings.clone())?;
+        Ok(Self(Some(Arc::new(MutualTls { config, stores }))))
+    }
+
+    pub fn tls(&self) -> Option<&Arc<ServerTls>> {
+        self.0.as_ref().map(|tls| &tls.stores)
+    }
+
+    /// Secures a connection that the peer listener has accepted.
+    pub(super) async fn accept(
+        &self,
+        connection: &Connection,
+        from: SocketAddr,
+    ) -> Result<(), StreamEnd> {
+        let Some(tls) = &self.0 else {
+            return Ok(());
+        };
+        let handshake = async {
+            if tls.config.accepts_plaintext && !connection.starts_with_tls().await {
+                return Ok(());
+            }
+            tls.admit(connection.accept_tls(&tls.stores).await?.as_deref())
+        };
+        tls.conclude(from, handshake)
+            .await
+            .map_err(|failure| match failure.cause {
+                FailureCause::Principal => Refusal::NotANode.into(),
+                _ => StreamEnd::Closed,
+            })
+    }
+
+    /// Secures a connection to the node that advertises `host`.
+    pub(super) async fn connect(
+        &self,
+        connection: &Connection,
+        host: &str,
+        to: SocketAddr,
+    ) -> Result<(), StreamEnd> {
+        let Some(tls) = self
+            .0
+            .as_ref()
+            .filter(|tls| !tls.config.connects_in_plaintext)
+        else {
+            return Ok(());
+        };
+        let config = tls
+            .stores
+            .client_config()
+            .expect("nodes have a trust store");
+        let handshake = async { tls.admit(connection.connect_tls(config, host).await?.as_deref()) };
+        tls.conclude(to, handshake)
+            .await
+            .map_err(|_| StreamEnd::Closed)
+    }
+}
+
+impl MutualTls {
+    async fn conclude(
+        &self,
+        other: SocketAddr,
+        handshake: impl Future<Output = Result<(), TlsFailure>>,
+    ) -> Result<(), TlsFailure> {
+        let outcome = timeout(SILENCE_MAX, handshake)
+            .await
+            .unwrap_or_else(|_| Err(TlsFailure::timeout(SILENCE_MAX)));
+        outcome.inspect_err(|failure| self.stores.note_failure(other, failure))
+    }
+
+    fn admit(&self, certificate: Option<&[u8]>) -> Result<(), TlsFailure> {
+        let other = CertificateFacts::of(certificate.expect("both ends require a certificate"))?;
+        let principal = self.stores.principal_of(&other.subject).ok();
+        let name = principal.as_ref().map(|principal| principal.name());
+        if is_node(
+            &self.config,
+            &self.stores.certificate().subject,
+            &other,
+            name,
+        ) {
+            self.stores.note_handshake();
+            return Ok(());
+        }
+        let subject = &other.subject;
+        Err(TlsFailure::new(
+            FailureCause::Principal,
+            format!(
+                "the certificate of {subject:?} is valid, but is not a node's; if it is a node, add it to peer.principals as User:SUBJECT"
+            ),
+        ))
+    }
+}
+
+/// `name` is what the mapping rules make of the other's subject.
+fn is_node(
+    config: &PeerTlsConfig,
+    own_subject: &str,
+    other: &CertificateFacts,
+    name: Option<&str>,
+) -> bool {
+    // Some issuers give every certificate an empty subject.
+    if other.subject.is_empty() {
+        return false;
+    }
+    let is_listed = |pattern: &String| {
+        matches(pattern, &other.subject) || name.is_some_and(|name| matches(pattern, name))
+    };
+    other.subject == own_subject
+        || config.principals.iter().any(is_listed)
+        || other.can_serve
+            && config
+                .super_users
+                .iter()
+                .any(|user| Some(user.as_str()) == name)
+}
+
+/// `*` matches any text without a comma, so it stays inside one attribute.
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((head, tail)) = pattern.split_once('*') else {
+        return pattern == text;
+    };
+    text.strip_prefix(head).is_some_and(|rest| {
+        let mut ends = 0..=rest.find(',').unwrap_or(rest.len());
+        ends.any(|end| rest.get(end..).is_some_and(|after| matches(tail, after)))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::model::TlsSettings;
+
+    #[test]
+    fn only_the_own_subject_listed_principals_and_super_users_that_can_serve_are_nodes() {
+        let config = PeerTlsConfig {
+            settings: TlsSettings::default(),
+            accepts_plaintext: false,
+            connects_in_plaintext: false,
+            principals: vec!["CN=node-*,O=x".into()],
+            super_users: vec!["CN=root".into()],
+        };
+        for (own, subject, can_serve, expected) in [
+            ("CN=me", "CN=me", false, true),
+            ("CN=me", "CN=node-é7,O=x", false, true),
+            ("CN=me", "CN=root", true, true),
+            ("CN=me", "CN=root", false, false),
+            ("CN=me", "CN=alice", true, false),
+            ("CN=me", "CN=node-1,OU=clients,O=x", true, false),
+            ("", "", true, false),
+        ] {
+            let other = CertificateFacts {
+                subject: subject.into(),
+                expires_at_s: 0,
+                can_serve,
+            };
+            assert_eq!(
+                is_node(&config, own, &other, Some(subject)),
+                expected,
+                "{subject}"
+            );
+        }
+    }
+}

@@ -1,0 +1,61 @@
+"""The procedures of docs/tls.md that are too slow for every run: `tests/cluster/run tls_operations`."""
+
+import contextlib
+import re
+import shutil
+
+from certificates import Authority
+from harness.broker import BrokerError
+from harness.local_cluster import run
+
+from scenarios.tls import PASSWORD, Node, client_context, peer_tls, served_name, three_nodes, write_to_all_replicas
+
+ONLY_WHEN_NAMED = True
+
+
+def a_running_cluster_turns_on_tls_between_nodes_by_rolling_restarts(binary, folder):
+    authority = Authority(folder / "ca")
+    nodes, _ = three_nodes(binary, folder)
+    with contextlib.ExitStack() as stack:
+        for node in nodes:
+            stack.enter_context(node)
+        for number, node in enumerate(nodes, 1):
+            node.wait_until_ready()
+            node.settings += peer_tls(authority.issue(f"node-{number}"))
+        nodes[0].cli("topic", "create", "t", "-p", 3, "-r", 3, "--set", "min.insync.replicas=2")
+        written = []
+        for step in ("accept", "connect", "none"):
+            for index, node in enumerate(nodes):
+                node.stop()
+                written.append(f"{step}-{index}")
+                write_to_all_replicas(nodes[index - 1], "t", written[-1])
+                node.settings.append(f"peer.tls.migration={step}")
+                node.start()
+                node.cli("cluster", "health", "--wait")
+            assert (nodes[0].metric("handshakes_total", listener="peer") > 0) == (step != "accept")
+        assert sorted(re.findall(r"^\w+-\d$", nodes[0].cli("consume", "t", "-e"), re.M)) == sorted(written)
+        assert not any("TLS handshake failed" in node.log() for node in nodes)
+
+
+def the_printed_keytool_command_converts_jks_into_stores_that_load(binary, folder):
+    authority, keys, trust = Authority(folder / "ca"), folder / "keys.jks", folder / "trust.jks"
+    own, keytool = authority.issue("node", key_type="rsa"), shutil.which("keytool")
+    passwords = ["-srcstorepass", PASSWORD, "-deststorepass", PASSWORD]
+    run(keytool, "-importkeystore", "-srckeystore", own.pkcs12(PASSWORD), "-destkeystore", keys, "-deststoretype", "JKS", *passwords)
+    run(keytool, "-importcert", "-noprompt", "-file", authority.certificate, "-keystore", trust, "-storepass", PASSWORD)
+    node = Node(binary, folder)
+    node.settings += [f"ssl.keystore.location={keys}", f"ssl.truststore.location={trust}", "ssl.client.auth=required"]
+    node.settings += [f"ssl.keystore.password={PASSWORD}", f"ssl.truststore.password={PASSWORD}"]
+    with node, contextlib.suppress(BrokerError):
+        node.wait_until_ready()
+    run(keytool, *re.search(r"keytool (.*PKCS12)", node.log())[1].split(), *passwords)
+    node.settings.append(f"ssl.keystore.location={keys}.p12")
+    with node:
+        node.wait_until_ready()
+        assert served_name(node.ports["SSL"], client_context(authority, authority.issue("alice"))) == "node"
+
+
+CHECKS = [
+    a_running_cluster_turns_on_tls_between_nodes_by_rolling_restarts,
+    the_printed_keytool_command_converts_jks_into_stores_that_load,
+]

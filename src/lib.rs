@@ -5,6 +5,7 @@
 
 pub mod admin;
 pub mod api;
+pub mod authorizer;
 pub mod balance;
 pub mod broker;
 pub mod cli;

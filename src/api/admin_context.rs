@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use crate::api::gate::Gate;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::metadata::MetadataImage;
@@ -9,7 +10,7 @@ use crate::model::NodeId;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
 /// against a controller without shards.
-pub trait AdminContext {
+pub trait AdminContext: Gate {
     /// The newest image that the shard has received. Its new partitions answer NOT_LEADER_OR_FOLLOWER until they are open.
     fn image(&self) -> Arc<MetadataImage>;
 

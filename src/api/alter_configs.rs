@@ -18,6 +18,7 @@ pub async fn handle(
 ) -> AlterConfigsResponse {
     let changes = request.resources.iter().map(|resource| {
         config_changes::change(
+            &context,
             resource.resource_type,
             &resource.resource_name,
             Ok(settings(resource)),

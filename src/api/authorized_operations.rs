@@ -1,73 +1,72 @@
-//! Builds the authorized-operations bit sets of KIP-430.
-//!
-//! Corelog has no authorizer, so each set holds all operations that apply to its resource. The value -2147483648 means that the client did
-//! not request the set.
+//! Builds the authorized-operations bit sets of KIP-430. Each set holds the operations that apply to its resource and that the client may
+//! perform.
 
-/// Kafka's numbers of operations.
-const READ: u32 = 3;
-const WRITE: u32 = 4;
-const CREATE: u32 = 5;
-const DELETE: u32 = 6;
-const ALTER: u32 = 7;
-const DESCRIBE: u32 = 8;
-const DESCRIBE_CONFIGS: u32 = 10;
-const ALTER_CONFIGS: u32 = 11;
-const IDEMPOTENT_WRITE: u32 = 12;
+use crate::api::gate::Operation::{self, *};
+use crate::api::gate::{Gate, Resource};
 
+/// The client did not request the set.
 const NOT_ASKED: i32 = i32::MIN;
 
-const ON_A_TOPIC: i32 = bits(&[
-    READ,
-    WRITE,
-    CREATE,
-    DELETE,
-    ALTER,
-    DESCRIBE,
-    DESCRIBE_CONFIGS,
-    ALTER_CONFIGS,
-]);
+const ON_A_TOPIC: &[Operation] = &[
+    Read,
+    Write,
+    Create,
+    Delete,
+    Alter,
+    Describe,
+    DescribeConfigs,
+    AlterConfigs,
+];
 
-const ON_A_GROUP: i32 = bits(&[READ, DELETE, DESCRIBE, DESCRIBE_CONFIGS, ALTER_CONFIGS]);
+const ON_A_GROUP: &[Operation] = &[Read, Delete, Describe, DescribeConfigs, AlterConfigs];
 
-const ON_THE_CLUSTER: i32 = bits(&[
-    CREATE,
-    ALTER,
-    DESCRIBE,
-    DESCRIBE_CONFIGS,
-    ALTER_CONFIGS,
-    IDEMPOTENT_WRITE,
-]);
+const ON_THE_CLUSTER: &[Operation] = &[
+    Create,
+    Alter,
+    Describe,
+    ClusterAction,
+    DescribeConfigs,
+    AlterConfigs,
+    IdempotentWrite,
+];
 
-pub fn on_a_topic(is_asked: bool) -> i32 {
-    if is_asked { ON_A_TOPIC } else { NOT_ASKED }
+pub fn on_a_topic(gate: &impl Gate, name: &str, is_asked: bool) -> i32 {
+    bits(gate, Resource::Topic(name), ON_A_TOPIC, is_asked)
 }
 
-pub fn on_a_group(is_asked: bool) -> i32 {
-    if is_asked { ON_A_GROUP } else { NOT_ASKED }
+pub fn on_a_group(gate: &impl Gate, name: &str, is_asked: bool) -> i32 {
+    bits(gate, Resource::Group(name), ON_A_GROUP, is_asked)
 }
 
-pub fn on_the_cluster(is_asked: bool) -> i32 {
-    if is_asked { ON_THE_CLUSTER } else { NOT_ASKED }
-}
-
-const fn bits(operations: &[u32]) -> i32 {
-    let mut bits = 0;
-    let mut index = 0;
-    while index < operations.len() {
-        bits |= 1 << operations[index];
-        index += 1;
+/// As in Kafka, the set is empty for a client that may not describe the cluster.
+pub fn on_the_cluster(gate: &impl Gate, is_asked: bool) -> i32 {
+    if is_asked && !gate.may_quietly(Describe, Resource::Cluster) {
+        return 0;
     }
-    bits
+    bits(gate, Resource::Cluster, ON_THE_CLUSTER, is_asked)
+}
+
+fn bits(gate: &impl Gate, resource: Resource<'_>, operations: &[Operation], is_asked: bool) -> i32 {
+    if !is_asked {
+        return NOT_ASKED;
+    }
+    let rights = gate.rights_on(resource);
+    let allowed = operations
+        .iter()
+        .filter(|operation| rights.includes(**operation));
+    allowed.map(|operation| 1 << operation.code()).sum()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::test_context::TestContext;
 
     #[test]
-    fn the_bit_set_of_a_topic_is_kafkas() {
-        // What Kafka answers for a topic where no authorizer is set.
-        assert_eq!(on_a_topic(true), 3576);
-        assert_eq!(on_a_topic(false), i32::MIN);
+    fn the_bit_sets_without_an_authorizer_are_kafkas() {
+        let gate = TestContext::new();
+        assert_eq!(on_a_topic(&gate, "t", true), 3576);
+        assert_eq!(on_the_cluster(&gate, true), 8096);
+        assert_eq!(on_a_topic(&gate, "t", false), i32::MIN);
     }
 }

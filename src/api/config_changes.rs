@@ -3,8 +3,9 @@
 
 use kafka_protocol::ResponseError;
 
-use crate::api::config_resource::config_resource;
+use crate::api::config_resource::{authorize, config_resource};
 use crate::api::error_code;
+use crate::api::gate::{DENIED, Gate, Operation};
 use crate::controller::ControllerClient;
 use crate::controller::{ConfigChange, ControllerCommand, SettingsChange};
 
@@ -15,12 +16,19 @@ pub struct ChangeRefusal {
     pub reason: String,
 }
 
-/// The change that a request asks for, if it makes sense at all.
+/// The change that a request asks for, if it is allowed and makes sense.
 pub fn change(
+    gate: &impl Gate,
     resource_type: i8,
     name: &str,
     settings: Result<SettingsChange, String>,
 ) -> Result<ConfigChange, ChangeRefusal> {
+    authorize(gate, Operation::AlterConfigs, resource_type, name).map_err(|error| {
+        ChangeRefusal {
+            error,
+            reason: DENIED.into(),
+        }
+    })?;
     let invalid = |reason| ChangeRefusal {
         error: ResponseError::InvalidRequest,
         reason,

@@ -1,5 +1,8 @@
 //! Kafka's config resource types, shared by the config APIs.
 
+use kafka_protocol::ResponseError;
+
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::controller::ConfigResource;
 use crate::model::NodeId;
 
@@ -16,6 +19,21 @@ pub enum ConfigResourceError {
     Type(i8),
     #[error("{0:?} is not a broker id")]
     BrokerId(String),
+}
+
+/// Topics and groups have their own ACLs. All other configs belong to the cluster.
+pub fn authorize(
+    gate: &impl Gate,
+    operation: Operation,
+    resource_type: i8,
+    name: &str,
+) -> Result<(), ResponseError> {
+    let resource = match resource_type {
+        TOPIC => Resource::Topic(name),
+        GROUP => Resource::Group(name),
+        _ => Resource::Cluster,
+    };
+    gate.authorize(operation, resource)
 }
 
 /// The resource that a request names. The broker named "" stands for all of them.

@@ -6,6 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use crate::api::fetch_session_cache::ConnectionSession;
+use crate::api::gate::GateState;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
@@ -29,6 +30,7 @@ pub struct ApiContext {
     pub principal: Principal,
     /// The connection's fetches have reached the end of their logs, so the next one will probably have to wait.
     pub is_tailing: Rc<Cell<bool>>,
+    pub gate: GateState,
     pub fetch_session: Rc<ConnectionSession>,
 }
 

@@ -10,6 +10,7 @@ use kafka_protocol::messages::create_partitions_response::{
 
 use crate::api::admin_context::AdminContext;
 use crate::api::error_code;
+use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::text::message;
 use crate::controller::{ControllerCommand, NewPartitions};
 use crate::model::NodeId;
@@ -19,7 +20,16 @@ pub async fn handle(
     request: CreatePartitionsRequest,
     _version: i16,
 ) -> CreatePartitionsResponse {
-    let topics = request.topics.iter().map(new_partitions).collect();
+    let authorize = |topic: &CreatePartitionsTopic| {
+        context.authorize(Operation::Alter, Resource::Topic(&topic.name))
+    };
+    let verdicts: Vec<_> = request.topics.iter().map(authorize).collect();
+    let allowed = request
+        .topics
+        .iter()
+        .zip(&verdicts)
+        .filter(|(_, verdict)| verdict.is_ok());
+    let topics = allowed.map(|(topic, _)| new_partitions(topic)).collect();
     let validate_only = request.validate_only;
     let command = |reply| ControllerCommand::CreatePartitions {
         topics,
@@ -29,22 +39,29 @@ pub async fn handle(
     let results = context.controller().ask(command).await;
     let mut results = results.map(Vec::into_iter);
     // Every topic is echoed, the ones that got their partitions too: clients look each up by its name.
-    let results = request.topics.into_iter().map(|topic| {
-        let result = CreatePartitionsTopicResult::default().with_name(topic.name);
-        let refused = |error: ResponseError, reason| {
-            result
-                .clone()
-                .with_error_code(error.code())
-                .with_error_message(reason)
-        };
-        match &mut results {
-            Err(gone) => refused(error_code::CONTROLLER_GONE, message(gone)),
-            Ok(results) => match results.next().expect("the controller answers each topic") {
-                Ok(()) => result,
-                Err(error) => refused(error_code::of_create_partitions(&error), message(error)),
-            },
-        }
-    });
+    let results = request
+        .topics
+        .into_iter()
+        .zip(verdicts)
+        .map(|(topic, verdict)| {
+            let result = CreatePartitionsTopicResult::default().with_name(topic.name);
+            let refused = |error: ResponseError, reason| {
+                result
+                    .clone()
+                    .with_error_code(error.code())
+                    .with_error_message(reason)
+            };
+            if let Err(error) = verdict {
+                return refused(error, message(DENIED));
+            }
+            match &mut results {
+                Err(gone) => refused(error_code::CONTROLLER_GONE, message(gone)),
+                Ok(results) => match results.next().expect("the controller answers each topic") {
+                    Ok(()) => result,
+                    Err(error) => refused(error_code::of_create_partitions(&error), message(error)),
+                },
+            }
+        });
     CreatePartitionsResponse::default().with_results(results.collect())
 }
 

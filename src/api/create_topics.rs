@@ -10,6 +10,7 @@ use kafka_protocol::messages::create_topics_response::{
 
 use crate::api::admin_context::AdminContext;
 use crate::api::error_code;
+use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::text::{message, text};
 use crate::config::BrokerConfig;
 use crate::controller::{ControllerCommand, NewTopic, NewTopicLayout};
@@ -34,7 +35,10 @@ pub async fn handle(
     let mut refusals = Vec::with_capacity(request.topics.len());
     let mut wanted = Vec::with_capacity(request.topics.len());
     for topic in &request.topics {
-        let layout = layout(topic);
+        let layout = context
+            .authorize_or_cluster(Operation::Create, Resource::Topic(&topic.name))
+            .map_err(|error| (error, DENIED))
+            .and_then(|()| layout(topic).map_err(|reason| (ResponseError::InvalidRequest, reason)));
         refusals.push(layout.as_ref().err().copied());
         wanted.extend(layout.ok().map(|layout| new_topic(topic, layout)));
     }
@@ -51,13 +55,16 @@ pub async fn handle(
         .into_iter()
         .zip(refusals)
         .map(|(topic, refusal)| {
-            if let Some(reason) = refusal {
-                return refused(topic.name, ResponseError::InvalidRequest, reason);
+            if let Some((error, reason)) = refusal {
+                return refused(topic.name, error, reason);
             }
+            let may_see_configs =
+                context.may_quietly(Operation::DescribeConfigs, Resource::Topic(&topic.name));
+            let config = may_see_configs.then_some(&*config);
             match &mut results {
                 Err(gone) => refused(topic.name, error_code::CONTROLLER_GONE, *gone),
                 Ok(results) => match results.next().expect("the controller answers each topic") {
-                    Ok(created) => describe(topic.name, &created, &config, validate_only, version),
+                    Ok(created) => describe(topic.name, &created, config, validate_only, version),
                     Err(error) => refused(topic.name, error_code::of_create_topic(&error), error),
                 },
             }
@@ -113,17 +120,21 @@ fn refused(
         .with_error_message(message(reason))
 }
 
+/// `config` is `None` if the client may not see the topic's configs.
 fn describe(
     name: WireTopicName,
     topic: &Topic,
-    config: &BrokerConfig,
+    config: Option<&BrokerConfig>,
     validate_only: bool,
     version: i16,
 ) -> CreatableTopicResult {
     let mut result = CreatableTopicResult::default()
         .with_name(name)
         .with_error_message(None);
-    if version >= DETAILS_FROM {
+    if version >= DETAILS_FROM && config.is_none() {
+        result.topic_config_error_code = ResponseError::TopicAuthorizationFailed.code();
+    }
+    if let Some(config) = config.filter(|_| version >= DETAILS_FROM) {
         let settings = config
             .describe_topic(&topic.overrides, topic.replication_factor())
             .into_iter()

@@ -6,15 +6,18 @@ use kafka_protocol::messages::delete_groups_response::{
 };
 
 use crate::api::context::ApiContext;
-use crate::api::group_coordinator::{
-    DUPLICATE_GROUP, ask_each, code_of, first_mentions, wrong_answer,
-};
+use crate::api::gate::Operation;
+use crate::api::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::group::{GroupAnswer, GroupRequest};
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: DeleteGroupsRequest) -> PendingReply {
     let names = request.groups_names;
-    let groups = first_mentions(names.iter().map(|name| name.as_str()));
+    let groups = allowed_groups(
+        context,
+        Operation::Delete,
+        names.iter().map(|name| name.as_str()),
+    );
     let requests = groups
         .iter()
         .flatten()
@@ -24,10 +27,10 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: DeleteGroupsReques
         let mut replies = replies.await.into_iter();
         let results = names.into_iter().zip(groups).map(|(name, group)| {
             let code = match group.map(|_| replies.next().expect("each group is answered")) {
-                None => DUPLICATE_GROUP.code(),
-                Some(Ok(GroupAnswer::DeleteGroup(result))) => result.map_or_else(code_of, |()| 0),
-                Some(Ok(other)) => wrong_answer(&other),
-                Some(Err(error)) => code_of(error),
+                Err(error) => error.code(),
+                Ok(Ok(GroupAnswer::DeleteGroup(result))) => result.map_or_else(code_of, |()| 0),
+                Ok(Ok(other)) => wrong_answer(&other),
+                Ok(Err(error)) => code_of(error),
             };
             DeletableGroupResult::default()
                 .with_group_id(name)

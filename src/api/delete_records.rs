@@ -7,6 +7,7 @@ use kafka_protocol::messages::delete_records_response::{
 };
 
 use crate::api::context::ApiContext;
+use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::model::internal_topic::is_internal;
@@ -24,11 +25,11 @@ pub fn dispatch(
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = context.topic(&topic.name);
+        let found = context.topic_for(Operation::Delete, &topic.name);
         for asked in &topic.partitions {
-            questions.add(
+            questions.add_if_allowed(
                 context,
-                found.as_deref(),
+                &found,
                 PartitionIndex(asked.partition_index),
                 |partition| match is_internal(&topic.name) {
                     true => Err(ResponseError::InvalidTopicException),

@@ -8,6 +8,7 @@ use kafka_protocol::messages::delete_topics_response::{
 
 use crate::api::admin_context::AdminContext;
 use crate::api::error_code;
+use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::text::{message, name_of};
 use crate::controller::{ControllerCommand, TopicSelector};
 use crate::model::TopicId;
@@ -32,7 +33,14 @@ pub async fn handle(
             .map(|name| DeleteTopicState::default().with_name(Some(name)))
             .collect()
     };
-    let selectors: Vec<_> = asked.iter().map(selector).collect();
+    let selectors: Vec<_> = asked
+        .iter()
+        .map(|asked| {
+            let selector =
+                selector(asked).map_err(|reason| (ResponseError::InvalidRequest, reason))?;
+            authorize(&context, &selector).map(|()| selector)
+        })
+        .collect();
     let topics = selectors.iter().flatten().cloned().collect();
     let results = context
         .controller()
@@ -46,8 +54,8 @@ pub async fn handle(
         } else {
             result
         };
-        if let Err(reason) = selector {
-            return refused(result, ResponseError::InvalidRequest, reason, version);
+        if let Err((error, reason)) = selector {
+            return refused(result, error, reason, version);
         }
         match &mut results {
             Err(gone) => refused(result, error_code::CONTROLLER_GONE, *gone, version),
@@ -66,6 +74,38 @@ pub async fn handle(
         }
     });
     DeleteTopicsResponse::default().with_responses(responses.collect())
+}
+
+/// An id that this shard does not know must not reach the controller, which may know it.
+fn authorize(
+    context: &impl AdminContext,
+    selector: &TopicSelector,
+) -> Result<(), (ResponseError, &'static str)> {
+    if context.may_quietly(Operation::Delete, Resource::Cluster) {
+        return Ok(());
+    }
+    let image = context.image();
+    let name = match selector {
+        TopicSelector::Name(name) => name.as_str(),
+        TopicSelector::Id(id) => match image.topic_by_id(*id) {
+            Some(topic) => topic.name.as_str(),
+            None => return Err((ResponseError::UnknownTopicId, "no topic has this id")),
+        },
+    };
+    let require = |operation| {
+        context
+            .authorize(operation, Resource::Topic(name))
+            .map_err(|error| (error, DENIED))
+    };
+    require(Operation::Describe)?;
+    if image.topic(name).is_none() && !context.may_quietly(Operation::Delete, Resource::Topic(name))
+    {
+        return Err((
+            ResponseError::UnknownTopicOrPartition,
+            "the topic does not exist",
+        ));
+    }
+    require(Operation::Delete)
 }
 
 /// Either a name or an id.

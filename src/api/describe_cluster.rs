@@ -60,8 +60,10 @@ pub async fn handle(
             .with_rack(broker.rack.as_deref().map(text))
             .with_is_fenced(with_fenced && broker.is_fenced)
     });
-    let operations =
-        authorized_operations::on_the_cluster(request.include_cluster_authorized_operations);
+    let operations = authorized_operations::on_the_cluster(
+        &context,
+        request.include_cluster_authorized_operations,
+    );
     response
         .with_cluster_id(text(image.cluster_id()))
         .with_controller_id(brokers.controller())

@@ -10,7 +10,8 @@ use kafka_protocol::messages::describe_configs_response::{
 };
 
 use crate::api::admin_context::AdminContext;
-use crate::api::config_resource::config_resource;
+use crate::api::config_resource::{authorize, config_resource};
+use crate::api::gate::{DENIED, Operation};
 use crate::api::text::{message, text};
 use crate::config::{BrokerConfig, DescribedSetting};
 use crate::controller::ConfigResource;
@@ -33,7 +34,15 @@ pub async fn handle(
     };
     let results = request.resources.into_iter().map(|resource| {
         let result = DescribeConfigsResult::default().with_resource_type(resource.resource_type);
-        let result = match describe(&image, &config, &resource) {
+        let described = authorize(
+            &context,
+            Operation::DescribeConfigs,
+            resource.resource_type,
+            &resource.resource_name,
+        )
+        .map_err(|error| (error, DENIED.to_owned()))
+        .and_then(|()| describe(&image, &config, &resource));
+        let result = match described {
             Ok(settings) => {
                 let wanted = settings
                     .iter()

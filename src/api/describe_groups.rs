@@ -1,6 +1,7 @@
 //! DescribeGroups (key 15), versions 0 to 6. KIP-430 (authorized operations, from version 3 on), KIP-345 (static members, from 4 on),
 //! KIP-1043 (an error for an unknown group, from 6 on).
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::GroupId as WireGroupId;
 use kafka_protocol::messages::describe_groups_request::DescribeGroupsRequest;
 use kafka_protocol::messages::describe_groups_response::{
@@ -9,9 +10,8 @@ use kafka_protocol::messages::describe_groups_response::{
 
 use crate::api::authorized_operations;
 use crate::api::context::ApiContext;
-use crate::api::group_coordinator::{
-    DUPLICATE_GROUP, ask_each, code_of, first_mentions, wrong_answer,
-};
+use crate::api::gate::{Gate, Operation};
+use crate::api::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::{message, text};
 use crate::group::{
@@ -35,32 +35,45 @@ pub fn dispatch(
 ) -> PendingReply {
     let names = request.groups;
     let with_operations = request.include_authorized_operations;
-    let groups = first_mentions(names.iter().map(|name| name.as_str()));
+    let groups = allowed_groups(
+        context,
+        Operation::Describe,
+        names.iter().map(|name| name.as_str()),
+    );
     let requests = groups
         .iter()
         .flatten()
         .map(|group| (group.clone(), GroupRequest::Describe(group.clone())));
     let replies = ask_each(context, requests.collect());
+    let context = context.clone();
     Box::pin(async move {
-        let response = respond(names, &groups, replies.await, with_operations, id.version);
+        let response = respond(
+            &context,
+            names,
+            &groups,
+            replies.await,
+            with_operations,
+            id.version,
+        );
         let codes: Vec<i16> = response.groups.iter().map(|it| it.error_code).collect();
         Ok(Reply::of(&id, &response)?.with_error_codes(codes))
     })
 }
 
 fn respond(
+    gate: &impl Gate,
     names: Vec<WireGroupId>,
-    groups: &[Option<GroupId>],
+    groups: &[Result<GroupId, ResponseError>],
     replies: Vec<GroupReply>,
     with_operations: bool,
     version: i16,
 ) -> DescribeGroupsResponse {
     let mut replies = replies.into_iter();
     let groups = names.into_iter().zip(groups).map(|(name, group)| {
-        if group.is_none() {
+        if let Err(error) = group {
             return WireGroup::default()
                 .with_group_id(name)
-                .with_error_code(DUPLICATE_GROUP.code());
+                .with_error_code(error.code());
         }
         let result = match replies.next().expect("each group is answered") {
             Ok(GroupAnswer::Describe(result)) => result,
@@ -71,10 +84,10 @@ fn respond(
             Ok(group) => describe(group, version),
             Err(error) => not_described(&name, error, version),
         };
+        let operations = authorized_operations::on_a_group(gate, &name, with_operations);
         let described = described.with_group_id(name);
         match version >= OPERATIONS_FROM {
-            true => described
-                .with_authorized_operations(authorized_operations::on_a_group(with_operations)),
+            true => described.with_authorized_operations(operations),
             false => described,
         }
     });
@@ -127,6 +140,7 @@ fn not_described(name: &WireGroupId, error: GroupError, version: i16) -> WireGro
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::api::test_context::TestContext;
     use crate::api::test_context::{read_back, string};
     use crate::group::{InstanceId, MemberId};
     use bytes::Bytes;
@@ -135,7 +149,11 @@ mod tests {
     fn every_version_describes_members_and_repeats_no_group() {
         for version in 0..=6 {
             let names = ["g", "gone", "g"].map(|name| WireGroupId(string(name)));
-            let groups = first_mentions(["g", "gone", "g"].into_iter());
+            let groups = allowed_groups(
+                &TestContext::new(),
+                Operation::Describe,
+                ["g", "gone", "g"].into_iter(),
+            );
             let described = DescribedGroup {
                 group: GroupId::new("g"),
                 state: GroupState::Stable,
@@ -154,7 +172,14 @@ mod tests {
                 Ok(GroupAnswer::Describe(Ok(described))),
                 Ok(GroupAnswer::Describe(Err(GroupError::GroupNotFound))),
             ];
-            let response = respond(names.to_vec(), &groups, replies, true, version);
+            let response = respond(
+                &TestContext::new(),
+                names.to_vec(),
+                &groups,
+                replies,
+                true,
+                version,
+            );
             let response = read_back(&response, version);
             let [found, gone, again] = &response.groups[..] else {
                 panic!("three groups were asked for");

@@ -7,6 +7,7 @@ use kafka_protocol::messages::describe_producers_response::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::ApiContext;
+use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::model::PartitionIndex;
@@ -21,9 +22,9 @@ pub fn dispatch(
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = context.topic(&topic.name);
+        let found = context.topic_for(Operation::Read, &topic.name);
         for index in &topic.partition_indexes {
-            questions.add(context, found.as_deref(), PartitionIndex(*index), Ok);
+            questions.add_if_allowed(context, &found, PartitionIndex(*index), Ok);
         }
         topics.push((topic.name, topic.partition_indexes));
     }

@@ -14,6 +14,7 @@ use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 use crate::api::admin_context::AdminContext;
 use crate::api::authorized_operations;
 use crate::api::brokers::offline_replicas;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::text::{name_of, text};
 use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
 use crate::model::internal_topic::is_internal;
@@ -40,8 +41,16 @@ pub async fn handle(
     for (name, topic) in asked(&image, &request, &start) {
         // A cursor's partition counts only in the cursor's topic.
         let first = if name == start { first.max(0) } else { 0 };
+        let resource = Resource::Topic(&name);
+        if !context.may_quietly(Operation::Describe, resource) {
+            if !request.topics.is_empty() {
+                page.topics
+                    .push(refused(&name, context.deny(Operation::Describe, resource)));
+            }
+            continue;
+        }
         match topic {
-            Some(topic) if !page.add(topic, first, image.nodes()) => break,
+            Some(topic) if !page.add(&context, topic, first, image.nodes()) => break,
             Some(_) => {}
             None => page.topics.push(absent(&name)),
         }
@@ -87,7 +96,7 @@ struct Page {
 impl Page {
     /// Adds the topic's partitions from `first` up as far as they fit. If they do not all fit, the page is full, and the cursor
     /// says where the next one begins.
-    fn add(&mut self, topic: &Topic, first: i32, nodes: &Nodes) -> bool {
+    fn add(&mut self, gate: &impl Gate, topic: &Topic, first: i32, nodes: &Nodes) -> bool {
         let remaining = (topic.partition_count() - first).max(0) as usize;
         let taken = remaining.min(self.room);
         let next = (taken < remaining).then(|| {
@@ -107,7 +116,11 @@ impl Page {
                     .with_topic_id(topic.id.0)
                     .with_is_internal(is_internal(topic.name.as_str()))
                     .with_partitions(partitions.collect())
-                    .with_topic_authorized_operations(authorized_operations::on_a_topic(true)),
+                    .with_topic_authorized_operations(authorized_operations::on_a_topic(
+                        gate,
+                        topic.name.as_str(),
+                        true,
+                    )),
             );
         }
         self.room -= taken;
@@ -137,6 +150,10 @@ fn absent(name: &str) -> DescribeTopicPartitionsResponseTopic {
         Ok(_) => ResponseError::UnknownTopicOrPartition,
         Err(_) => ResponseError::InvalidTopicException,
     };
+    refused(name, error)
+}
+
+fn refused(name: &str, error: ResponseError) -> DescribeTopicPartitionsResponseTopic {
     DescribeTopicPartitionsResponseTopic::default()
         .with_name(Some(WireTopicName(text(name))))
         .with_error_code(error.code())

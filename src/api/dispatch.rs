@@ -5,6 +5,7 @@ use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use crate::api::context::ApiContext;
+use crate::api::gate::{self, Verdict};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::{ReplyBudget, ReplySize};
 use crate::api::{
@@ -47,6 +48,8 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
     match key {
         ApiKey::Fetch => ReplySize::OfGrant,
         ApiKey::Metadata
+        | ApiKey::DeleteAcls
+        | ApiKey::DescribeAcls
         | ApiKey::DescribeConfigs
         | ApiKey::DescribeLogDirs
         | ApiKey::DescribeProducers
@@ -64,7 +67,7 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
     }
 }
 
-/// Decodes the body and hands it to its API. A fetch takes its place in `replies` itself.
+/// Authorizes the request, decodes the body and hands it to its API. A fetch takes its place in `replies` itself.
 pub fn dispatch(
     context: &ApiContext,
     replies: &ReplyBudget,
@@ -76,7 +79,7 @@ pub fn dispatch(
         id,
         bytes: request.body,
     };
-    let shared = |reply| {
+    let shared = |reply: PendingReply| {
         Ok(Dispatch {
             reply,
             is_exclusive: false,
@@ -90,6 +93,16 @@ pub fn dispatch(
             holds_bytes: false,
         })
     };
+    if context.gate.has_authorizer() {
+        match gate::judge(context, &body)? {
+            Verdict::Admitted => {}
+            Verdict::Denied(reply) => return shared(Box::pin(std::future::ready(reply))),
+            Verdict::NoRule => unreachable!(
+                "{:?} is in the table of supported APIs but has no rule",
+                id.key
+            ),
+        }
+    }
     match id.key {
         ApiKey::Produce => shared(produce::dispatch(context, id, body.decode()?)),
         ApiKey::Fetch => shared(fetch::dispatch(context, replies, id, body.decode()?)),
@@ -187,13 +200,14 @@ pub fn unsupported_api_versions(correlation_id: i32) -> (RequestId, Dispatch) {
     (id, dispatch)
 }
 
-struct Body {
-    id: RequestId,
-    bytes: Bytes,
+#[derive(Clone)]
+pub(super) struct Body {
+    pub id: RequestId,
+    pub bytes: Bytes,
 }
 
 impl Body {
-    fn decode<T: Decodable>(mut self) -> Result<T, DecodeError> {
+    pub fn decode<T: Decodable>(mut self) -> Result<T, DecodeError> {
         let RequestId { key, version, .. } = self.id;
         T::decode(&mut self.bytes, version).map_err(|error| DecodeError {
             key,

@@ -8,6 +8,7 @@ use crate::api::context::ApiContext;
 use crate::api::error_code;
 use crate::api::fetch_selection::Selection;
 use crate::api::fetch_session_cache::NO_SESSION_ID;
+use crate::api::gate::Operation;
 use crate::api::leader_hints::LeaderHints;
 use crate::api::reply::{Reply, RequestId};
 use crate::model::{PartitionIndex, TopicId, TopicPartition};
@@ -32,13 +33,21 @@ pub fn response_of(
 ) -> FetchResponse<Bytes> {
     let (mut answers, mut hints) = (answers.into_iter(), LeaderHints::new(context));
     let topics = selection.topics.into_iter().map(|topic| {
+        // The client may have lost its right while the fetch waited for these records.
+        let denial = topic
+            .found
+            .as_ref()
+            .and_then(|found| context.authorize_topic(Operation::Read, found).err());
         let partitions = topic.slots.into_iter().map(|slot| {
             let mut partition = match slot.refused {
                 Some(error) => FetchedPartition::error(slot.index, error.code()),
                 None => {
                     let answer = answers.next().flatten();
                     let answer = answer.expect("every requested partition has a result");
-                    fetched(slot.index, answer, version)
+                    match denial {
+                        Some(error) => FetchedPartition::error(slot.index, error.code()),
+                        None => fetched(slot.index, answer, version),
+                    }
                 }
             };
             if version >= LEADER_HINTS_FROM {

@@ -1,10 +1,14 @@
 //! The partitions that one fetch looks at, resolved against the metadata and grouped as its response lists them.
 
+use std::sync::Arc;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::ApiContext;
+use crate::api::gate::Operation;
+use crate::metadata::Topic;
 use crate::model::{IsolationLevel, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 use crate::protocol::fetch_response;
 use crate::shard::command::{ReadClient, ReadItem};
@@ -41,6 +45,8 @@ pub struct Selection {
 pub struct TopicSlots {
     pub name: StrBytes,
     pub id: TopicId,
+    /// `None` if all slots are refused.
+    pub found: Option<Arc<Topic>>,
     pub slots: Vec<Slot>,
 }
 
@@ -115,11 +121,9 @@ impl Selection {
         positions: impl Iterator<Item = Position>,
     ) {
         let found = if version >= TOPIC_IDS_FROM {
-            context.topic_by_id(id).ok_or(ResponseError::UnknownTopicId)
+            context.topic_by_id_for(Operation::Read, id)
         } else {
-            context
-                .topic(&name)
-                .ok_or(ResponseError::UnknownTopicOrPartition)
+            context.topic_for(Operation::Read, &name)
         };
         let slots = positions.map(|position| {
             let index = position.index;
@@ -137,10 +141,15 @@ impl Selection {
             Slot { index, refused }
         });
         let slots = slots.collect();
-        self.topics.push(TopicSlots { name, id, slots });
+        self.topics.push(TopicSlots {
+            name,
+            id,
+            found: found.ok(),
+            slots,
+        });
     }
 
-    /// Whether the metadata lacks one of the partitions.
+    /// Whether one of the partitions is unknown or denied.
     pub fn has_refusal(&self) -> bool {
         self.has_refusal
     }

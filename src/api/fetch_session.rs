@@ -26,6 +26,7 @@ use crate::api::context::ApiContext;
 use crate::api::fetch_selection::{Consumer, Position, Selection, room_bytes};
 use crate::api::owners::{Asked, ByOwner};
 use crate::io::clock::Monotonic;
+use crate::metadata::Acls;
 use crate::metrics::Counter;
 use crate::model::{Offset, PartitionIndex, TopicId};
 use crate::protocol::fetch_response::{FetchedPartition, FetchedTopic};
@@ -80,6 +81,8 @@ pub struct SessionPartitions {
     /// The keys whose watches were sent to the owners. These partitions stay active until the owners have accepted.
     offered: Option<(Vec<usize>, Asked<bool>)>,
     fully_checked_at: Monotonic,
+    /// The ACLs under which the watched partitions were last authorized.
+    acls: Weak<Acls>,
     room_bytes: u64,
     memory_bytes: usize,
 }
@@ -114,6 +117,7 @@ impl SessionPartitions {
             changes: SessionChanges::default(),
             offered: None,
             fully_checked_at: now,
+            acls: Weak::new(),
             room_bytes: 0,
             memory_bytes: 0,
         }
@@ -151,10 +155,7 @@ impl SessionPartitions {
         }
         if now.since(self.fully_checked_at) >= FULL_CHECK_INTERVAL {
             self.fully_checked_at = now;
-            for (key, entry) in &mut self.entries {
-                entry.watch = None;
-                self.active.insert(entry.rank, key);
-            }
+            self.activate_all();
         }
         self.take_changes(Weak::new());
     }
@@ -174,6 +175,9 @@ impl SessionPartitions {
 
     /// The active partitions, in the order in which they are read.
     pub fn select(&mut self, context: &ApiContext, version: i16, consumer: Consumer) -> Selection {
+        if context.follow_acls(&mut self.acls) {
+            self.activate_all();
+        }
         self.selected = self.active.values().copied().collect();
         let entries = &self.entries;
         let is_same_topic =
@@ -221,6 +225,13 @@ impl SessionPartitions {
         topics.retain(|topic| !topic.partitions.is_empty());
         if idle.len() >= WATCH_BATCH_COUNT_MIN || !idle.is_empty() && !has_any_records {
             self.offer_watches(context, idle);
+        }
+    }
+
+    fn activate_all(&mut self) {
+        for (key, entry) in &mut self.entries {
+            entry.watch = None;
+            self.active.insert(entry.rank, key);
         }
     }
 

@@ -13,6 +13,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::brokers::Brokers;
+use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::internal_topics;
 use crate::api::text::{message, text};
 use crate::api::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
@@ -44,9 +45,26 @@ pub async fn handle(
         true => request.key_type,
         false => GROUP,
     };
-    let found = find(&context, key_type).await;
+    // A client without rights must not cause the coordinator's topic to be created.
+    let keys = if version >= KEYS_FROM {
+        &request.coordinator_keys
+    } else {
+        std::slice::from_ref(&request.key)
+    };
+    let may_describe =
+        |key: &StrBytes| context.may_quietly(Operation::Describe, resource_of(key_type, key));
+    let found = if keys.iter().any(may_describe) {
+        find(&context, key_type).await
+    } else {
+        Err((ResponseError::CoordinatorNotAvailable, DENIED))
+    };
     let brokers = Brokers::of(&context);
-    let of_key = |key: &StrBytes| coordinator_of(key, found.as_ref().map_err(|it| *it)?, &brokers);
+    let of_key = |key: &StrBytes| {
+        context
+            .authorize(Operation::Describe, resource_of(key_type, key))
+            .map_err(|error| (error, DENIED))?;
+        coordinator_of(key, found.as_ref().map_err(|it| *it)?, &brokers)
+    };
     if version >= KEYS_FROM {
         let coordinators = request.coordinator_keys.into_iter().map(|key| {
             let coordinator = match of_key(&key) {
@@ -77,6 +95,14 @@ pub async fn handle(
                 .with_node_id(BrokerId(-1))
                 .with_port(-1)
         }
+    }
+}
+
+fn resource_of(key_type: i8, key: &str) -> Resource<'_> {
+    match key_type {
+        GROUP => Resource::Group(key),
+        TRANSACTION => Resource::TransactionalId(key),
+        _ => Resource::Cluster,
     }
 }
 

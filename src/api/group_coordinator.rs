@@ -9,6 +9,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::coordinator_calls::{ask_items, items_of_all};
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::group::{GroupAnswer, GroupError, GroupId, GroupRequest, InstanceId};
 use crate::io::random::KeyedSet;
 use crate::metadata::MetadataImage;
@@ -64,12 +65,21 @@ pub fn instance(id: Option<&StrBytes>) -> Option<InstanceId> {
     id.map(|id| InstanceId::new(id))
 }
 
-/// The group of each name that stands there for the first time; a name that is repeated is not asked about again, since what is known of a
-/// group can be much more than its name.
-pub fn first_mentions<'a>(names: impl Iterator<Item = &'a str>) -> Vec<Option<GroupId>> {
+/// The group of each name, if the client may perform `operation` on it. A repeated name is refused, because what is known of a group can be
+/// much larger than its name.
+pub fn allowed_groups<'a>(
+    gate: &impl Gate,
+    operation: Operation,
+    names: impl Iterator<Item = &'a str>,
+) -> Vec<Result<GroupId, ResponseError>> {
     let mut seen = KeyedSet::default();
     names
-        .map(|name| seen.insert(name).then(|| GroupId::new(name)))
+        .map(|name| {
+            gate.authorize(operation, Resource::Group(name))?;
+            seen.insert(name)
+                .then(|| GroupId::new(name))
+                .ok_or(DUPLICATE_GROUP)
+        })
         .collect()
 }
 
@@ -87,4 +97,4 @@ pub fn code_of(error: GroupError) -> i16 {
     crate::api::error_code::of_group(error).code()
 }
 
-pub const DUPLICATE_GROUP: ResponseError = ResponseError::InvalidRequest;
+const DUPLICATE_GROUP: ResponseError = ResponseError::InvalidRequest;

@@ -21,6 +21,7 @@ pub async fn handle(
 ) -> IncrementalAlterConfigsResponse {
     let changes = request.resources.iter().map(|resource| {
         config_changes::change(
+            &context,
             resource.resource_type,
             &resource.resource_name,
             alterations(resource),

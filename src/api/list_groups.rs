@@ -7,6 +7,7 @@ use kafka_protocol::messages::list_groups_response::{
 };
 
 use crate::api::context::ApiContext;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::group_coordinator::{ask_all, code_of, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::text;
@@ -24,12 +25,19 @@ const CLASSIC: &str = "classic";
 pub fn dispatch(context: &ApiContext, id: RequestId, request: ListGroupsRequest) -> PendingReply {
     let list = list_request(&request);
     let replies = list.map(|list| ask_all(context, &GroupRequest::List(list)));
+    let context = context.clone();
     Box::pin(async move {
         let replies = match replies {
             Some(replies) => replies.await,
             None => Vec::new(),
         };
-        let response = respond(replies, id.version);
+        let mut response = respond(replies, id.version);
+        if !context.may_quietly(Operation::Describe, Resource::Cluster) {
+            let is_visible = |group: &WireGroup| {
+                context.may_quietly(Operation::Describe, Resource::Group(&group.group_id))
+            };
+            response.groups.retain(is_visible);
+        }
         Ok(Reply::of(&id, &response)?.with_error_codes([response.error_code]))
     })
 }

@@ -7,6 +7,7 @@ use kafka_protocol::messages::list_offsets_response::{
 };
 
 use crate::api::context::ApiContext;
+use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::read_client;
 use crate::api::reply::{PendingReply, Reply, RequestId};
@@ -32,11 +33,11 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ListOffsetsRequest
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = context.topic(&topic.name);
+        let found = context.topic_for(Operation::Describe, &topic.name);
         for asked in &topic.partitions {
-            questions.add(
+            questions.add_if_allowed(
                 context,
-                found.as_deref(),
+                &found,
                 PartitionIndex(asked.partition_index),
                 |partition| {
                     let at = offset_at(asked.timestamp, id.version)?;

@@ -14,6 +14,7 @@ use crate::api::admin_context::AdminContext;
 use crate::api::authorized_operations;
 use crate::api::brokers::{Brokers, offline_replicas};
 use crate::api::error_code;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::internal_topics;
 use crate::api::text::{name_of, text};
 use crate::config::BrokerConfig;
@@ -73,13 +74,20 @@ pub async fn handle(
     // Taken after the creation: the controller answers when every shard has followed it.
     let image = context.image();
     let answer = TopicAnswer {
+        gate: &context,
         nodes: image.nodes(),
         listener: context.listener(),
         version,
         with_operations: request.include_topic_authorized_operations,
     };
     let topics = match asked {
-        None => image.topics().map(|topic| answer.present(topic)).collect(),
+        None => image
+            .topics()
+            .filter(|topic| {
+                context.may_quietly(Operation::Describe, Resource::Topic(topic.name.as_str()))
+            })
+            .map(|topic| answer.present(topic))
+            .collect(),
         Some(topics) => topics
             .iter()
             .map(|asked| answer.asked(&image, asked, &failures))
@@ -105,8 +113,9 @@ pub async fn handle(
         .with_topics(topics);
     if CLUSTER_OPERATIONS.contains(&version) {
         let is_asked = request.include_cluster_authorized_operations;
-        return response
-            .with_cluster_authorized_operations(authorized_operations::on_the_cluster(is_asked));
+        return response.with_cluster_authorized_operations(authorized_operations::on_the_cluster(
+            &context, is_asked,
+        ));
     }
     response
 }
@@ -162,12 +171,21 @@ async fn create_missing(
         .iter()
         .filter(|topic| topic.topic_id.is_nil())
         .filter_map(|topic| topic.name.as_ref());
-    let missing: BTreeSet<&str> = names
+    let mut missing: BTreeSet<&str> = names
         .map(|name| name.as_str())
         .filter(|name| image.topic(name).is_none())
+        .filter(|name| context.may_quietly(Operation::Describe, Resource::Topic(name)))
         .collect();
+    let mut failures = BTreeMap::new();
+    missing.retain(|name| {
+        let denial = context
+            .authorize_or_cluster(Operation::Create, Resource::Topic(name))
+            .err();
+        failures.extend(denial.map(|error| (name.to_string(), error)));
+        denial.is_none()
+    });
     if missing.is_empty() {
-        return BTreeMap::new();
+        return failures;
     }
     let config = context.config();
     let topics = missing
@@ -193,15 +211,17 @@ async fn create_missing(
     match context.controller().ask(command).await {
         Ok(results) => {
             let results = missing.into_iter().zip(results);
-            results
-                .filter_map(|(name, result)| Some((name.to_owned(), failure(result)?)))
-                .collect()
+            failures.extend(
+                results.filter_map(|(name, result)| Some((name.to_owned(), failure(result)?))),
+            );
         }
-        Err(_gone) => missing
-            .into_iter()
-            .map(|name| (name.to_owned(), ResponseError::LeaderNotAvailable))
-            .collect(),
+        Err(_gone) => failures.extend(
+            missing
+                .into_iter()
+                .map(|name| (name.to_owned(), ResponseError::LeaderNotAvailable)),
+        ),
     }
+    failures
 }
 
 fn new_topic(name: &str, config: &BrokerConfig) -> NewTopic {
@@ -219,14 +239,15 @@ fn new_topic(name: &str, config: &BrokerConfig) -> NewTopic {
 }
 
 /// How topics are shown in one answer.
-struct TopicAnswer<'a> {
+struct TopicAnswer<'a, G> {
+    gate: &'a G,
     nodes: &'a Nodes,
     listener: &'a str,
     version: i16,
     with_operations: bool,
 }
 
-impl TopicAnswer<'_> {
+impl<G: Gate> TopicAnswer<'_, G> {
     fn asked(
         &self,
         image: &MetadataImage,
@@ -234,19 +255,27 @@ impl TopicAnswer<'_> {
         failures: &BTreeMap<String, ResponseError>,
     ) -> MetadataResponseTopic {
         let id = TopicId(asked.topic_id);
+        let authorize = |name| {
+            self.gate
+                .authorize(Operation::Describe, Resource::Topic(name))
+        };
         match &asked.name {
             // Ids are in the request from version 10 on, but it may be asked by them only from 12 on.
             _ if id != TopicId::ZERO && self.version < BY_ID_FROM => {
                 self.absent(asked, ResponseError::InvalidRequest)
             }
             _ if id != TopicId::ZERO => match image.topic_by_id(id) {
-                Some(topic) => self.present(topic),
+                Some(topic) => match authorize(topic.name.as_str()) {
+                    Ok(()) => self.present(topic),
+                    Err(error) => self.absent(asked, error),
+                },
                 None => self.absent(asked, ResponseError::UnknownTopicId),
             },
             None => self.absent(asked, ResponseError::InvalidRequest),
-            Some(name) => match image.topic(name) {
-                Some(topic) => self.present(topic),
-                None => self.absent(asked, reason_of_absence(name, failures)),
+            Some(name) => match authorize(name.as_str()).map(|()| image.topic(name)) {
+                Ok(Some(topic)) => self.present(topic),
+                Ok(None) => self.absent(asked, reason_of_absence(name, failures)),
+                Err(error) => self.absent(asked, error),
             },
         }
     }
@@ -266,6 +295,8 @@ impl TopicAnswer<'_> {
         };
         if self.version >= TOPIC_OPERATIONS_FROM {
             return response.with_topic_authorized_operations(authorized_operations::on_a_topic(
+                self.gate,
+                topic.name.as_str(),
                 self.with_operations,
             ));
         }

@@ -45,6 +45,7 @@ mod fetch_selection;
 mod fetch_session;
 pub mod fetch_session_cache;
 pub mod find_coordinator;
+pub mod gate;
 mod group_coordinator;
 pub mod heartbeat;
 pub mod incremental_alter_configs;

@@ -10,6 +10,7 @@ use kafka_protocol::messages::offset_commit_response::{
 
 use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::group_coordinator::{ask, instance, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::group::{
@@ -36,7 +37,7 @@ struct TopicPlaces {
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitRequest) -> PendingReply {
     let group = GroupId::new(&request.group_id);
     let image = context.shard.committed_image();
-    let (topics, offsets) = sort_out(&image, &request, id.version);
+    let (topics, offsets) = sort_out(context, &image, &request, id.version);
     let is_any_asked = !offsets.is_empty();
     let commit = CommitRequest {
         group: group.clone(),
@@ -58,15 +59,19 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetCommitReques
     })
 }
 
-/// Offsets of partitions that exist go to the coordinator; the others are refused here.
+/// Offsets of partitions that exist and that the client may read go to the coordinator; the others are refused here.
 fn sort_out(
+    gate: &impl Gate,
     image: &MetadataImage,
     request: &OffsetCommitRequest,
     version: i16,
 ) -> (Vec<TopicPlaces>, Vec<OffsetToCommit>) {
     let mut offsets = Vec::new();
     let topics = request.topics.iter().map(|topic| {
-        let found = image.topic(&topic.name);
+        let denial = gate
+            .authorize(Operation::Read, Resource::Topic(&topic.name))
+            .err();
+        let found = image.topic(&topic.name).filter(|_| denial.is_none());
         let partitions = topic.partitions.iter().map(|asked| {
             let partition = PartitionIndex(asked.partition_index);
             let known = found.filter(|topic| topic.partition(partition).is_some());
@@ -89,7 +94,7 @@ fn sort_out(
             }));
             Place {
                 index: asked.partition_index,
-                refusal: refusal_of(known.map(|topic| &**topic)),
+                refusal: denial.or(refusal_of(known.map(|topic| &**topic))),
             }
         });
         TopicPlaces {
@@ -172,7 +177,7 @@ mod tests {
         let context = TestContext::new().with_topic("t", 2);
         let request = request(&[("t", &[0, 2, 1, -1]), ("gone", &[0]), ("no/name", &[0])]);
         for version in 2..=9 {
-            let (topics, offsets) = sort_out(&context.image(), &request, version);
+            let (topics, offsets) = sort_out(&context, &context.image(), &request, version);
             let asked: Vec<i64> = offsets.iter().map(|it| it.offset.0).collect();
             assert_eq!(asked, [100, 101]);
             let epoch = if version >= 6 { 7 } else { -1 };
@@ -194,7 +199,7 @@ mod tests {
     #[test]
     fn the_error_of_a_coordinator_is_that_of_every_partition_that_it_was_asked_about() {
         let context = TestContext::new().with_topic("t", 1);
-        let (topics, _) = sort_out(&context.image(), &request(&[("t", &[0, 1])]), 9);
+        let (topics, _) = sort_out(&context, &context.image(), &request(&[("t", &[0, 1])]), 9);
         let (response, _) = respond(topics, Err(GroupError::CoordinatorLoading));
         assert_eq!(codes(&response), [14, 3]);
     }

@@ -8,16 +8,17 @@ use kafka_protocol::messages::offset_delete_response::{
 };
 
 use crate::api::context::ApiContext;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::group_coordinator::{ask, code_of, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::group::{DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest};
 use crate::model::PartitionIndex;
 
-/// A topic of the request, and whether it exists.
+/// A topic of the request, and why it was not given to the coordinator.
 struct TopicPlaces {
     name: WireTopicName,
     indexes: Vec<i32>,
-    is_known: bool,
+    refusal: Option<ResponseError>,
 }
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteRequest) -> PendingReply {
@@ -30,7 +31,13 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
             .iter()
             .map(|it| it.partition_index)
             .collect();
-        let known = image.topic(&topic.name);
+        let known = context
+            .authorize(Operation::Read, Resource::Topic(&topic.name))
+            .and_then(|()| {
+                image
+                    .topic(&topic.name)
+                    .ok_or(ResponseError::UnknownTopicOrPartition)
+            });
         partitions.extend(known.map(|known| {
             let indexes = indexes.iter().copied().map(PartitionIndex);
             (known.name.clone(), indexes.collect())
@@ -38,7 +45,7 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetDeleteReques
         TopicPlaces {
             name: topic.name,
             indexes,
-            is_known: known.is_some(),
+            refusal: known.err(),
         }
     });
     let topics: Vec<TopicPlaces> = topics.collect();
@@ -72,9 +79,9 @@ fn respond(
     };
     let topics = topics.into_iter().map(|topic| {
         let partitions = topic.indexes.into_iter().map(|index| {
-            let code = match topic.is_known {
-                false => ResponseError::UnknownTopicOrPartition.code(),
-                true => {
+            let code = match topic.refusal {
+                Some(error) => error.code(),
+                None => {
                     let answer = answers.next().expect("each partition is answered");
                     answer.map_or_else(code_of, |()| 0)
                 }
@@ -99,7 +106,7 @@ mod tests {
         TopicPlaces {
             name: WireTopicName(string(name)),
             indexes: indexes.to_vec(),
-            is_known,
+            refusal: (!is_known).then_some(ResponseError::UnknownTopicOrPartition),
         }
     }
 

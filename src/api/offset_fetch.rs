@@ -1,6 +1,7 @@
 //! OffsetFetch (key 9), versions 1 to 9. KIP-88 (all offsets of a group, from version 2 on), KIP-320 (leader epochs, from 5 on), KIP-447
 //! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on). Corelog has no transactions, so every offset is stable.
 
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequest;
 use kafka_protocol::messages::offset_fetch_response::{
     OffsetFetchResponse, OffsetFetchResponseGroup, OffsetFetchResponsePartition,
@@ -9,9 +10,8 @@ use kafka_protocol::messages::offset_fetch_response::{
 use kafka_protocol::messages::{GroupId as WireGroupId, TopicName as WireTopicName};
 
 use crate::api::context::ApiContext;
-use crate::api::group_coordinator::{
-    DUPLICATE_GROUP, ask_each, code_of, first_mentions, topic_named, wrong_answer,
-};
+use crate::api::gate::{Gate, Operation, Resource};
+use crate::api::group_coordinator::{allowed_groups, ask_each, code_of, topic_named, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::text;
 use crate::group::{
@@ -51,10 +51,14 @@ struct Place {
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest) -> PendingReply {
     let asked = asked(request, id.version);
-    let groups = first_mentions(asked.iter().map(|it| it.group.as_str()));
+    let groups = allowed_groups(
+        context,
+        Operation::Describe,
+        asked.iter().map(|it| it.group.as_str()),
+    );
     let image = context.shard.committed_image();
     let requests = asked.iter().zip(&groups).filter_map(|(asked, group)| {
-        let group = group.clone()?;
+        let group = group.clone().ok()?;
         let request = FetchOffsetsRequest {
             group: group.clone(),
             partitions: partitions(&image, asked.topics.as_deref()),
@@ -62,12 +66,15 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest
         Some((group, GroupRequest::FetchOffsets(request)))
     });
     let replies = ask_each(context, requests.collect());
+    let context = context.clone();
     Box::pin(async move {
         let mut replies = replies.await;
         replies.iter_mut().for_each(|it| hide_deleted(it, &image));
+        let lists_all: Vec<bool> = asked.iter().map(|group| group.topics.is_none()).collect();
         let found = put_together(asked, &groups, replies);
         let codes: Vec<i16> = found.iter().map(|it| it.error_code).collect();
-        let response = respond(found, id.version);
+        let mut response = respond(found, id.version);
+        hide_denied_topics(&context, &mut response, &lists_all);
         Ok(Reply::of(&id, &response)?.with_error_codes(codes))
     })
 }
@@ -123,7 +130,7 @@ fn hide_deleted(reply: &mut GroupReply, image: &MetadataImage) {
 
 fn put_together(
     asked: Vec<Asked>,
-    groups: &[Option<GroupId>],
+    groups: &[Result<GroupId, ResponseError>],
     replies: Vec<GroupReply>,
 ) -> Vec<Found> {
     let mut replies = replies.into_iter();
@@ -134,9 +141,11 @@ fn put_together(
             error_code: 0,
         };
         let reply = match group {
-            Some(_) => replies.next().expect("each group is answered"),
-            None => {
-                found.error_code = DUPLICATE_GROUP.code();
+            Ok(_) => replies.next().expect("each group is answered"),
+            Err(error) => {
+                let topics = asked.topics.into_iter().flatten();
+                found.topics = topics.map(without_offsets).collect();
+                found.error_code = error.code();
                 return found;
             }
         };
@@ -254,6 +263,36 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
     }
 }
 
+/// A topic that the client may not describe is left out where a group's offsets are listed, and refused where the request names it.
+/// `lists_all` has an entry for each group.
+fn hide_denied_topics(gate: &impl Gate, response: &mut OffsetFetchResponse, lists_all: &[bool]) {
+    let is_visible = |name: &str| gate.may_quietly(Operation::Describe, Resource::Topic(name));
+    let authorize = |name: &str| gate.authorize(Operation::Describe, Resource::Topic(name));
+    // The two forms of the response have the same fields in different types.
+    macro_rules! hide {
+        ($topics:expr, $lists_all:expr) => {
+            $topics.retain(|topic| !$lists_all || is_visible(&topic.name));
+            for topic in &mut $topics {
+                let Err(error) = authorize(&topic.name) else {
+                    continue;
+                };
+                for partition in &mut topic.partitions {
+                    (partition.committed_offset, partition.committed_leader_epoch) = (-1, -1);
+                    partition.metadata = Some(text(""));
+                    // The error of the group comes first.
+                    if partition.error_code != ResponseError::GroupAuthorizationFailed.code() {
+                        partition.error_code = error.code();
+                    }
+                }
+            }
+        };
+    }
+    hide!(response.topics, lists_all[0]);
+    for (group, lists_all) in response.groups.iter_mut().zip(lists_all) {
+        hide!(group.topics, *lists_all);
+    }
+}
+
 /// Offset, leader epoch and metadata; where nothing is committed Kafka's signs for it.
 fn wire_of(committed: Option<&Committed>) -> (i64, i32, &str) {
     match committed {
@@ -318,7 +357,7 @@ mod tests {
     ) -> OffsetFetchResponse {
         let group = WireGroupId(string("g"));
         let asked = vec![Asked { group, topics }];
-        let groups = first_mentions(["g"].into_iter());
+        let groups = [Ok(GroupId::new("g"))];
         let found = put_together(asked, &groups, vec![reply]);
         read_back(&respond(found, version), version)
     }
@@ -386,10 +425,11 @@ mod tests {
             group: WireGroupId(string("g")),
             topics: None,
         };
-        let groups = first_mentions(["g", "g"].into_iter());
+        let gate = crate::api::test_context::TestContext::new();
+        let groups = allowed_groups(&gate, Operation::Describe, ["g", "g"].into_iter());
         let replies = vec![Ok(GroupAnswer::FetchOffsets(Ok(Vec::new())))];
         let found = put_together(vec![asked(), asked()], &groups, replies);
         let codes: Vec<i16> = found.iter().map(|it| it.error_code).collect();
-        assert_eq!(codes, [0, DUPLICATE_GROUP.code()]);
+        assert_eq!(codes, [0, ResponseError::InvalidRequest.code()]);
     }
 }

@@ -7,6 +7,7 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
 };
 
 use crate::api::context::ApiContext;
+use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::model::{LeaderEpoch, PartitionIndex};
@@ -21,11 +22,11 @@ pub fn dispatch(
     let mut questions = Questions::default();
     let mut topics = Vec::with_capacity(request.topics.len());
     for topic in request.topics {
-        let found = context.topic(&topic.topic);
+        let found = context.topic_for(Operation::Describe, &topic.topic);
         for asked in &topic.partitions {
-            questions.add(
+            questions.add_if_allowed(
                 context,
-                found.as_deref(),
+                &found,
                 PartitionIndex(asked.partition),
                 |partition| {
                     if is_replica {

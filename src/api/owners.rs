@@ -1,5 +1,7 @@
 //! Splits a request by the shards that own its partitions, and reassembles the results in request order.
 
+use std::sync::Arc;
+
 use kafka_protocol::ResponseError;
 
 use crate::api::context::ApiContext;
@@ -115,6 +117,20 @@ impl<T> Questions<T> {
             }
             Err(error) => Some(error),
         });
+    }
+
+    /// Like `add`, for the result of [`ApiContext::topic_for`].
+    pub fn add_if_allowed(
+        &mut self,
+        context: &ApiContext,
+        topic: &Result<Arc<Topic>, ResponseError>,
+        index: PartitionIndex,
+        question: impl FnOnce(TopicPartition) -> Result<T, ResponseError>,
+    ) {
+        match topic {
+            Ok(topic) => self.add(context, Some(topic), index, question),
+            Err(error) => self.refusals.push(Some(*error)),
+        }
     }
 
     /// Asks every owner now.

@@ -14,6 +14,7 @@ use kafka_protocol::protocol::StrBytes;
 
 use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::leader_hints::LeaderHints;
 use crate::api::owners::ByOwner;
 use crate::api::reply::{PendingReply, Reply, RequestId};
@@ -67,7 +68,9 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
     let mut topics = Vec::with_capacity(request.topic_data.len());
     let mut by_owner = ByOwner::default();
     let mut asked_count = 0;
-    let refusal = check_request(&request);
+    let refusal = authorize_transaction(context, &request)
+        .err()
+        .or_else(|| check_request(&request));
     let awaited = if request.acks == ACKS_ALL {
         Acks::All
     } else {
@@ -91,12 +94,8 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: ProduceRequest) ->
             slots: Vec::new(),
         };
         let found = match id.version >= TOPIC_IDS_FROM {
-            true => context
-                .topic_by_id(TopicId(slots.id))
-                .ok_or(ResponseError::UnknownTopicId),
-            false => context
-                .topic(&slots.name)
-                .ok_or(ResponseError::UnknownTopicOrPartition),
+            true => context.topic_by_id_for(Operation::Write, TopicId(slots.id)),
+            false => context.topic_for(Operation::Write, &slots.name),
         };
         if let Ok(topic) = &found {
             slots.id = topic.id.0;
@@ -168,6 +167,28 @@ fn is_zstd_too_early(version: i16, records: Option<&[u8]>) -> bool {
             RecordBatchHeader::parse(records)
                 .is_ok_and(|header| header.attributes.codec() == Ok(Codec::Zstd))
         })
+}
+
+/// The batches' flags decide whether a request is transactional, whatever its other fields claim. A partition has only one batch, because
+/// validation rejects any bytes after the first.
+fn authorize_transaction(
+    context: &ApiContext,
+    request: &ProduceRequest,
+) -> Result<(), ResponseError> {
+    let partitions = request
+        .topic_data
+        .iter()
+        .flat_map(|topic| &topic.partition_data);
+    let mut headers =
+        partitions.filter_map(|data| RecordBatchHeader::parse(data.records.as_ref()?).ok());
+    if !context.gate.has_authorizer() || !headers.any(|header| header.attributes.is_transactional())
+    {
+        return Ok(());
+    }
+    match &request.transactional_id {
+        Some(id) => context.authorize(Operation::Write, Resource::TransactionalId(id)),
+        None => Err(context.deny(Operation::Write, Resource::TransactionalId(""))),
+    }
 }
 
 /// What makes every partition of the request fail.

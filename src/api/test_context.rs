@@ -8,6 +8,7 @@ use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use crate::api::admin_context::AdminContext;
+use crate::api::gate::{Gate, Operation, Resource, Rights};
 use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
@@ -69,6 +70,19 @@ impl TestContext {
         run(self.client.ask(command)).unwrap().remove(0).unwrap();
         self
     }
+}
+
+/// A client that may do everything.
+impl Gate for TestContext {
+    fn rights_on(&self, _resource: Resource<'_>) -> Rights {
+        Rights::ALL
+    }
+
+    fn may_write_some_topic(&self) -> bool {
+        true
+    }
+
+    fn note_denial(&self, _operation: Operation, _resource: Resource<'_>) {}
 }
 
 impl AdminContext for TestContext {

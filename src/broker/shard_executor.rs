@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use crate::api::context::ApiContext;
 use crate::api::fetch_session_cache::{SessionCache, SessionSlots};
+use crate::api::gate::GateState;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ClusterWatch, ControllerCommand};
@@ -133,6 +134,7 @@ pub async fn run(seat: ShardSeat) {
         let context = ApiContext {
             is_tailing: Rc::default(),
             fetch_session: fetch_sessions.connection(),
+            gate: GateState::new(&shard.config().authorizer),
             shard: shard.clone(),
             controller: controller.clone(),
             cluster: seat.cluster.clone(),

@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::time::Duration;
 
+use super::acl_settings::AuthorizerConfig;
 use super::alter::check_broker_value;
 use super::broker_table::broker_setting;
 use super::check::{parse_boolean, parse_double, parse_int};
@@ -50,6 +51,7 @@ pub struct GroupConfig {
 #[derive(Clone, Debug, PartialEq)]
 pub struct BrokerConfig {
     pub admin_listener: HostPort,
+    pub authorizer: AuthorizerConfig,
     pub auto_create_topics: bool,
     pub cleaner_backoff_ms: u64,
     pub cleaner_dedupe_buffer_bytes: usize,
@@ -275,6 +277,11 @@ impl BrokerConfig {
                 offsets_retention_ms: values.number::<u64>("offsets.retention.minutes")? * 60_000,
                 offsets_segment_bytes: values.number("offsets.topic.segment.bytes")?,
             },
+            authorizer: AuthorizerConfig::new(
+                &values.parsed("authorizer.class.name", |name| Ok(name.to_owned()))?,
+                &values.parsed("super.users", |list| Ok(list.to_owned()))?,
+                values.parsed("allow.everyone.if.no.acl.found", parse_boolean)?,
+            )?,
             healing: HealingConfig {
                 is_enabled: values.parsed("self.healing.enable", parse_boolean)?,
                 delay: Duration::from_millis(values.number("self.healing.delay.ms")?),

@@ -23,10 +23,6 @@ const NO_CLASSES: &str = "Java classes cannot be loaded";
 /// Names separated by white space. A name that ends in a dot is a prefix: the names below it are not Kafka's to define.
 const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (
-        Only(&[], "ACLs are not supported: every client has full access"),
-        "authorizer.class.name super.users",
-    ),
-    (
         Only(&["PLAINTEXT"], "this is a client config; a broker uses listener.security.protocol.map"),
         "security.protocol",
     ),
@@ -115,10 +111,10 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          metadata.max.age.ms sasl.mechanism transaction.timeout.ms",
     ),
     // The rest acts only together with something that is refused above or is not advertised to clients.
-    // Quotas, throttles, metrics reporters, config providers and the authorizer:
+    // Quotas, throttles, metrics reporters and config providers:
     (
         NoEffect,
-        "allow.everyone.if.no.acl.found alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
+        "alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
          auto.include.jmx.reporter config.providers. controller.quota.window.num controller.quota.window.size.seconds kafka.csv.metrics.dir
          kafka.metrics.polling.interval.secs metrics.jmx.exclude metrics.jmx.include metrics.num.samples metrics.recording.level
          metrics.sample.window.ms quota.window.num quota.window.size.seconds

@@ -42,6 +42,7 @@ mod topic_settings;
 mod transaction_settings;
 mod values;
 
+pub use acl_settings::AuthorizerConfig;
 pub use alter::{AlterOperation, AlterScope, Alteration, alter, check_topic_overrides};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
 pub use broker_table::BROKER_SETTINGS;

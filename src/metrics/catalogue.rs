@@ -45,6 +45,7 @@ catalogue! {
              flood of failed logins"),
         ReadPauses => ("read_pauses", "Times that reading from a connection paused because the connection or shard reached \
              its limit of bytes in flight"),
+        AuthorizationDenials => ("authorization_denials", "Requests, or items of a request, that the ACLs denied"),
         MeshMessages => ("mesh_messages", "Messages sent to other shards"),
         MeshStalls => ("mesh_stalls", "Times that a message to another shard waited because the queue was full"),
         BatchesAppended => ("batches_appended", "Record batches appended to logs"),

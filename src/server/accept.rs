@@ -227,6 +227,7 @@ impl State {
             let mut context = ApiContext {
                 is_tailing: Rc::default(),
                 fetch_session: context.fetch_session.for_new_connection(),
+                gate: context.gate.for_new_connection(),
                 client_host: peer.ip().to_canonical(),
                 principal: Principal::anonymous(),
                 ..context.clone()

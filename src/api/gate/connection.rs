@@ -1,0 +1,162 @@
+//! The gate of a client connection, with a cache for the topics that it produces to and fetches from.
+
+use std::cell::{Cell, RefCell};
+use std::rc::Rc;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use kafka_protocol::ResponseError;
+use rustc_hash::FxHashMap;
+
+use super::{Gate, Operation, Resource, Rights};
+use crate::api::context::ApiContext;
+use crate::authorizer::Authorizer;
+use crate::config::AuthorizerConfig;
+use crate::io::clock::Monotonic;
+use crate::metadata::{Acls, Topic};
+use crate::metrics::Counter;
+use crate::model::TopicId;
+
+/// At this limit, the rights on further topics are looked up in the ACL table each time.
+const CACHED_TOPICS_MAX: usize = 1024;
+
+/// A connection logs at most one denial in this time, because one request can hold thousands. The log limits the rate of all connections.
+const DENIAL_LOG_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Longer resource names are truncated in the log.
+const LOGGED_NAME_CHARS_MAX: usize = 249;
+
+/// What the gate remembers about one connection. `None` on a broker without an authorizer.
+#[derive(Clone)]
+pub struct GateState(Option<Rc<Remembered>>);
+
+#[derive(Default)]
+struct Remembered {
+    /// The table from which `topics` was derived. The weak reference keeps its address from being reused.
+    acls: RefCell<Weak<Acls>>,
+    topics: RefCell<FxHashMap<TopicId, Rights>>,
+    logs_from: Cell<Monotonic>,
+}
+
+impl GateState {
+    pub fn new(config: &AuthorizerConfig) -> Self {
+        Self(config.is_enabled.then(Rc::default))
+    }
+
+    /// Connections have different principals, so they must not share their state.
+    #[must_use]
+    pub fn for_new_connection(&self) -> Self {
+        Self(self.0.as_ref().map(|_| Rc::default()))
+    }
+
+    pub fn has_authorizer(&self) -> bool {
+        self.0.is_some()
+    }
+}
+
+impl ApiContext {
+    /// The topic of this name, if the client may perform `operation` on it.
+    pub fn topic_for(&self, operation: Operation, name: &str) -> Result<Arc<Topic>, ResponseError> {
+        let Some(topic) = self.topic(name) else {
+            self.authorize(operation, Resource::Topic(name))?;
+            return Err(ResponseError::UnknownTopicOrPartition);
+        };
+        self.authorize_topic(operation, &topic).map(|()| topic)
+    }
+
+    /// An unknown id has no name to authorize, and cannot be guessed, so it is reported as unknown to every client.
+    pub fn topic_by_id_for(
+        &self,
+        operation: Operation,
+        id: TopicId,
+    ) -> Result<Arc<Topic>, ResponseError> {
+        let topic = self.topic_by_id(id).ok_or(ResponseError::UnknownTopicId)?;
+        self.authorize_topic(operation, &topic).map(|()| topic)
+    }
+
+    /// Like [`Gate::authorize`], with the connection's cache. Any change to the ACLs empties the cache.
+    pub fn authorize_topic(
+        &self,
+        operation: Operation,
+        topic: &Topic,
+    ) -> Result<(), ResponseError> {
+        let Some(remembered) = &self.gate.0 else {
+            return Ok(());
+        };
+        let mut topics = remembered.topics.borrow_mut();
+        if self.follow_acls(&mut remembered.acls.borrow_mut()) {
+            topics.clear();
+        }
+        let resource = Resource::Topic(topic.name.as_str());
+        let rights = topics.get(&topic.id).copied().unwrap_or_else(|| {
+            let rights = self.rights_on(resource);
+            if topics.len() < CACHED_TOPICS_MAX {
+                topics.insert(topic.id, rights);
+            }
+            rights
+        });
+        if rights.includes(operation) {
+            return Ok(());
+        }
+        Err(self.deny(operation, resource))
+    }
+
+    /// Points `known` at the ACLs in force, and returns whether they have changed. Always false without an authorizer.
+    pub fn follow_acls(&self, known: &mut Weak<Acls>) -> bool {
+        if !self.gate.has_authorizer() {
+            return false;
+        }
+        let image = self.shard.newest_image();
+        let has_changed = known.as_ptr() != Arc::as_ptr(image.acls());
+        if has_changed {
+            *known = Arc::downgrade(image.acls());
+        }
+        has_changed
+    }
+
+    fn ask_authorizer<T>(&self, question: impl FnOnce(Authorizer<'_>) -> T) -> T {
+        question(Authorizer {
+            acls: self.shard.newest_image().acls(),
+            config: &self.shard.config().authorizer,
+            principal: &self.principal,
+            host: self.client_host,
+        })
+    }
+}
+
+impl Gate for ApiContext {
+    fn rights_on(&self, resource: Resource<'_>) -> Rights {
+        if !self.gate.has_authorizer() {
+            return Rights::ALL;
+        }
+        self.ask_authorizer(|authorizer| authorizer.rights_on(resource))
+    }
+
+    fn may_write_some_topic(&self) -> bool {
+        self.ask_authorizer(|authorizer| authorizer.may_write_some_topic())
+    }
+
+    fn note_denial(&self, operation: Operation, resource: Resource<'_>) {
+        self.shard.metrics().count(Counter::AuthorizationDenials, 1);
+        let now = self.shard.clock().monotonic();
+        let Some(remembered) = self
+            .gate
+            .0
+            .as_ref()
+            .filter(|state| now >= state.logs_from.get())
+        else {
+            return;
+        };
+        remembered.logs_from.set(now + DENIAL_LOG_INTERVAL);
+        let (resource_type, name) = resource.type_and_name();
+        let name: String = name.chars().take(LOGGED_NAME_CHARS_MAX).collect();
+        tracing::warn!(
+            principal = ?self.principal.as_str(),
+            host = %self.client_host,
+            %operation,
+            %resource_type,
+            ?name,
+            "access denied"
+        );
+    }
+}

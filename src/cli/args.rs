@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use clap_complete::Shell;
 
+use super::acl::AclCommand;
 use super::cluster::ClusterCommand;
 use super::config::ConfigArguments;
 use super::consume::ConsumeArguments;
@@ -72,6 +73,11 @@ pub(super) enum Command {
     Group {
         #[command(subcommand)]
         command: GroupCommand,
+    },
+    /// Add, list and remove ACLs.
+    Acl {
+        #[command(subcommand)]
+        command: AclCommand,
     },
     /// List all configs, or show and change the configs of a topic or broker.
     Config(ConfigArguments),

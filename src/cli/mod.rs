@@ -5,6 +5,7 @@
 //! Runs on: the main thread and the signal-handling thread. Neither is pinned to a core.
 //! After a crash: nothing here survives, and nothing needs to.
 
+mod acl;
 mod args;
 mod assignment;
 mod changes;
@@ -82,6 +83,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Topic { command } => topic::run(command),
         Command::Partition { command } => reassign::partitions::run(command),
         Command::Group { command } => group::run(command),
+        Command::Acl { command } => acl::run(command),
         Command::Config(arguments) => config::run(arguments),
         Command::User { command } => user::run(command),
         Command::Produce(arguments) => produce::run(&arguments),

@@ -8,6 +8,7 @@
 //! Runs on: the calling thread, which it blocks for no longer than its timeouts. It never runs on a shard's core.
 //! After a crash: nothing here survives.
 
+pub mod acls;
 pub mod bootstrap;
 pub mod cluster;
 pub mod cluster_state;

@@ -4,6 +4,7 @@
 //! the broker does with requests. Field names match Kafka's message schemas, and a test compares the two field by field. A version range
 //! ends before the request would need a different form, such as topic ids or batched groups.
 
+mod acls;
 mod consumer_groups;
 mod nodes;
 mod replicas;
@@ -516,6 +517,9 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DeleteTopics, (1, 5), 4, DELETE_TOPICS),
     api(ApiKey::DeleteRecords, (0, 2), 2, replicas::DELETE_RECORDS),
     api(ApiKey::InitProducerId, (0, 5), 2, INIT_PRODUCER_ID),
+    api(ApiKey::DescribeAcls, (1, 3), 2, acls::DESCRIBE),
+    api(ApiKey::CreateAcls, (1, 3), 2, acls::CREATE),
+    api(ApiKey::DeleteAcls, (1, 3), 2, acls::DELETE),
     api(ApiKey::DescribeConfigs, (1, 4), 4, DESCRIBE_CONFIGS),
     api(ApiKey::DescribeLogDirs, (1, 4), 2, replicas::LOG_DIRS),
     api(ApiKey::CreatePartitions, (0, 3), 2, CREATE_PARTITIONS),

@@ -9,6 +9,7 @@ use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResp
 
 use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::gate::Operation;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::transaction_coordinator::{ask, code_for, producer};
 use crate::model::internal_topic::is_internal;
@@ -61,10 +62,10 @@ fn find_partitions<'a>(
     context: &ApiContext,
     named: &'a AddPartitionsToTxnTopic,
 ) -> impl Iterator<Item = Result<TopicPartition, ResponseError>> + use<'a> {
-    let topic = match context.topic(&named.name) {
+    let topic = match context.topic_for(Operation::Write, &named.name) {
         // Kafka's answer. A client cannot write to these topics, and AddOffsetsToTxn adds the group's partition.
         _ if is_internal(&named.name) => Err(ResponseError::TopicAuthorizationFailed),
-        found => found.ok_or(ResponseError::UnknownTopicOrPartition),
+        found => found,
     };
     named.partitions.iter().map(move |&index| {
         let topic = topic.as_ref().map_err(|error| *error)?;

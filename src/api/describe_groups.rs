@@ -195,7 +195,7 @@ mod tests {
             assert_eq!(found.authorized_operations, operations);
             assert_eq!(gone.error_code, if version >= 6 { 69 } else { 0 });
             assert_eq!(gone.group_state.as_str(), "Dead");
-            assert_eq!(again.error_code, DUPLICATE_GROUP.code());
+            assert_eq!(again.error_code, ResponseError::InvalidRequest.code());
         }
     }
 }

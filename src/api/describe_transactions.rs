@@ -10,6 +10,7 @@ use kafka_protocol::messages::{
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::text;
 use crate::api::transaction_coordinator::{ask_each, wrong_answer};
@@ -27,7 +28,12 @@ pub fn dispatch(
     let mut seen = KeyedSet::default();
     let refusals: Vec<_> = names
         .iter()
-        .map(|name| (!seen.insert(name.as_str())).then_some(ResponseError::InvalidRequest))
+        .map(|name| {
+            let denial = context
+                .authorize(Operation::Describe, Resource::TransactionalId(name))
+                .err();
+            denial.or((!seen.insert(name.as_str())).then_some(ResponseError::InvalidRequest))
+        })
         .collect();
     drop(seen);
     let asked = names.iter().zip(&refusals);
@@ -57,7 +63,7 @@ pub fn dispatch(
     })
 }
 
-/// Deleted topics are left out.
+/// Deleted topics, and topics that the client may not describe, are left out.
 fn describe(context: &ApiContext, described: &DescribedTransaction) -> TransactionState {
     let image = context.image();
     let by_topic = described
@@ -65,6 +71,9 @@ fn describe(context: &ApiContext, described: &DescribedTransaction) -> Transacti
         .chunk_by(|left, right| left.topic == right.topic);
     let topics = by_topic.filter_map(|partitions| {
         let name = image.topic_by_id(partitions[0].topic)?.name.as_str();
+        if !context.may_quietly(Operation::Describe, Resource::Topic(name)) {
+            return None;
+        }
         let indexes = partitions.iter().map(|id| id.partition.0);
         let topic = TopicData::default().with_topic(WireTopicName(text(name)));
         Some(topic.with_partitions(indexes.collect()))

@@ -13,6 +13,7 @@ use regex_lite::{Regex, RegexBuilder};
 
 use crate::api::context::ApiContext;
 use crate::api::error_code;
+use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::text;
 use crate::api::transaction_coordinator::{list, wrong_answer};
@@ -55,7 +56,8 @@ async fn list_matching(context: &ApiContext, filter: &Filter<'_>) -> ListTransac
             }
         };
         for listed in transactions {
-            if filter.matches(&listed) {
+            let resource = Resource::TransactionalId(listed.id.as_str());
+            if context.may_quietly(Operation::Describe, resource) && filter.matches(&listed) {
                 let transaction = WireTransaction::default()
                     .with_transactional_id(WireTransactionalId(text(listed.id.as_str())))
                     .with_producer_id(WireProducerId(listed.producer_id.0))

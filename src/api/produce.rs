@@ -169,26 +169,25 @@ fn is_zstd_too_early(version: i16, records: Option<&[u8]>) -> bool {
         })
 }
 
-/// The batches' flags decide whether a request is transactional, whatever its other fields claim. A partition has only one batch, because
-/// validation rejects any bytes after the first.
+/// A transactional batch is denied unless the request names a transactional id that the client may write. A partition has only one batch,
+/// because validation rejects any bytes after the first.
 fn authorize_transaction(
     context: &ApiContext,
     request: &ProduceRequest,
 ) -> Result<(), ResponseError> {
+    if let Some(id) = &request.transactional_id {
+        return context.authorize(Operation::Write, Resource::TransactionalId(id));
+    }
     let partitions = request
         .topic_data
         .iter()
         .flat_map(|topic| &topic.partition_data);
     let mut headers =
         partitions.filter_map(|data| RecordBatchHeader::parse(data.records.as_ref()?).ok());
-    if !context.gate.has_authorizer() || !headers.any(|header| header.attributes.is_transactional())
-    {
-        return Ok(());
+    if context.gate.has_authorizer() && headers.any(|header| header.attributes.is_transactional()) {
+        return Err(context.deny(Operation::Write, Resource::TransactionalId("")));
     }
-    match &request.transactional_id {
-        Some(id) => context.authorize(Operation::Write, Resource::TransactionalId(id)),
-        None => Err(context.deny(Operation::Write, Resource::TransactionalId(""))),
-    }
+    Ok(())
 }
 
 /// What makes every partition of the request fail.

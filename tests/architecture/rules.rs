@@ -17,7 +17,10 @@ const LAYERS: &[(u8, &[&str])] = &[
         4,
         &["replication", "group", "transaction", "controller", "skew"],
     ),
-    (3, &["authorizer", "partition", "peer", "client", "coordinator"]),
+    (
+        3,
+        &["authorizer", "partition", "peer", "client", "coordinator"],
+    ),
     (
         2,
         &[

@@ -63,6 +63,40 @@ impl Deniable for OffsetCommitRequest {
     }
 }
 
+impl Deniable for TxnOffsetCommitRequest {
+    fn denied(self, code: i16, _version: i16) -> TxnOffsetCommitResponse {
+        use txn_offset_commit_response::*;
+        let topics = self.topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|partition| {
+                TxnOffsetCommitResponsePartition::default()
+                    .with_partition_index(partition.partition_index)
+                    .with_error_code(code)
+            });
+            TxnOffsetCommitResponseTopic::default()
+                .with_partitions(partitions.collect())
+                .with_name(topic.name)
+        });
+        TxnOffsetCommitResponse::default().with_topics(topics.collect())
+    }
+}
+
+impl Deniable for AddPartitionsToTxnRequest {
+    fn denied(self, code: i16, _version: i16) -> AddPartitionsToTxnResponse {
+        use add_partitions_to_txn_response::*;
+        let topics = self.v3_and_below_topics.into_iter().map(|topic| {
+            let partitions = topic.partitions.iter().map(|index| {
+                AddPartitionsToTxnPartitionResult::default()
+                    .with_partition_index(*index)
+                    .with_partition_error_code(code)
+            });
+            AddPartitionsToTxnTopicResult::default()
+                .with_results_by_partition(partitions.collect())
+                .with_name(topic.name)
+        });
+        AddPartitionsToTxnResponse::default().with_results_by_topic_v3_and_below(topics.collect())
+    }
+}
+
 impl Deniable for WriteTxnMarkersRequest {
     fn denied(self, code: i16, _version: i16) -> WriteTxnMarkersResponse {
         use write_txn_markers_response::*;

@@ -49,10 +49,19 @@ pub fn judge(gate: &impl Gate, body: &Body) -> Result<Verdict, DecodeError> {
         | ApiKey::OffsetFetch
         | ApiKey::DescribeGroups
         | ApiKey::ListGroups
+        | ApiKey::DescribeTransactions
+        | ApiKey::ListTransactions
         | ApiKey::DeleteGroups => Ok(Verdict::Admitted),
 
         // The handlers of these also authorize each topic.
         ApiKey::OffsetCommit => require(body, |request: &OffsetCommitRequest| {
+            on_group(Read, &request.group_id)
+        }),
+        ApiKey::AddPartitionsToTxn => require(body, |request: &AddPartitionsToTxnRequest| {
+            in_transaction(&request.v3_and_below_transactional_id)
+        }),
+        ApiKey::TxnOffsetCommit => require(body, |request: &TxnOffsetCommitRequest| {
+            in_transaction(&request.transactional_id)?;
             on_group(Read, &request.group_id)
         }),
         ApiKey::OffsetDelete => require(body, |request: &OffsetDeleteRequest| {

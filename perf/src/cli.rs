@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
+use corelog::client::security::SecurityArguments;
 
 use crate::commands::commits::CommitsArgs;
 use crate::commands::local::LocalArgs;
@@ -112,9 +113,11 @@ pub struct NullBrokerArgs {
 #[derive(Args)]
 pub struct WorkerArgs {
     /// Address to listen on, such as 0.0.0.0:9096. Use it only on a trusted network: any client that connects can direct load at any
-    /// address
+    /// address, with this worker's credentials. A run sends no credentials, so give each worker its own TLS and SASL flags
     #[arg(long)]
     pub listen: SocketAddr,
+    #[command(flatten)]
+    pub security: SecurityArguments,
 }
 
 #[derive(Args)]

@@ -31,6 +31,7 @@ use crate::commands::sizing::{self, SizeArgs};
 use crate::commands::unit_costs::{self, UnitCostsArgs};
 use crate::commands::worker::Worker;
 use crate::input::interrupt::Interrupt;
+use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::null_broker::NullBroker;
 use crate::output::columns::Columns;
 use crate::output::progress::Progress;
@@ -340,6 +341,15 @@ fn rerun(arguments: &RerunArgs) -> ExitCode {
     {
         // A stored report must not choose a program to execute.
         let argv = rerun::without(argv, &["--binary"]);
+        if argv
+            .iter()
+            .any(|word| word.ends_with(report::provenance::HIDDEN))
+        {
+            return fail(
+                EXIT_USAGE,
+                &"the report omits a secret of its command line; run that command again with the secret",
+            );
+        }
         match Cli::try_parse_from(&argv).map(|cli| cli.command) {
             Ok(Command::Local(again)) => return local(*again, argv),
             Ok(_) => unreachable!("the subcommand is local"),
@@ -414,6 +424,10 @@ fn worker(arguments: &WorkerArgs) -> ExitCode {
     let interrupt = match Interrupt::install() {
         Ok(interrupt) => interrupt,
         Err(error) => return fail(EXIT_FAILED, &error),
+    };
+    let _security = match arguments.security.load() {
+        Ok(security) => SecurityScope::enter(security),
+        Err(error) => return fail(EXIT_USAGE, &error),
     };
     let worker = match Worker::start(arguments.listen) {
         Ok(worker) => worker,

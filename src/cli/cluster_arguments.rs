@@ -1,5 +1,7 @@
-//! The `--bootstrap` and `--timeout` flags that all cluster commands share.
+//! The `--bootstrap`, `--timeout`, TLS and SASL flags that all cluster commands share.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use clap::Args;
@@ -8,11 +10,13 @@ use crate::client::bootstrap::with_default_port;
 use crate::client::cluster::Cluster;
 use crate::client::connection::ClientOptions;
 use crate::client::error::ClientError;
+use crate::client::security::{Security, SecurityArguments, SecurityConfigError, SecurityFailure};
 use crate::client::wait::Wait;
 
 use super::tell;
 use super::time::parse_timeout;
 
+const BOOTSTRAP_DEFAULT: &str = "127.0.0.1:9092";
 const TIMEOUT_DEFAULT: Duration = Duration::from_secs(10);
 
 /// Enough for a broker that is alive, and soon told of one that is not.
@@ -21,20 +25,27 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Which cluster, and how long to wait for it.
 #[derive(Args, Clone, Debug)]
 pub(super) struct ClusterArguments {
-    /// Bootstrap servers, comma-separated. The default port is 9092.
+    /// Bootstrap servers, comma-separated. The default port is 9092 [default: bootstrap.servers in --command-config, or 127.0.0.1:9092]
     #[arg(
         long,
         short,
         value_name = "HOST[:PORT]",
         env = "CORELOG_BOOTSTRAP",
-        value_delimiter = ',',
-        default_value = "127.0.0.1:9092"
+        value_delimiter = ','
     )]
-    pub(super) bootstrap: Vec<String>,
+    bootstrap: Vec<String>,
     /// How long to wait for the cluster without progress, retries included, such as 500ms or 1m [default: 10s; after they have started,
     /// produce waits 2m and consume 45s, to outlast a broker restart]
     #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
     timeout: Option<Duration>,
+    #[command(flatten)]
+    security: SecurityArguments,
+    /// The files are read only once, because they may be pipes.
+    #[arg(skip)]
+    loaded: Arc<OnceLock<(Vec<String>, Security)>>,
+    /// How many bootstrap servers move to the end of the list.
+    #[arg(skip)]
+    skipped_count: usize,
 }
 
 impl ClusterArguments {
@@ -50,9 +61,34 @@ impl ClusterArguments {
     /// For a command that polls: a silent broker must not use up a long `--timeout` in one request.
     pub(super) fn for_polling(&self) -> Self {
         Self {
-            bootstrap: self.bootstrap.clone(),
             timeout: Some(self.timeout().min(TIMEOUT_DEFAULT)),
+            ..self.clone()
         }
+    }
+
+    /// The next connection tries the following bootstrap server first.
+    pub(super) fn prefer_next_broker(&mut self) {
+        self.skipped_count += 1;
+    }
+
+    /// The bootstrap servers, at least one, and how to connect to them.
+    fn load(&self) -> Result<(Vec<String>, Security), SecurityConfigError> {
+        if let Some(loaded) = self.loaded.get() {
+            return Ok(loaded.clone());
+        }
+        let properties = self.security.properties(BTreeMap::new())?;
+        let security = Security::from_properties(&properties)?;
+        let brokers = if self.bootstrap.is_empty() {
+            let servers = properties.get("bootstrap.servers");
+            let servers = servers.map_or(BOOTSTRAP_DEFAULT, String::as_str);
+            servers.split(',').map(with_default_port).collect()
+        } else {
+            self.bootstrap
+                .iter()
+                .map(|address| with_default_port(address))
+                .collect()
+        };
+        Ok(self.loaded.get_or_init(|| (brokers, security)).clone())
     }
 
     pub(super) fn connect(&self) -> Result<Cluster, ClientError> {
@@ -63,11 +99,11 @@ impl ClusterArguments {
             greeting_timeout: brief,
             response_timeout: self.timeout(),
         };
-        let brokers: Vec<String> = self
-            .bootstrap
-            .iter()
-            .map(|address| with_default_port(address))
-            .collect();
-        Cluster::connect_supervised(&brokers, options, Wait::new(self.timeout(), tell))
+        let (mut brokers, security) = self
+            .load()
+            .map_err(|error| SecurityFailure::from(error).at(""))?;
+        let first = self.skipped_count % brokers.len();
+        brokers.rotate_left(first);
+        Cluster::connect_secured(&brokers, options, security, Wait::new(self.timeout(), tell))
     }
 }

@@ -5,6 +5,7 @@ use std::process::ExitCode;
 
 use crate::broker::{StartError, StopError};
 use crate::client::error::ClientError;
+use crate::client::security::SecurityFailure;
 use crate::config::LoadError;
 
 use super::log_dump::DumpError;
@@ -62,6 +63,11 @@ impl CliError {
     pub(super) fn exit_code(&self) -> ExitCode {
         match self {
             Self::Config(_) | Self::Usage(_) => ExitCode::from(2),
+            Self::Client(error)
+                if matches!(error.security_failure(), Some(SecurityFailure::Settings(_))) =>
+            {
+                ExitCode::from(2)
+            }
             Self::Preflight(..)
             | Self::Logging(_)
             | Self::Signals(_)

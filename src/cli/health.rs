@@ -112,7 +112,7 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
         };
         if connection.is_none() {
             // This broker may be down or isolated, so ask the next one.
-            target.bootstrap.rotate_left(1);
+            target.prefer_next_broker();
         }
         if result.as_ref().is_ok_and(Report::passes) {
             return Ok(result?);

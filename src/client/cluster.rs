@@ -14,6 +14,7 @@ use super::error::{ClientError, ErrorCode};
 use super::metadata::{
     Broker, ClusterMetadata, TopicMetadata, TopicPartition, host_and_port, text, topic_name,
 };
+use super::security::Security;
 use super::wait::{POLL_INTERVAL, Wait};
 
 /// How long the client rests before it asks again.
@@ -31,6 +32,7 @@ pub enum Topics<'a> {
 /// that it does not hold any more.
 pub struct Cluster {
     options: ClientOptions,
+    security: Security,
     /// The broker that answered first; it is asked what any broker can answer.
     contact: String,
     /// Where brokers were named or met, for when the contact answers no more.
@@ -54,11 +56,22 @@ impl Cluster {
         options: ClientOptions,
         wait: Wait,
     ) -> Result<Self, ClientError> {
+        Self::connect_secured(addresses, options, Security::default(), wait)
+    }
+
+    /// Like `connect_supervised`, and every connection uses `security`.
+    pub fn connect_secured(
+        addresses: &[String],
+        options: ClientOptions,
+        security: Security,
+        wait: Wait,
+    ) -> Result<Self, ClientError> {
         let (contact, connection) = wait.step(ClientError::is_final, || {
-            first_that_answers(addresses, &options, &wait)
+            first_that_answers(addresses, &options, &security, &wait)
         })?;
         Ok(Self {
             wait,
+            security,
             options,
             connections: BTreeMap::from([(contact.clone(), connection)]),
             contact,
@@ -72,7 +85,8 @@ impl Cluster {
     /// Begins anew with the first of all known brokers that answers.
     pub fn reconnect(&mut self) -> Result<(), ClientError> {
         let known: Vec<String> = self.known.iter().cloned().collect();
-        let (contact, connection) = first_that_answers(&known, &self.options, &self.wait)?;
+        let (contact, connection) =
+            first_that_answers(&known, &self.options, &self.security, &self.wait)?;
         self.forget_routes();
         self.connections = BTreeMap::from([(contact.clone(), connection)]);
         self.contact = contact;
@@ -98,7 +112,8 @@ impl Cluster {
     /// The connection to a broker, made if it is not there.
     pub(super) fn at(&mut self, address: &str) -> Result<&mut Connection, ClientError> {
         if !self.connections.contains_key(address) {
-            let connection = Connection::open_supervised(address, &self.options, &self.wait)?;
+            let connection =
+                Connection::open_supervised(address, &self.options, &self.security, &self.wait)?;
             self.connections.insert(address.to_owned(), connection);
         }
         Ok(self
@@ -338,6 +353,7 @@ impl Cluster {
 fn first_that_answers(
     addresses: &[String],
     options: &ClientOptions,
+    security: &Security,
     wait: &Wait,
 ) -> Result<(String, Connection), ClientError> {
     let mut errors = Vec::new();
@@ -352,13 +368,20 @@ fn first_that_answers(
             greeting_timeout: options.greeting_timeout.min(share),
             ..*options
         };
-        match Connection::open_supervised(address, &options, wait) {
+        match Connection::open_supervised(address, &options, security, wait) {
             Ok(connection) => return Ok((address.clone(), connection)),
             Err(error) => errors.push(error),
         }
         if wait.is_over() {
             break;
         }
+    }
+    // A failure of TLS or of the login says more than the brokers that are down, and is not retried.
+    if let Some(index) = errors
+        .iter()
+        .position(|error| error.security_failure().is_some())
+    {
+        return Err(errors.swap_remove(index));
     }
     match errors.len() {
         1 => Err(errors.remove(0)),

@@ -1,8 +1,11 @@
 //! A connection to one broker. It negotiates API versions once, then sends and receives size-prefixed frames.
 
+mod nonblocking;
+mod securing;
 mod socket;
+mod stream;
 
-use std::collections::HashMap;
+use std::collections::{HashMap, VecDeque};
 use std::io::ErrorKind;
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
@@ -15,8 +18,11 @@ use crate::protocol::shape;
 
 use super::error::{ClientError, ErrorCode};
 use super::response_shapes::spoken;
+use super::security::{Security, SecurityFailure};
 use super::wait::{POLL_INTERVAL, Wait};
+pub use nonblocking::NonblockingConnection;
 use socket::{connect, drain, fill};
+use stream::Stream;
 
 /// What a client believes of the size of a response. The greeting of another protocol reads as one of a gigabyte; more is an error.
 const RESPONSE_BYTES_MAX: usize = 512 * 1024 * 1024;
@@ -65,7 +71,12 @@ impl ServedVersions {
 }
 
 pub struct Connection {
-    stream: TcpStream,
+    stream: Stream,
+    security: Security,
+    /// From then on, a request is preceded by a new login.
+    login_due_at: Option<Instant>,
+    /// Responses that arrived during a new login, without their size.
+    early_responses: VecDeque<Vec<u8>>,
     address: String,
     options: ClientOptions,
     versions: ServedVersions,
@@ -91,16 +102,32 @@ pub struct Sent {
 impl Connection {
     /// Connects and asks what the broker serves.
     pub fn open(address: &str, options: &ClientOptions) -> Result<Self, ClientError> {
-        Self::open_supervised(address, options, &Wait::default())
+        Self::open_secured(address, options, &Security::default())
+    }
+
+    /// Like `open`, with TLS and a SASL login as `security` says. The connection logs in again before its session expires.
+    pub fn open_secured(
+        address: &str,
+        options: &ClientOptions,
+        security: &Security,
+    ) -> Result<Self, ClientError> {
+        Self::open_supervised(address, options, security, &Wait::default())
     }
 
     pub(super) fn open_supervised(
         address: &str,
         options: &ClientOptions,
+        security: &Security,
         wait: &Wait,
     ) -> Result<Self, ClientError> {
+        let socket = connect(address, options.connect_timeout, wait)?;
+        let stream = Stream::new(socket, address, security.tls())
+            .map_err(|error| SecurityFailure::Tls(error.to_string()).at(address))?;
         let mut connection = Self {
-            stream: connect(address, options.connect_timeout, wait)?,
+            stream,
+            security: security.clone(),
+            login_due_at: None,
+            early_responses: VecDeque::new(),
             wait: wait.clone(),
             address: address.to_owned(),
             options: *options,
@@ -111,6 +138,7 @@ impl Connection {
         let request = ApiVersionsRequest::default();
         let version = spoken(ApiKey::ApiVersions).max;
         connection.set_timeout(options.greeting_timeout)?;
+        connection.shake_hands()?;
         let sent = connection.send_version(&request, version)?;
         let served = connection.answer::<ApiVersionsRequest>(sent, options.greeting_timeout)?;
         connection.set_timeout(options.response_timeout)?;
@@ -120,15 +148,17 @@ impl Connection {
             .iter()
             .map(|api| (api.api_key, (api.min_version, api.max_version)));
         connection.versions = ServedVersions(ranges.collect());
+        connection.log_in()?;
         Ok(connection)
     }
 
-    /// For whoever sends and reads by himself from here on.
+    /// For whoever sends and reads by himself from here on. A TLS connection needs `into_nonblocking`.
     pub fn into_nonblocking_stream(self) -> Result<TcpStream, ClientError> {
-        self.stream
-            .set_nonblocking(true)
-            .map_err(|source| self.io("set-up", source))?;
-        Ok(self.stream)
+        self.set_nonblocking(true)?;
+        match self.stream {
+            Stream::Plain(socket) => Ok(socket),
+            Stream::Tls(_) => Err(self.io("set-up", ErrorKind::Unsupported.into())),
+        }
     }
 
     fn set_timeout(&self, timeout: Duration) -> Result<(), ClientError> {
@@ -137,9 +167,10 @@ impl Connection {
         } else {
             timeout
         };
-        self.stream
+        let socket = self.stream.socket();
+        socket
             .set_read_timeout(Some(timeout))
-            .and_then(|()| self.stream.set_write_timeout(Some(timeout)))
+            .and_then(|()| socket.set_write_timeout(Some(timeout)))
             .map_err(|source| self.io("set-up", source))
     }
 
@@ -225,7 +256,12 @@ impl Connection {
         let mut frame = Vec::new();
         let size_bytes = match self.receive_within(&mut frame, timeout) {
             Ok(size_bytes) => size_bytes,
-            Err(error) => return Err(self.unanswered(api, timeout, error)),
+            Err(error) => {
+                let error = self.unanswered(api, timeout, error);
+                let is_closed = matches!(error, ClientError::Closed { .. });
+                let cause = is_closed.then(|| self.missing_login(sent.correlation_id));
+                return Err(cause.flatten().unwrap_or(error));
+            }
         };
         frame.truncate(size_bytes);
         self.decode::<R>(sent, Bytes::from(frame))
@@ -281,6 +317,9 @@ impl Connection {
         request: &R,
         version: i16,
     ) -> Result<Sent, ClientError> {
+        if self.is_login_due() {
+            self.log_in()?;
+        }
         let correlation_id = self.next_correlation_id;
         self.next_correlation_id = correlation_id.wrapping_add(1);
         let api = api_of::<R>();
@@ -326,10 +365,25 @@ impl Connection {
         buffer: &mut Vec<u8>,
         timeout: Duration,
     ) -> Result<usize, ClientError> {
+        match self.early_responses.pop_front() {
+            Some(frame) => {
+                *buffer = frame;
+                Ok(buffer.len())
+            }
+            None => self.read_frame(buffer, timeout),
+        }
+    }
+
+    fn read_frame(
+        &mut self,
+        buffer: &mut Vec<u8>,
+        timeout: Duration,
+    ) -> Result<usize, ClientError> {
         let mut size = [0; 4];
         let deadline = Instant::now() + timeout;
         fill(&mut self.stream, &mut size, deadline, &self.wait)
             .map_err(|source| self.io("receive", source))?;
+        self.refuse_tls_alert(size)?;
         let size_bytes = frame_size(size).map_err(|reason| self.protocol(reason))?;
         if buffer.len() < size_bytes {
             buffer.resize(size_bytes, 0);
@@ -392,11 +446,12 @@ impl Connection {
     }
 
     fn io(&self, during: &'static str, source: std::io::Error) -> ClientError {
-        ClientError::Io {
-            address: self.address.clone(),
-            during,
-            source,
-        }
+        self.tls_failure(&source)
+            .unwrap_or_else(|| ClientError::Io {
+                address: self.address.clone(),
+                during,
+                source,
+            })
     }
 }
 

@@ -9,9 +9,11 @@ use kafka_protocol::messages::ApiKey;
 use crate::model::NodeId;
 use crate::protocol::shape::ShapeError;
 
+use super::security::SecurityFailure;
+
 #[derive(Debug, thiserror::Error)]
 pub enum ClientError {
-    #[error("cannot reach a broker at {address}: {source}")]
+    #[error("{}{source}", connect_prefix(address, self.security_failure()))]
     Connect { address: String, source: io::Error },
     #[error("'{address}' is not a host and port, such as 127.0.0.1:9092")]
     Address { address: String },
@@ -82,6 +84,14 @@ impl ClientError {
         }
     }
 
+    /// Why TLS or the login failed, if that is the cause.
+    pub fn security_failure(&self) -> Option<&SecurityFailure> {
+        match self {
+            Self::Connect { source, .. } => source.get_ref()?.downcast_ref(),
+            _ => None,
+        }
+    }
+
     /// Whether the same request may be answered in a moment: a leader or a coordinator is being found.
     pub fn is_transient(&self) -> bool {
         self.code().is_some_and(|code| {
@@ -94,14 +104,15 @@ impl ClientError {
 
     /// Whether a broker does not answer, or has stopped answering, as one that is restarted. Whether it did what it was asked is open.
     pub fn is_outage(&self) -> bool {
-        matches!(
-            self,
-            Self::Connect { .. }
-                | Self::NoBroker { .. }
-                | Self::Io { .. }
-                | Self::Closed { .. }
-                | Self::Silent { .. }
-        )
+        self.security_failure().is_none()
+            && matches!(
+                self,
+                Self::Connect { .. }
+                    | Self::NoBroker { .. }
+                    | Self::Io { .. }
+                    | Self::Closed { .. }
+                    | Self::Silent { .. }
+            )
     }
 
     /// Whether asking again would not help.
@@ -133,6 +144,15 @@ impl ClientError {
     }
 }
 
+fn connect_prefix(address: &str, failure: Option<&SecurityFailure>) -> String {
+    match failure {
+        None => format!("cannot reach a broker at {address}: "),
+        // Invalid settings are found before any address is tried.
+        Some(SecurityFailure::Settings(_)) => String::new(),
+        Some(_) => format!("cannot connect to {address}: "),
+    }
+}
+
 /// A Kafka error code, shown under Kafka's name for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ErrorCode(pub i16);
@@ -151,6 +171,8 @@ impl ErrorCode {
     pub const ILLEGAL_GENERATION: Self = Self(22);
     pub const UNKNOWN_MEMBER_ID: Self = Self(25);
     pub const REBALANCE_IN_PROGRESS: Self = Self(27);
+    pub const UNSUPPORTED_SASL_MECHANISM: Self = Self(33);
+    pub const ILLEGAL_SASL_STATE: Self = Self(34);
     pub const UNSUPPORTED_VERSION: Self = Self(35);
     pub const TOPIC_ALREADY_EXISTS: Self = Self(36);
     pub const INVALID_REQUEST: Self = Self(42);

@@ -2,9 +2,9 @@
 //!
 //! It works with any broker that speaks the Kafka protocol, so it must not assume that the broker is Corelog.
 //!
-//! Owns: connections, API version negotiation, finding partition leaders, the controller and group coordinators, and typed requests for
+//! Owns: connections with TLS and SASL, API version negotiation, finding partition leaders, the controller and group coordinators, and typed requests for
 //! topics, configs, reassignments, offsets, records and groups.
-//! Must never know: the server side of this process, command-line arguments, terminals or output tables.
+//! Must never know: the server side of this process, subcommands, terminals or output tables.
 //! Runs on: the calling thread, which it blocks for no longer than its timeouts. It never runs on a shard's core.
 //! After a crash: nothing here survives.
 
@@ -32,6 +32,7 @@ pub mod produce;
 pub mod range_assignor;
 pub mod reassignments;
 pub mod response_shapes;
+pub mod security;
 pub(crate) mod sizes;
 pub mod topics;
 pub mod users;

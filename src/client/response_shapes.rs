@@ -6,6 +6,7 @@
 
 mod acls;
 mod consumer_groups;
+mod login;
 mod nodes;
 mod replicas;
 mod users;
@@ -512,6 +513,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::SyncGroup, (0, 5), 4, SYNC_GROUP),
     api(ApiKey::DescribeGroups, (0, 6), 5, DESCRIBE_GROUPS),
     api(ApiKey::ListGroups, (0, 5), 3, LIST_GROUPS),
+    api(ApiKey::SaslHandshake, (1, 1), i16::MAX, login::HANDSHAKE),
     api(ApiKey::ApiVersions, (0, 2), 3, API_VERSIONS),
     api(ApiKey::CreateTopics, (2, 7), 5, CREATE_TOPICS),
     api(ApiKey::DeleteTopics, (1, 5), 4, DELETE_TOPICS),
@@ -522,6 +524,7 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DeleteAcls, (1, 3), 2, acls::DELETE),
     api(ApiKey::DescribeConfigs, (1, 4), 4, DESCRIBE_CONFIGS),
     api(ApiKey::DescribeLogDirs, (1, 4), 2, replicas::LOG_DIRS),
+    api(ApiKey::SaslAuthenticate, (0, 2), 2, login::AUTHENTICATE),
     api(ApiKey::CreatePartitions, (0, 3), 2, CREATE_PARTITIONS),
     api(ApiKey::DeleteGroups, (0, 2), 2, DELETE_GROUPS),
     api(ApiKey::ElectLeaders, (2, 2), 2, nodes::ELECT_LEADERS),

@@ -2,9 +2,11 @@
 
 use std::time::{Duration, Instant};
 
+use corelog::client::security::Security;
 use serde::Serialize;
 
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
+use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::client::error::ClientError;
 use crate::kafka::null_broker::{NullBroker, NullBrokerError};
 use crate::load::crew::{Crew, CrewNews, LoadOrder, ProducerOrder};
@@ -57,6 +59,8 @@ pub enum NullLoadError {
 }
 
 pub fn measure(load: NullLoad<'_>, how_long: Duration) -> Result<NullLoadBaseline, NullLoadError> {
+    // The null broker has neither TLS nor SASL.
+    let _plaintext = SecurityScope::enter(Security::default());
     let any_port = std::net::SocketAddr::from(([127, 0, 0, 1], 0));
     let broker = NullBroker::start(any_port, load.plan.partitions)?;
     let clock = Clock::start();

@@ -2,6 +2,8 @@
 
 use std::path::PathBuf;
 
+use corelog::client::security::SecurityArguments;
+
 use crate::results::report::{StoredError, StoredReport};
 use crate::setup::run_flags::{ArgvError, RunArgs};
 
@@ -15,6 +17,9 @@ pub struct RerunArgs {
     /// Run against this cluster instead of the one in the report
     #[arg(long, short)]
     pub bootstrap: Option<String>,
+    // If any is given, they replace the TLS and SASL flags in the report.
+    #[command(flatten)]
+    pub security: SecurityArguments,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -52,6 +57,13 @@ pub fn command_line(arguments: &RerunArgs) -> Result<(PathBuf, Vec<String>), Rer
     if let Some(bootstrap) = &arguments.bootstrap {
         argv = without(argv, &WHICH_CLUSTER);
         argv.extend(["--bootstrap".to_owned(), bootstrap.clone()]);
+    }
+    let security = arguments.security.words();
+    // `local` makes its own certificates.
+    if !security.is_empty() && argv.get(1).is_some_and(|subcommand| subcommand == "run") {
+        argv = without(argv, &SecurityArguments::VALUE_FLAGS);
+        argv.retain(|word| word != "--tls");
+        argv.extend(security);
     }
     if let Some(out) = &arguments.out {
         argv.extend(["--out".to_owned(), out.display().to_string()]);

@@ -158,6 +158,13 @@ impl SettingsFile {
             _ => None,
         })
         .map(Option::unwrap_or_default)
+        // The block may hold passwords, so the message does not quote it.
+        .map_err(|_| FileError::Value {
+            file: self.file().to_owned(),
+            key: key.to_owned(),
+            expected,
+            got: "something else".to_owned(),
+        })
     }
 }
 

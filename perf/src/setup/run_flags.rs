@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueEnum};
+use corelog::client::security::SecurityArguments;
 
 use crate::input::quantity::{self, Bytes};
 use crate::input::replay_from::ReplayFrom;
@@ -63,8 +64,8 @@ pub struct RunArgs {
     /// it omits take the defaults of Kafka's Java client, such as acks=all and idempotence
     #[arg(help_heading = CLUSTER, long, value_name = "FILE")]
     pub driver: Option<PathBuf>,
-    /// Bootstrap servers, separated by commas; the default port is 9092 [default: from the driver, or $CORELOG_BOOTSTRAP, or
-    /// 127.0.0.1:9092]
+    /// Bootstrap servers, separated by commas; the default port is 9092 [default: from --command-config or the driver, or
+    /// $CORELOG_BOOTSTRAP, or 127.0.0.1:9092]
     #[arg(help_heading = CLUSTER, long, short)]
     pub bootstrap: Option<String>,
     /// Rates to offer, separated by commas: 200MB/s, 50000msg/s, max, or a percentage of an earlier max, as in max,20%.
@@ -201,7 +202,7 @@ pub struct RunArgs {
     #[arg(help_heading = MEASURED, long, value_delimiter = ',', value_name = "PID")]
     pub broker_pid: Vec<u32>,
     /// Prometheus endpoints of remote brokers, separated by commas, such as http://10.0.0.1:9644/metrics; they supply CPU, memory,
-    /// disk and network use
+    /// disk and network use. An https endpoint gets the same trust store and credentials as the brokers
     #[arg(help_heading = MEASURED, long, value_delimiter = ',', value_name = "URL")]
     pub broker_metrics: Vec<MetricsUrl>,
     /// Directory for the disk baseline [default: next to the broker's log directory, if the broker is local]
@@ -227,6 +228,8 @@ pub struct RunArgs {
     /// without --json: results/DATE-WORKLOAD]
     #[arg(help_heading = REPORT, long)]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub security: SecurityArguments,
 }
 
 /// Why a stored command line is not one of a run.

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 use crate::client::error::ClientError;
 use crate::client::wait::{POLL_INTERVAL, Wait};
 
+use super::stream::Stream;
+
 /// Whether a read or write that failed may be tried again. The socket of a supervised client times out at every poll interval.
 fn is_retriable(error: &io::Error, wait: &Wait) -> bool {
     error.kind() == ErrorKind::Interrupted
@@ -17,7 +19,7 @@ fn is_retriable(error: &io::Error, wait: &Wait) -> bool {
 
 /// `read_exact` that a peer cannot draw out byte by byte: the socket's timeout bounds each read, and the deadline all of them.
 pub(super) fn fill(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     mut buffer: &mut [u8],
     deadline: Instant,
     wait: &Wait,
@@ -38,7 +40,7 @@ pub(super) fn fill(
 
 /// `write_all` that fails when the peer takes no byte for `timeout`.
 pub(super) fn drain(
-    stream: &mut TcpStream,
+    stream: &mut Stream,
     mut bytes: &[u8],
     timeout: Duration,
     wait: &Wait,
@@ -55,7 +57,34 @@ pub(super) fn drain(
             return Err(ErrorKind::TimedOut.into());
         }
     }
-    Ok(())
+    repeat(
+        || stream.flush().map(|()| true),
+        progress_at + timeout,
+        wait,
+    )
+}
+
+/// Completes the TLS handshake, if the stream has one.
+pub(super) fn handshake(stream: &mut Stream, deadline: Instant, wait: &Wait) -> io::Result<()> {
+    repeat(|| stream.shake_hands(), deadline, wait)
+}
+
+/// Calls `step` until it returns true.
+fn repeat(
+    mut step: impl FnMut() -> io::Result<bool>,
+    deadline: Instant,
+    wait: &Wait,
+) -> io::Result<()> {
+    loop {
+        match step() {
+            Ok(true) => return Ok(()),
+            Err(error) if !is_retriable(&error, wait) => return Err(error),
+            _ if Instant::now() > deadline || wait.is_over() => {
+                return Err(ErrorKind::TimedOut.into());
+            }
+            _ => {}
+        }
+    }
 }
 
 /// Name resolution has no timeout and cannot be interrupted, so a supervised client connects on a thread that it can abandon.

@@ -1,3 +1,5 @@
+use corelog::client::security::SecurityConfigError;
+
 use crate::kafka::client::error::ClientError;
 use crate::setup::run_flags::ArgvError;
 
@@ -17,6 +19,8 @@ pub enum CommitsError {
     Client(#[from] ClientError),
     #[error(transparent)]
     Arguments(#[from] ArgvError),
+    #[error(transparent)]
+    Security(#[from] SecurityConfigError),
 }
 
 impl CommitsError {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
+use corelog::client::security::SecurityArguments;
 
 use super::error::CommitsError;
 use crate::input::bootstrap;
@@ -44,6 +45,8 @@ pub struct CommitsArgs {
     /// Write the JSON report to this file
     #[arg(long)]
     pub json: Option<PathBuf>,
+    #[command(flatten)]
+    pub security: SecurityArguments,
 }
 
 impl CommitsArgs {

@@ -15,6 +15,7 @@ use super::report::{
 use crate::commands::run;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::{Cluster, Settings};
+use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::client::coordinator::delete_groups;
 use crate::kafka::client::error::ClientError;
 use crate::output::progress::{Extent, Progress};
@@ -57,6 +58,7 @@ pub fn measure(
     interrupt: &Interrupt,
 ) -> Result<CommitsReport, CommitsError> {
     arguments.check()?;
+    let _security = SecurityScope::enter(arguments.security.load()?);
     let started_unix_ms = unix_ms_now();
     let mut progress = Progress::new();
     progress.phase("connecting", None);

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use super::certificate;
 use super::error::StartError;
 use super::flags::LocalArgs;
 use super::memory;
@@ -71,6 +72,14 @@ impl Brokers {
         let all = free_listeners(arguments.brokers).map_err(|error| {
             StartError::Failed(format!("cannot find free ports on loopback: {error}"))
         })?;
+        let (protocol, tls) = if arguments.run.security.tls {
+            let configs = certificate::create_in(&self.directory).map_err(|error| {
+                StartError::Failed(format!("cannot create a certificate: {error}"))
+            })?;
+            ("SSL", configs)
+        } else {
+            ("PLAINTEXT", Vec::new())
+        };
         for (id, listeners) in (1..).zip(all.iter().copied()) {
             let log = self.directory.join(format!("node-{id}.log"));
             let output = File::create(&log).map_err(|error| {
@@ -80,13 +89,16 @@ impl Brokers {
                 .set
                 .iter()
                 .map(|(name, value)| format!("{name}={value}"));
-            let defaults = configs(id, &all).into_iter().filter(|config| {
-                let name = config.split('=').next();
-                arguments
-                    .set
-                    .iter()
-                    .all(|(own, _)| Some(own.trim()) != name)
-            });
+            let defaults = configs(id, &all, protocol)
+                .into_iter()
+                .chain(tls.clone())
+                .filter(|config| {
+                    let name = config.split('=').next();
+                    arguments
+                        .set
+                        .iter()
+                        .all(|(own, _)| Some(own.trim()) != name)
+                });
             let process = Command::new(&program)
                 .args(["broker", "--data"])
                 .arg(self.directory.join(format!("node-{id}")))
@@ -222,11 +234,11 @@ fn free_listeners(broker_count: u16) -> io::Result<Vec<Listeners>> {
 }
 
 /// The configs of broker `id`, counted from 1. A single broker keeps all defaults except for its ports.
-fn configs(id: usize, all: &[Listeners]) -> Vec<String> {
+fn configs(id: usize, all: &[Listeners], protocol: &str) -> Vec<String> {
     let own = all[id - 1];
     let mut configs = vec![
         format!("node.id={id}"),
-        format!("listeners=PLAINTEXT://{}", own.client),
+        format!("listeners={protocol}://{}", own.client),
         format!("peer.listener={}", own.peer),
         format!("admin.listener={}", own.admin),
     ];

@@ -14,6 +14,10 @@ pub enum LocalError {
         "--{0} works only with 'corelog-perf run'; 'local' starts its own brokers and writes one report directory"
     )]
     OnlyForRun(&'static str),
+    #[error(
+        "'local' makes its own certificate, so --tls is its only security setting; remove the others from the flags and the driver"
+    )]
+    OnlyTls,
     #[error("--set {0}: 'local' sets this config itself")]
     ReservedConfig(String),
     #[error(
@@ -48,7 +52,10 @@ impl LocalError {
     /// Whether the command line is at fault.
     pub fn is_usage(&self) -> bool {
         match self {
-            Self::OnlyForRun(_) | Self::ReservedConfig(_) | Self::TooFewBrokers { .. } => true,
+            Self::OnlyForRun(_)
+            | Self::OnlyTls
+            | Self::ReservedConfig(_)
+            | Self::TooFewBrokers { .. } => true,
             Self::Start(error) => matches!(error, StartError::Usage(_)),
             Self::Run(error) => error.is_usage(),
             Self::Supervisor(_) | Self::Interrupted | Self::Size(_) | Self::Write(_) => false,

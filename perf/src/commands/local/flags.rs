@@ -56,6 +56,9 @@ pub struct LocalArgs {
 fn adapt_run_flag(flag: Arg) -> Arg {
     match flag.get_id().as_str() {
         "bootstrap" | "broker_pid" | "broker_metrics" | "workers" | "runs" | "json" => flag.hide(true),
+        "command_config" | "tls_ca" | "tls_cert" | "tls_key" => flag.hide(true).env(None),
+        id if id.starts_with("sasl_") => flag.hide(true),
+        "tls" => flag.help("Use TLS for the load and between the brokers, with a generated certificate"),
         "replication" => flag.help(
             "Replication factor of the created topics [default: from the driver, or the number of brokers up to 3]",
         ),
@@ -90,11 +93,18 @@ impl LocalArgs {
         if let Some((flag, _)) = only_for_run.into_iter().find(|(_, is_set)| *is_set) {
             return Err(LocalError::OnlyForRun(flag));
         }
+        if run.security.words().iter().any(|word| word != "--tls") {
+            return Err(LocalError::OnlyTls);
+        }
         let mut names = self.set.iter().map(|(name, _)| name.trim());
         if let Some(name) = names.find(|name| RESERVED_CONFIGS.contains(name)) {
             return Err(LocalError::ReservedConfig(name.to_owned()));
         }
-        let replication = run.plan().map_err(RunError::from)?.replication;
+        let plan = run.plan().map_err(RunError::from)?;
+        let (protocol, replication) = (plan.security.protocol(), plan.replication);
+        if protocol.uses_sasl() || protocol.uses_tls() != run.security.tls {
+            return Err(LocalError::OnlyTls);
+        }
         if replication > self.brokers {
             return Err(LocalError::TooFewBrokers {
                 replication,
@@ -151,6 +161,7 @@ mod tests {
             "--bootstrap 127.0.0.1:1",
             "--broker-pid 1",
             "--runs 2",
+            "--sasl-username alice",
             "--json report.json",
             "--set log.dirs=elsewhere",
             "--replication-factor 2",

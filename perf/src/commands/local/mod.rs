@@ -5,6 +5,7 @@
 //! After a crash: the supervisor sees its stdin close, kills the brokers and removes the directory.
 
 mod brokers;
+mod certificate;
 mod cluster;
 mod error;
 mod flags;
@@ -43,6 +44,9 @@ pub fn run(mut arguments: LocalArgs, interrupt: &Interrupt) -> Result<LocalRun, 
     );
     let (cluster, ready) = TemporaryCluster::start(&arguments.run.argv, interrupt)?;
     let mut run = arguments.run;
+    if run.security.tls {
+        run.security.tls_ca = Some(certificate::path_in(&ready.directory));
+    }
     run.bootstrap = Some(ready.bootstrap);
     run.broker_pid = ready.pids;
     run.baseline_dir.get_or_insert(ready.directory);

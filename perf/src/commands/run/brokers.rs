@@ -4,6 +4,7 @@ use std::net::{SocketAddr, TcpStream, ToSocketAddrs};
 use std::time::Duration;
 
 use crate::kafka::client::cluster::BrokerAddress;
+use crate::kafka::client::connection::security;
 use crate::probe::broker_metrics::{MetricsError, MetricsSnapshot, MetricsUrl};
 use crate::probe::cpu::{CpuSnapshot, CpuUse, Interface, Pid, pid_listening_on};
 use crate::setup::run_flags::RunArgs;
@@ -25,7 +26,7 @@ pub fn check(arguments: &RunArgs) -> Result<(), BrokersError> {
         CpuSnapshot::take(Pid(pid)).map_err(|source| BrokersError::Process { pid, source })?;
     }
     for url in &arguments.broker_metrics {
-        url.scrape()?;
+        url.scrape(&security())?;
     }
     Ok(())
 }
@@ -129,7 +130,7 @@ impl Broker {
                 (format!("process {}", pid.0), used)
             }
             Source::Page(url) => {
-                let used = url.scrape().map(Used::Page);
+                let used = url.scrape(&security()).map(Used::Page);
                 (url.to_string(), used.map_err(|error| error.to_string()))
             }
         };

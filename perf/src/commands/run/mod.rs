@@ -42,13 +42,16 @@ use crate::baseline::{self, Baseline, BaselinePlan};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Rate;
 use crate::kafka::client::cluster::{Cluster, Settings, Topic};
+use crate::kafka::client::connection::SecurityScope;
 use crate::load::consumer::group::Consumption;
 use crate::load::keys::KeyDistributor;
 use crate::load::payload::PayloadPool;
 use crate::load::record::RunId;
 use crate::output::progress::Progress;
 use crate::probe::clock::Clock;
-use crate::results::report::provenance::{Broker, Machine, Provenance, Storage, Tool, unix_ms_now};
+use crate::results::report::provenance::{
+    Broker, Machine, Provenance, Storage, Tool, unix_ms_now, without_secret,
+};
 use crate::results::report::{
     AuditOutcome, AuditReport, Durability, Headline, RawHistogram, ReadReport, Report, SCHEMA,
     SCHEMA_VERSION, SearchReport, StepReport, WorkloadReport, check_free, default_directory,
@@ -128,6 +131,7 @@ pub fn run_and_write(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finis
 /// What the command line asks for, without any file.
 pub fn run_unwritten(arguments: &RunArgs, interrupt: &Interrupt) -> Result<Finished, RunError> {
     let plan = arguments.plan()?;
+    let _security = SecurityScope::enter(plan.security.clone());
     brokers::check(arguments)?;
     let payloads = PayloadPool::open(&plan.payload, plan.message_bytes)?;
     run(arguments, plan, payloads, interrupt.clone())
@@ -232,7 +236,11 @@ fn run(
         workload: workload_report(&run, &broker),
         provenance: Provenance {
             started_unix_ms,
-            argv: arguments.argv.clone(),
+            argv: arguments
+                .argv
+                .iter()
+                .map(|word| without_secret(word))
+                .collect(),
             tool: Tool::this(),
             machine: Machine::this(),
             workers: run.crews.reports(run.clock),

@@ -90,8 +90,9 @@ impl Case {
         Ok(case)
     }
 
-    fn with_flags_of_b(self, flags_of_b: Vec<String>) -> Result<Self, SeriesError> {
-        let case = Self { flags_of_b, ..self };
+    pub fn with_flags_of_b(self, more: Vec<String>) -> Result<Self, SeriesError> {
+        let mut case = self;
+        case.flags_of_b.extend(more);
         Self::for_clusters(&case.name, &case.what, case.of_b().flags)?;
         Ok(case)
     }

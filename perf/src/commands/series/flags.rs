@@ -19,6 +19,12 @@ pub struct VersusArgs {
     /// The cluster to compare with the reference; ratios are B / A
     #[arg(long, value_name = "NAME=HOST:PORT")]
     pub b: Contender,
+    /// Kafka client properties file with the TLS and SASL settings for both clusters. The other TLS and SASL flags of 'run' go after --
+    #[arg(long, value_name = "FILE")]
+    pub command_config: Option<PathBuf>,
+    /// The same for cluster B alone, instead of --command-config
+    #[arg(long, value_name = "FILE")]
+    pub b_command_config: Option<PathBuf>,
     /// Read the cases from this YAML file instead of the command line
     #[arg(long, value_name = "FILE")]
     pub set: Option<PathBuf>,

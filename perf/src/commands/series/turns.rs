@@ -16,6 +16,7 @@ use crate::commands::run::{self, RunError};
 use crate::input::bootstrap::with_ports;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
+use crate::kafka::client::connection::SecurityScope;
 use crate::results::compare::{Comparison, Side};
 use crate::results::report::provenance::{Machine, Tool, unix_ms_now};
 use crate::results::report::{
@@ -129,14 +130,22 @@ impl Series {
         series.checked()
     }
 
-    pub fn versus(arguments: VersusArgs) -> Result<Self, SeriesError> {
+    pub fn versus(mut arguments: VersusArgs) -> Result<Self, SeriesError> {
+        let config_flag = |path: &PathBuf| format!("--command-config={}", path.display());
+        arguments
+            .run
+            .extend(arguments.command_config.iter().map(config_flag));
+        let of_b: Vec<String> = arguments.b_command_config.iter().map(config_flag).collect();
         let cases = match &arguments.set {
             Some(set) => read_set(set, &arguments.cases, &arguments.run)?,
             None => vec![Case::for_clusters("versus", "", arguments.run)?],
         };
         let series = Self {
             argv: arguments.argv,
-            cases,
+            cases: cases
+                .into_iter()
+                .map(|case| case.with_flags_of_b(of_b.clone()))
+                .collect::<Result<_, _>>()?,
             contenders: vec![arguments.a, arguments.b],
             runs: arguments.runs,
             warm_up: Some(WarmUpLimits {
@@ -172,7 +181,8 @@ impl Series {
         let Some(case) = self.cases.first() else {
             return Ok(());
         };
-        for contender in &self.contenders {
+        for (contender, case) in self.contenders.iter().zip(&[case.clone(), case.of_b()]) {
+            let _security = SecurityScope::enter(case.plan().map_err(RunError::from)?.security);
             self.switch_to(contender)
                 .map_err(|failure| NotReady::Switch(failure.to_string()))?;
             Cluster::connect(&contender.bootstrap_for(case)?).map_err(RunError::from)?;

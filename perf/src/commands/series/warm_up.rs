@@ -10,6 +10,7 @@ use super::steadiness::{ROUNDS_JUDGED, Round, Steadiness, steadiness};
 use crate::commands::run::{self, RunError};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
+use crate::kafka::client::connection::SecurityScope;
 use crate::results::report::number;
 
 /// The measured part of a round. An unmeasured quarter of that comes first, in which the clients connect.
@@ -238,8 +239,10 @@ impl Target for LoadedCluster<'_> {
             return Ok(());
         };
         let delete = || -> Result<(), RunError> {
+            let plan = self.case.plan()?;
+            let _security = SecurityScope::enter(plan.security);
             let cluster = Cluster::connect(self.bootstrap)?;
-            for name in run::topic_names(&topic, self.case.plan()?.topics) {
+            for name in run::topic_names(&topic, plan.topics) {
                 cluster.delete_topic(&name)?;
             }
             Ok(())

@@ -38,6 +38,9 @@ pub struct UnitCosts {
     pub follow_ns_per_gb: Sourced<u64>,
     /// A leader sends it to a consumer that does not keep up, from the disk.
     pub cold_ns_per_gb: Sourced<u64>,
+    /// Added for each GB that a broker receives or sends, on client and peer connections. None: no TLS, or it is in the other costs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub tls_ns_per_gb: Option<Sourced<u64>>,
     /// For each Produce request, beside its bytes.
     pub request_ns: Sourced<u64>,
     /// For each Produce request that a consumer that keeps up reads, beside its bytes.
@@ -58,10 +61,13 @@ impl UnitCosts {
         let copies = u128::from(demand.copies.value);
         let cold = u128::from(demand.cold_reader_groups.value);
         let keeping_up = u128::from(demand.reader_groups.value) - cold;
+        // The leader decrypts, each follower's data is encrypted and decrypted, and each consumer's is encrypted.
+        let tls_passes = 1 + 2 * (copies - 1) + keeping_up + cold;
         let bytes_ns_per_gb = of(&self.lead_ns_per_gb)
             + (copies - 1) * (of(&self.send_ns_per_gb) + of(&self.follow_ns_per_gb))
             + keeping_up * of(&self.fetch_ns_per_gb)
-            + cold * of(&self.cold_ns_per_gb);
+            + cold * of(&self.cold_ns_per_gb)
+            + tls_passes * self.tls_ns_per_gb.as_ref().map_or(0, of);
         let each_request_ns = of(&self.request_ns) + keeping_up * of(&self.fetch_request_ns);
         let requests_ns_per_s = u128::from(demand.peak_requests_per_s()) * each_request_ns;
         let partitions_ns_per_s =

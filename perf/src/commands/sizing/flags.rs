@@ -143,6 +143,12 @@ pub struct BrokerArgs {
     /// Leader CPU time to serve a consumer from disk [default: 0.5s/GB]
     #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
     pub c_cold: Option<u64>,
+    /// Clients and brokers connect with TLS. Needs --c-tls, or a --from report of `unit-costs --tls-bootstrap` or of a run over TLS
+    #[arg(long)]
+    pub tls: bool,
+    /// CPU time that TLS adds per GB that a broker receives or sends; implies --tls
+    #[arg(long, value_name = "COST", value_parser = quantity::cpu_ns_per_gb, allow_hyphen_values = true)]
+    pub c_tls: Option<u64>,
     /// CPU time per Produce request, in addition to c_lead, such as 40us [default: 0, included in c_lead]
     #[arg(long, value_name = "TIME", value_parser = quantity::cpu_ns, allow_hyphen_values = true)]
     pub c_request: Option<u64>,
@@ -335,6 +341,13 @@ impl BrokerArgs {
             flag: "disk-space",
             what: "the disk capacity of one broker, such as 20TB",
         })?;
+        let cost = self.unit_costs(measured);
+        if self.tls && cost.tls_ns_per_gb.is_none() && !measured.includes_tls {
+            return Err(SizeError::Missing {
+                flag: "c-tls",
+                what: "--tls needs a measured cost, such as from a report of `unit-costs --tls-bootstrap`",
+            });
+        }
         let per_mb = |factor: Option<f64>, measured| {
             chosen(
                 factor.map(|it| (it * 1e6).round() as u64),
@@ -360,7 +373,7 @@ impl BrokerArgs {
             ),
             written_bytes_per_mb: per_mb(self.write_factor, &measured.written_bytes_per_mb),
             wire_bytes_per_mb: per_mb(self.wire_factor, &measured.wire_bytes_per_mb),
-            cost: self.unit_costs(measured),
+            cost,
         })
     }
 
@@ -371,6 +384,10 @@ impl BrokerArgs {
             send_ns_per_gb: chosen(self.c_send, &measured.send_ns_per_gb, FETCH_NS_PER_GB),
             follow_ns_per_gb: chosen(self.c_follow, &measured.follow_ns_per_gb, LEAD_NS_PER_GB),
             cold_ns_per_gb: chosen(self.c_cold, &measured.cold_ns_per_gb, FETCH_NS_PER_GB),
+            tls_ns_per_gb: match self.c_tls {
+                Some(flag) => Some(Sourced::new(flag, Source::Flag)),
+                None => measured.tls_ns_per_gb.clone().filter(|_| self.tls),
+            },
             request_ns: chosen(self.c_request, &measured.request_ns, IN_THE_BYTES),
             fetch_request_ns: chosen(
                 self.c_fetch_request,

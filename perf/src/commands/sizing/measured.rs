@@ -14,7 +14,7 @@ use crate::output::plural::counted;
 use crate::results::report::{Schema, StoredError, StoredReport};
 
 /// What must be the same in all reports of one kind, or they did not measure the same thing.
-const SAME_IN_ALL: [&str; 9] = [
+const SAME_IN_ALL: [&str; 10] = [
     "/provenance/machine/cpu_model",
     "/provenance/machine/cores",
     "/provenance/storage/device",
@@ -24,13 +24,19 @@ const SAME_IN_ALL: [&str; 9] = [
     "/workload/partitionsPerTopic",
     "/workload/producerConfig/batch.size",
     "/workload/durability",
+    "/provenance/broker/security_protocol",
 ];
 
 /// A read of which less came from the disk tells little of reading cold.
 const COLD_FROM_DISK: f64 = 0.9;
 
 /// What must be the same in reports of both kinds.
-const SAME_IN_BOTH: [&str; 3] = [SAME_IN_ALL[0], SAME_IN_ALL[1], SAME_IN_ALL[3]];
+const SAME_IN_BOTH: [&str; 4] = [
+    SAME_IN_ALL[0],
+    SAME_IN_ALL[1],
+    SAME_IN_ALL[3],
+    SAME_IN_ALL[9],
+];
 
 #[derive(Debug, thiserror::Error)]
 pub enum MeasuredError {
@@ -65,6 +71,9 @@ pub struct Measured {
     pub written_bytes_per_mb: Option<Sourced<u64>>,
     pub wire_bytes_per_mb: Option<Sourced<u64>>,
     pub cold_ns_per_gb: Option<Sourced<u64>>,
+    pub tls_ns_per_gb: Option<Sourced<u64>>,
+    /// Whether the reports' clients used TLS, so that their costs include it.
+    pub includes_tls: bool,
     pub request_ns: Option<Sourced<u64>>,
     pub fetch_request_ns: Option<Sourced<u64>>,
     pub partition_ns_per_s: Option<Sourced<u64>>,
@@ -75,6 +84,9 @@ pub struct Measured {
     /// What the reports do not tell, and why.
     pub remarks: Vec<String>,
 }
+
+const TLS_INCLUDED: &str =
+    "The reports were measured over TLS, so the measured costs include it. Assumed costs do not.";
 
 const BATCH_SIZE_IGNORED: &str = "The estimate cannot account for the batch size, because no report has a write factor for it. Small batches \
      are written about twice, so disk bandwidth may be underestimated. Pass a current unit-costs report with --from, or set --write-factor.";
@@ -238,6 +250,11 @@ fn figures(
             })
         })
     };
+    measured.includes_tls = runs.iter().any(|(_, run)| run.provenance.uses_tls())
+        || units.iter().any(|(_, report)| report.provenance.uses_tls());
+    if measured.includes_tls {
+        measured.remarks.push(TLS_INCLUDED.to_owned());
+    }
     measured.cores = machine("cores of the machine", |machine| machine.cores);
     measured.memory_bytes = machine("memory of the machine", |machine| machine.memory_bytes);
     Ok(measured)
@@ -293,6 +310,9 @@ fn unit_costs(units: &[(PathBuf, UnitCostReport)], request_bytes: u64) -> Measur
             1e9,
             UnitCostReport::cold_s_per_gb,
         ),
+        tls_ns_per_gb: median(units, "broker CPU for TLS", 1e9, |report| {
+            Some(report.tls.as_ref()?.cpu_s_per_gb)
+        }),
         partition_memory_bytes: median(units, "memory per partition", 1.0, |report| {
             Some(report.partition_memory_bytes())
         }),

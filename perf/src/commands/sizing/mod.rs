@@ -71,11 +71,16 @@ pub fn size(arguments: &SizeArgs) -> Result<Sizing, SizeError> {
         .as_ref()
         .filter(|_| arguments.broker.write_factor.is_none())
         .map(|size| size.value);
-    let measured = match arguments.from.as_slice() {
+    let mut measured = match arguments.from.as_slice() {
         [] => measured::Measured::without_reports(batch_bytes),
         paths => measured::read(paths, demand.sized_request_bytes(), batch_bytes)?,
     };
     let capacity = arguments.broker.capacity(&measured)?;
+    if capacity.cost.tls_ns_per_gb.is_some() {
+        measured
+            .remarks
+            .push("TLS adds I*(1 + 2*(R-1) + F)*c_tls to the CPU formula.".to_owned());
+    }
     Ok(Sizing::Estimate(Box::new(Estimate::of(
         demand,
         capacity,

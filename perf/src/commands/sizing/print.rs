@@ -200,6 +200,14 @@ pub fn broker_rows(estimate: &Estimate) -> Vec<Row> {
             &costs.partition_ns_per_s.source,
         ),
     ]
+    .into_iter()
+    .chain(
+        costs
+            .tls_ns_per_gb
+            .iter()
+            .map(|tls| row("c_tls", cost(tls.value), &tls.source)),
+    )
+    .collect()
 }
 
 /// The counts, by how careful one is.

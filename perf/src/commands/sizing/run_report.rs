@@ -22,6 +22,22 @@ pub struct RunReport {
 #[derive(Deserialize)]
 pub struct Provenance {
     pub machine: Machine,
+    broker: Option<Broker>,
+}
+
+#[derive(Deserialize)]
+struct Broker {
+    security_protocol: Option<String>,
+}
+
+impl Provenance {
+    pub fn uses_tls(&self) -> bool {
+        let protocol = self
+            .broker
+            .as_ref()
+            .and_then(|broker| broker.security_protocol.as_deref());
+        protocol.is_some_and(|name| name.ends_with("SSL"))
+    }
 }
 
 #[derive(Deserialize)]

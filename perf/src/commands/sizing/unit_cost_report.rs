@@ -19,9 +19,15 @@ pub struct UnitCostReport {
     pub partitions: Partitions,
     reads: Vec<Read>,
     replication: Option<Replication>,
+    pub tls: Option<Tls>,
     /// Absent in older reports.
     #[serde(default)]
     pub write_factors: Vec<WriteFactor>,
+}
+
+#[derive(Deserialize)]
+pub struct Tls {
+    pub cpu_s_per_gb: f64,
 }
 
 #[derive(Deserialize)]

@@ -1,5 +1,7 @@
 //! Why there are no unit costs.
 
+use corelog::client::security::SecurityConfigError;
+
 use crate::commands::run::RunError;
 use crate::input::quantity::Bytes;
 use crate::kafka::client::error::ClientError;
@@ -11,6 +13,8 @@ pub enum UnitCostsError {
     Zero { flag: &'static str },
     #[error(transparent)]
     Occupied(#[from] OccupiedError),
+    #[error(transparent)]
+    Security(#[from] SecurityConfigError),
     #[error("cannot start run '{name}': {reason}")]
     CommandLine { name: String, reason: String },
     #[error("run '{name}': {source}")]
@@ -60,6 +64,7 @@ impl UnitCostsError {
         match self {
             Self::Zero { .. }
             | Self::Occupied(_)
+            | Self::Security(_)
             | Self::RateTooHigh { .. }
             | Self::CommandLine { .. } => true,
             Self::Run { source, .. } => source.is_usage(),

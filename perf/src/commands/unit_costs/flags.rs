@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
+use corelog::client::security::SecurityArguments;
 
 use super::error::UnitCostsError;
 use crate::input::bootstrap;
@@ -19,6 +20,10 @@ pub struct UnitCostsArgs {
     /// replication costs are measured too
     #[arg(long, short, default_value_t = bootstrap::unnamed(), value_parser = bootstrap::parse)]
     pub bootstrap: String,
+    /// A TLS listener of the same brokers, to measure what TLS adds per GB (c_tls). The TLS and SASL flags then apply only to this
+    /// listener, and --bootstrap must be plaintext
+    #[arg(long, value_name = "HOST:PORT", value_parser = bootstrap::parse)]
+    pub tls_bootstrap: Option<String>,
     /// Process id of the local broker [default: the process that listens on the bootstrap port]
     #[arg(long)]
     pub broker_pid: Option<u32>,
@@ -50,6 +55,8 @@ pub struct UnitCostsArgs {
     /// Write report.json, report.html and report.txt to this directory, which must be new or empty
     #[arg(long)]
     pub out: Option<PathBuf>,
+    #[command(flatten)]
+    pub security: SecurityArguments,
 }
 
 impl UnitCostsArgs {

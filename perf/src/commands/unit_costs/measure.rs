@@ -15,8 +15,10 @@ use super::report::{
     SCHEMA_VERSION, UnitCostsReport,
 };
 use super::stretch::{self, Measures, Shape, Stretch};
+use super::tls::{self, TlsCost};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Bytes;
+use crate::kafka::client::connection::SecurityScope;
 use crate::results::report::{ReadKind, ReadReport, Report};
 
 /// Batches of the fitted runs, large to small: what a request costs shows between them.
@@ -54,6 +56,8 @@ pub fn measure(
     interrupt: &Interrupt,
 ) -> Result<UnitCostsReport, UnitCostsError> {
     flags.check()?;
+    let (flags, tls_flags) = &tls::split(flags)?;
+    let _security = SecurityScope::enter(flags.security.load()?);
     let probe = probe(flags);
     let quiet = Quiet::learn(flags, &probe, interrupt)?;
     let rate = paced_rate(flags, &probe, interrupt)?;
@@ -116,6 +120,17 @@ pub fn measure(
     stretches.extend(produced);
     stretches.extend(consumed);
     stretches.push(mixed);
+    let mut tls = None;
+    if let Some(tls_flags) = tls_flags {
+        let (cost, more) = tls::measure(
+            [flags, tls_flags],
+            &paced(BATCH_BYTES[0], true),
+            &quiet,
+            interrupt,
+        )?;
+        tls = Some(cost);
+        stretches.extend(more);
+    }
     let of_copies = BATCH_BYTES.map(|it| paced(it, false));
     let (replication, more) = Copies::of(flags, interrupt, &quiet)?
         .map(|it| it.measure(&of_copies, &of_check, &costs))
@@ -141,6 +156,7 @@ pub fn measure(
             reads,
             partitions,
             replication,
+            tls,
             write_factors,
             stretches,
         },
@@ -211,6 +227,7 @@ struct Parts {
     reads: Vec<ReadCost>,
     partitions: PartitionCosts,
     replication: Option<ReplicationCosts>,
+    tls: Option<TlsCost>,
     write_factors: WriteFactors,
     stretches: Vec<Stretch>,
 }
@@ -381,6 +398,7 @@ fn whole(flags: &UnitCostsArgs, parts: Parts, last: Report) -> UnitCostsReport {
         reads: parts.reads,
         partitions: parts.partitions,
         replication: parts.replication,
+        tls: parts.tls,
         write_factors,
         absent,
         fits: parts.fits,

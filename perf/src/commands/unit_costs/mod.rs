@@ -18,6 +18,7 @@ mod print;
 mod quiet;
 mod report;
 mod stretch;
+mod tls;
 mod write_factor;
 
 pub use self::copy_cost::CopyCost;

@@ -131,6 +131,14 @@ pub fn cost_rows(report: &UnitCostsReport) -> Vec<Row> {
         )
     }));
     rows.extend(copy_rows(report));
+    rows.extend(report.tls.iter().map(|tls| {
+        let note = format!(
+            "per GB received or sent; {} cores with TLS and {} without",
+            number(tls.tls_cores),
+            number(tls.plaintext_cores)
+        );
+        ("c_tls", per_gb(tls.cpu_s_per_gb), note)
+    }));
     rows.extend(report.absent.iter().map(|absent| {
         (
             absent.cost,

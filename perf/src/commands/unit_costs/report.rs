@@ -7,6 +7,7 @@ use super::copy_cost::CopyCost;
 use super::cost::{ByteCheck, Check, Costs};
 use super::fit::Fit;
 use super::stretch::Stretch;
+use super::tls::TlsCost;
 use super::write_factor::WriteFactor;
 use crate::results::report::WorkloadReport;
 use crate::results::report::provenance::Provenance;
@@ -31,6 +32,8 @@ pub struct UnitCostsReport {
     pub reads: Vec<ReadCost>,
     pub partitions: PartitionCosts,
     pub replication: Option<ReplicationCosts>,
+    /// Measured only with `--tls-bootstrap`.
+    pub tls: Option<TlsCost>,
     /// From small batches to large ones. Empty if the brokers' disk writes were not visible.
     pub write_factors: Vec<WriteFactor>,
     pub absent: Vec<Absent>,

@@ -119,11 +119,14 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     if let Some(topic) = &shape.topic {
         flag("topic", topic.clone());
     }
+    argv.extend(flags.security.words());
     let refused = |reason: String| UnitCostsError::CommandLine {
         name: shape.name.clone(),
         reason,
     };
-    let run = RunArgs::from_argv(argv).map_err(|error| refused(error.to_string()))?;
+    let mut run = RunArgs::from_argv(argv).map_err(|error| refused(error.to_string()))?;
+    // Parsing applies $CORELOG_COMMAND_CONFIG, which is not meant for the plaintext runs beside --tls-bootstrap.
+    run.security.clone_from(&flags.security);
     run.plan().map_err(|error| refused(error.to_string()))?;
     Ok(run)
 }

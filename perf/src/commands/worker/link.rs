@@ -14,6 +14,7 @@ use super::message::{
 use super::wire::{
     FRAME_BYTES_MAX, FrameWriter, GREETING_BYTES_MAX, Heartbeat, SILENCE_MAX, WireError, split,
 };
+use crate::kafka::client::connection::security;
 use crate::load::crew::{CrewNews, LoadOrder};
 use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
@@ -159,6 +160,7 @@ impl Link {
         self.tell(&ToWorker::Prepare {
             order: Box::new(order),
             origin_unix_ns: self.clock.origin_unix_ns() - offset.offset_ns,
+            security_protocol: security().protocol().name().to_owned(),
         })
     }
 

@@ -13,7 +13,7 @@ use crate::load::load_stage::LoadStage;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::results::report::provenance::{Machine, Tool};
 
-pub const PROTOCOL_VERSION: u32 = 4;
+pub const PROTOCOL_VERSION: u32 = 5;
 
 /// Which build this is. Only the same builds work together, for records and figures mean the same only to them.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -78,6 +78,8 @@ pub enum ToWorker {
     Prepare {
         order: Box<LoadOrder>,
         origin_unix_ns: i64,
+        /// The worker must connect in the same way, with its own credentials.
+        security_protocol: String,
     },
     /// The load starts at this instant of the worker's clock.
     Begin {

@@ -15,6 +15,7 @@ use super::own_cpu::OwnCpu;
 use super::wire::{
     FRAME_BYTES_MAX, FrameReader, FrameWriter, GREETING_BYTES_MAX, Heartbeat, WireError, split,
 };
+use crate::kafka::client::connection::security;
 use crate::load::crew::{Crew, CrewControl, CrewNews, LoadOrder};
 use crate::load::live::Totals;
 use crate::output::plural::counted;
@@ -108,8 +109,18 @@ impl Session {
                     self.writer.write(&FromWorker::Clock { at_ns })?;
                 }
                 Ok(ToWorker::Prepare {
+                    security_protocol, ..
+                }) if security_protocol != security().protocol().name() => {
+                    let reason = format!(
+                        "the run connects with {security_protocol}, but the worker with {}; start the worker with matching TLS and SASL flags",
+                        security().protocol().name()
+                    );
+                    self.writer.write(&FromWorker::CannotPrepare { reason })?;
+                }
+                Ok(ToWorker::Prepare {
                     order,
                     origin_unix_ns,
+                    ..
                 }) => self.prepare(*order, origin_unix_ns)?,
                 Ok(ToWorker::Begin { start_ns }) => self.begin(start_ns)?,
                 Ok(ToWorker::Stop) => {

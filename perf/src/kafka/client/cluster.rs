@@ -118,6 +118,7 @@ impl Cluster {
                         .collect();
                     return Ok(Self { others, ..cluster });
                 }
+                Err(error) if error.security_failure().is_some() => return Err(error),
                 Err(error) => last_error = Some(error),
             }
         }

@@ -1,14 +1,15 @@
 //! The product's client with the load generator's name and patience, in versions that the caller names, so that every broker is asked in
 //! the same way. What a load sends and reads itself, `producer/` and `fetch.rs` do on the socket.
 
-use std::net::TcpStream;
+use std::sync::{LazyLock, RwLock};
 use std::time::Duration;
 
 use corelog::client::connection::{self, ClientOptions, Sent, ServedVersions};
+use corelog::client::security::Security;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
 
-pub use corelog::client::connection::{Traffic, frame_size};
+pub use corelog::client::connection::{NonblockingConnection, Traffic, frame_size};
 
 use super::error::ClientError;
 
@@ -21,17 +22,48 @@ const OPTIONS: ClientOptions = ClientOptions {
     response_timeout: Duration::from_secs(30),
 };
 
+/// For all connections of this process, which measures one cluster at a time. It is kept out of the plans because those are sent to
+/// workers and written to reports.
+static SECURITY: LazyLock<RwLock<Security>> = LazyLock::new(RwLock::default);
+
+pub fn security() -> Security {
+    SECURITY
+        .read()
+        .expect("nothing panics under this lock")
+        .clone()
+}
+
+/// Makes new connections use other TLS and SASL settings, until it is dropped.
+#[must_use]
+pub struct SecurityScope {
+    outer: Security,
+}
+
+impl SecurityScope {
+    pub fn enter(security: Security) -> Self {
+        let mut current = SECURITY.write().expect("nothing panics under this lock");
+        let outer = std::mem::replace(&mut *current, security);
+        Self { outer }
+    }
+}
+
+impl Drop for SecurityScope {
+    fn drop(&mut self) {
+        *SECURITY.write().expect("nothing panics under this lock") = self.outer.clone();
+    }
+}
+
 pub struct Connection(connection::Connection);
 
 impl Connection {
     /// Connects and asks what the broker serves.
     pub fn open(address: &str) -> Result<Self, ClientError> {
-        connection::Connection::open(address, &OPTIONS).map(Self)
+        connection::Connection::open_secured(address, &OPTIONS, &security()).map(Self)
     }
 
     /// For whoever sends and reads by himself from here on.
-    pub fn into_nonblocking_stream(self) -> Result<TcpStream, ClientError> {
-        self.0.into_nonblocking_stream()
+    pub fn into_nonblocking(self) -> Result<NonblockingConnection, ClientError> {
+        self.0.into_nonblocking()
     }
 
     /// For requests whose answer may take so much longer by design.

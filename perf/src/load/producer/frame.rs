@@ -104,6 +104,11 @@ impl ProduceFrame {
         self.total_bytes
     }
 
+    /// Whether a part of it has been written.
+    pub fn is_begun(&self) -> bool {
+        self.sent_bytes > 0
+    }
+
     /// Batches per request at most.
     pub fn capacity(&self) -> usize {
         self.slots.len()

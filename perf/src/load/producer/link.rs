@@ -1,15 +1,14 @@
 //! A producer's socket to one broker: requests out without waiting, answers in as they come, several under way.
 
 use std::collections::VecDeque;
-use std::io::{self, ErrorKind, Read};
-use std::net::TcpStream;
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 
 use kafka_protocol::messages::ApiKey;
 
 use super::frame::{PartitionAck, ProduceFrame, read_acks};
 use super::span::BatchSpan;
-use crate::kafka::client::connection::{Connection, Traffic, frame_size};
+use crate::kafka::client::connection::{Connection, NonblockingConnection, Traffic, frame_size};
 use crate::kafka::client::error::ClientError;
 
 /// Answers are small; one read takes all that are there.
@@ -37,10 +36,12 @@ pub enum LinkError {
     Closed,
     #[error("invalid Produce response: {0}")]
     Protocol(String),
+    #[error(transparent)]
+    Login(#[from] ClientError),
 }
 
 pub struct Link {
-    stream: TcpStream,
+    stream: NonblockingConnection,
     version: i16,
     frame: ProduceFrame,
     /// The request that is being written.
@@ -65,7 +66,7 @@ impl Link {
             connection
                 .versions()
                 .choose(address, ApiKey::Produce, version_min, version_max)?;
-        let stream = connection.into_nonblocking_stream()?;
+        let stream = connection.into_nonblocking()?;
         Ok(Self {
             stream,
             version,
@@ -89,6 +90,11 @@ impl Link {
 
     pub fn is_writing(&self) -> bool {
         self.writing.is_some()
+    }
+
+    /// Whether the responses in flight must arrive before the next request, so that the SASL session can be renewed.
+    pub fn awaits_login(&self) -> bool {
+        self.stream.is_login_due() && !self.in_flight.is_empty()
     }
 
     pub fn requests_under_way(&self) -> usize {
@@ -136,8 +142,18 @@ impl Link {
 
     /// Writes what the socket takes. Returns the request when it has been written whole and no answer will come.
     pub fn write(&mut self, answered: bool) -> Result<Option<Vec<BatchSpan>>, LinkError> {
-        if self.writing.is_none() || !self.frame.write_to(&mut self.stream)? {
+        if self.writing.is_none() {
             return Ok(None);
+        }
+        if self.stream.is_login_due() && self.in_flight.is_empty() && !self.frame.is_begun() {
+            self.stream.renew_login()?;
+        }
+        if !self.frame.write_to(&mut self.stream)? {
+            return Ok(None);
+        }
+        match self.stream.flush() {
+            Err(error) if error.kind() == ErrorKind::WouldBlock => return Ok(None),
+            flushed => flushed?,
         }
         self.traffic.sent_bytes += self.frame.total_bytes() as u64;
         let written = self.writing.take().expect("a request was being written");

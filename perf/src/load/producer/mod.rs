@@ -428,7 +428,7 @@ impl Producer {
             return;
         };
         let (outcomes, live, clock) = (&mut self.outcomes, &self.live, self.clock);
-        let was_full = link.requests_under_way() >= self.plan.in_flight_max;
+        let was_full = link.requests_under_way() >= self.plan.in_flight_max || link.awaits_login();
         let mut answered = false;
         let result = link.read(|answer| {
             answered = true;

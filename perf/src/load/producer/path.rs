@@ -15,7 +15,7 @@ pub enum Path {
 
 impl Path {
     pub fn is_ready(&self, in_flight_max: usize) -> bool {
-        matches!(self, Self::Up { link, .. } if !link.is_writing() && link.requests_under_way() < in_flight_max)
+        matches!(self, Self::Up { link, .. } if !link.is_writing() && link.requests_under_way() < in_flight_max && !link.awaits_login())
     }
 
     pub fn poll_fd(&self) -> Option<PollFd<'_>> {

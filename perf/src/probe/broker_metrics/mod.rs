@@ -6,8 +6,12 @@
 mod exposition;
 
 use std::fmt;
+use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
+
+use corelog::client::security::Security;
+use ureq::http::StatusCode;
 
 use self::exposition::{Sample, samples};
 
@@ -46,9 +50,7 @@ const START_SECONDS: [Name; 1] = [Name::plain("process_start_time_seconds")];
 
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
-    #[error(
-        "'{0}' is not an http URL such as http://10.0.0.1:9644/metrics (https is not supported)"
-    )]
+    #[error("'{0}' is not an http or https URL such as http://10.0.0.1:9644/metrics")]
     Url(String),
     #[error("cannot read metrics from {url}: {reason}")]
     NoPage { url: String, reason: String },
@@ -66,6 +68,7 @@ impl FromStr for MetricsUrl {
     fn from_str(text: &str) -> Result<Self, MetricsError> {
         let authority_and_path = text
             .strip_prefix("http://")
+            .or(text.strip_prefix("https://"))
             .filter(|rest| !rest.is_empty() && !rest.starts_with('/'));
         match authority_and_path {
             Some(rest) if rest.contains('/') => Ok(Self(text.to_owned())),
@@ -95,31 +98,47 @@ pub struct MetricsSnapshot {
 }
 
 impl MetricsUrl {
-    /// What follows `http://` up to the path: `host` or `host:port`.
+    /// What follows the scheme up to the path: `host` or `host:port`.
     pub fn authority(&self) -> &str {
-        let rest = self.0.trim_start_matches("http://");
-        rest.split('/').next().unwrap_or(rest)
+        self.0.split('/').nth(2).unwrap_or_default()
     }
 
-    pub fn scrape(&self) -> Result<MetricsSnapshot, MetricsError> {
-        let failed = |error: ureq::Error| MetricsError::NoPage {
+    pub fn scrape(&self, security: &Security) -> Result<MetricsSnapshot, MetricsError> {
+        let page = self.page(security).map_err(|error| MetricsError::NoPage {
             url: self.0.clone(),
             reason: error.to_string(),
-        };
-        // A proxy would be another machine's network.
-        let config = ureq::Agent::config_builder()
-            .timeout_global(Some(SCRAPE_TIMEOUT))
-            .proxy(None)
-            .build();
-        let mut response = ureq::Agent::new_with_config(config)
-            .get(&self.0)
-            .call()
-            .map_err(failed)?;
-        let body = response.body_mut().with_config().limit(PAGE_BYTES_MAX);
-        let page = body.read_to_string().map_err(failed)?;
+        })?;
         read(&page).ok_or_else(|| MetricsError::NoCpu {
             url: self.0.clone(),
         })
+    }
+
+    /// Credentials go only to a server that asks for them, and never unencrypted over a network.
+    fn page(&self, security: &Security) -> Result<String, Box<dyn std::error::Error>> {
+        let agent = security.http_agent(SCRAPE_TIMEOUT);
+        let mut response = agent.get(&self.0).call()?;
+        if response.status() == StatusCode::UNAUTHORIZED {
+            let address = self.authority().parse::<SocketAddr>();
+            let is_loopback = address.is_ok_and(|address| address.ip().is_loopback());
+            if !self.0.starts_with("https://") && !is_loopback {
+                return Err(
+                    "it requires a login, which is sent only over https or to a loopback address"
+                        .into(),
+                );
+            }
+            let header = security.http_authorization()?;
+            let header =
+                header.ok_or("it requires a login; pass --sasl-username or --command-config")?;
+            response = agent
+                .get(&self.0)
+                .header("Authorization", header.expose())
+                .call()?;
+        }
+        if !response.status().is_success() {
+            return Err(format!("HTTP {}", response.status()).into());
+        }
+        let body = response.body_mut().with_config().limit(PAGE_BYTES_MAX);
+        Ok(body.read_to_string()?)
     }
 }
 
@@ -211,7 +230,7 @@ mod tests {
             "process_cpu_seconds_total 1.5\nprocess_start_time_seconds 7\n\
              corelog_disk_write_bytes_total{shard=\"0\"} 10\ncorelog_disk_write_bytes_total{shard=\"1\"} 32\n",
         );
-        let told = url.scrape().expect("a page");
+        let told = url.scrape(&Security::default()).expect("a page");
         assert_eq!((told.cpu_s, told.start_s), (1.5, Some(7.0)));
         assert_eq!(told.disk_written_bytes, Some(42));
         assert_eq!((told.rss_bytes, told.network_sent_bytes), (None, None));
@@ -239,9 +258,14 @@ mod tests {
     #[test]
     fn an_answer_that_is_no_metrics_page_is_an_error_that_names_the_url() {
         let other = serve("200 OK", "<html></html>");
-        assert!(matches!(other.scrape(), Err(MetricsError::NoCpu { url }) if url == other.0));
+        assert!(
+            matches!(other.scrape(&Security::default()), Err(MetricsError::NoCpu { url }) if url == other.0)
+        );
         let missing = serve("404 Not Found", "");
-        assert!(matches!(missing.scrape(), Err(MetricsError::NoPage { .. })));
+        assert!(matches!(
+            missing.scrape(&Security::default()),
+            Err(MetricsError::NoPage { .. })
+        ));
     }
 
     #[test]
@@ -249,7 +273,7 @@ mod tests {
         let url = |text: &str| text.parse::<MetricsUrl>().map(|url| url.0);
         assert_eq!(url("http://a:1").unwrap(), "http://a:1/metrics");
         assert_eq!(url("http://a:1/m").unwrap(), "http://a:1/m");
-        for wrong in ["a:1", "https://a:1", "http://", "http:///metrics"] {
+        for wrong in ["a:1", "ftp://a:1", "http://", "http:///metrics"] {
             assert!(url(wrong).is_err(), "{wrong}");
         }
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::baseline::network::congestion_control;
 use crate::kafka::client::cluster::{BrokerAddress, Settings};
+use crate::kafka::client::connection::security;
 use crate::probe::cpu::Pid;
 use crate::results::report::WorkerReport;
 
@@ -161,6 +162,9 @@ fn scheduler_of(device_number: &str) -> Option<String> {
 pub struct Broker {
     pub bootstrap: String,
     pub brokers: Vec<String>,
+    /// Of the load's connections. Absent for PLAINTEXT.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub security_protocol: Option<&'static str>,
     /// The broker behind the bootstrap address, if it is on this machine.
     pub process: Option<BrokerProcess>,
     /// All brokers on this machine that are measured.
@@ -180,6 +184,24 @@ pub struct BrokerProcess {
     pub cores: String,
 }
 
+/// A word of a command line without the value of a secret, such as that of `--set=ssl.key.password=...` or of a JVM's `-D` option.
+pub fn without_secret(word: &str) -> String {
+    const SECRET_NAMES: [&str; 5] = ["password", "secret", "jaas.config", "keystore.key", "users"];
+    let lowercase = word.to_ascii_lowercase();
+    let is_secret = |end: &usize| {
+        SECRET_NAMES
+            .iter()
+            .any(|name| lowercase[..*end].trim_end().ends_with(name))
+    };
+    match word.match_indices('=').map(|(at, _)| at).find(is_secret) {
+        Some(end) => format!("{}={HIDDEN}", &word[..end]),
+        None => word.to_owned(),
+    }
+}
+
+/// Replaces a secret in a stored command line.
+pub const HIDDEN: &str = "[hidden]";
+
 impl BrokerProcess {
     pub fn of(pid: Pid) -> Self {
         let directory = PathBuf::from(format!("/proc/{}", pid.0));
@@ -191,7 +213,7 @@ impl BrokerProcess {
             argv: argv
                 .split(|byte| *byte == 0)
                 .filter(|part| !part.is_empty())
-                .map(|part| String::from_utf8_lossy(part).into_owned())
+                .map(|part| without_secret(&String::from_utf8_lossy(part)))
                 .collect(),
             working_directory: fs::read_link(directory.join("cwd")).unwrap_or_default(),
             cores: value_in(
@@ -211,6 +233,8 @@ impl Broker {
                 .iter()
                 .map(|(id, address)| format!("{id}@{}", address.0))
                 .collect(),
+            security_protocol: Some(security().protocol().name())
+                .filter(|name| *name != "PLAINTEXT"),
             process: processes.first().cloned(),
             processes,
             settings: None,

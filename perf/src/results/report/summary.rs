@@ -37,8 +37,11 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     };
     writeln!(
         out,
-        "broker {} ({process}); {}",
+        "broker {}{} ({process}); {}",
         broker.bootstrap,
+        broker
+            .security_protocol
+            .map_or(String::new(), |name| format!(" over {name}")),
         durability(report)
     )?;
     settings::write(out, load)?;

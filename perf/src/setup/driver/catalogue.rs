@@ -18,11 +18,6 @@ use Treatment::{NoEffect, NotApplied, NotSupported, Only};
 pub type Catalogue = &'static [(&'static str, Treatment)];
 
 pub const COMMON: Catalogue = &[
-    ("security.protocol", Only(&["PLAINTEXT"])),
-    // Kafka ignores both families under PLAINTEXT.
-    ("sasl.", NoEffect),
-    ("ssl.", NoEffect),
-    ("enable.ssl.certificate.verification", NoEffect),
     ("client.id", NoEffect),
     ("client.dns.lookup", NoEffect),
     ("connections.max.idle.ms", NoEffect),

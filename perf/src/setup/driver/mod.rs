@@ -10,6 +10,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
+use corelog::client::security::is_security_property;
+
 use self::properties::Properties;
 use crate::input::settings_file::{FileError, SettingsFile};
 use crate::kafka::compression::Compression;
@@ -52,6 +54,7 @@ pub const RETRIES_UNLIMITED: u64 = i32::MAX as u64;
 /// What a driver file sets; None where it leaves the default.
 #[derive(Clone, Debug, Default)]
 pub struct Driver {
+    pub security: SecurityProperties,
     pub name: Option<String>,
     /// One address or several, separated by commas.
     pub bootstrap: Option<String>,
@@ -62,6 +65,16 @@ pub struct Driver {
     pub consumer: ConsumerConfig,
     /// Properties that are accepted although the load does not apply them.
     pub not_applied: BTreeSet<String>,
+}
+
+/// security.protocol, ssl.* and sasl.*. Debug output omits the values, which may be passwords.
+#[derive(Clone, Default)]
+pub struct SecurityProperties(pub BTreeMap<String, String>);
+
+impl std::fmt::Debug for SecurityProperties {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_set().entries(self.0.keys()).finish()
+    }
 }
 
 #[derive(Clone, Debug, Default)]
@@ -117,13 +130,24 @@ impl Driver {
         // Every run has a topic of its own and deletes it, so nothing is left to be reset.
         file.switch("reset")?;
         let replication_factor = file.count("replicationFactor")?;
-        let mut common = file.properties("commonConfig")?;
+        let (common_security, mut common) = split_security(&file, "commonConfig")?;
+        let (producer_security, of_producer) = split_security(&file, "producerConfig")?;
+        let (consumer_security, of_consumer) = split_security(&file, "consumerConfig")?;
+        let [security, other] = [producer_security, consumer_security].map(|own| {
+            let entries = common_security.clone().into_iter().chain(own);
+            entries.collect::<Block>()
+        });
+        if security != other {
+            let reason =
+                "has other security properties than producerConfig; put them in commonConfig";
+            return Err(not_supported(&file, "consumerConfig", reason.to_owned()));
+        }
         let mut producer = Properties::new(
             file.file(),
             "producerConfig",
             catalogue::PRODUCER,
             &common,
-            file.properties("producerConfig")?,
+            of_producer,
         );
         let bootstrap = producer
             .text("bootstrap.servers")?
@@ -134,9 +158,10 @@ impl Driver {
             "consumerConfig",
             catalogue::CONSUMER,
             &common,
-            file.properties("consumerConfig")?,
+            of_consumer,
         );
         let mut driver = Self {
+            security: SecurityProperties(security),
             not_applied: BTreeSet::new(),
             name: file.text("name")?,
             bootstrap,
@@ -183,6 +208,14 @@ impl Driver {
         }
         Ok(driver)
     }
+}
+
+type Block = BTreeMap<String, String>;
+
+/// The security properties of a block, and the others.
+fn split_security(file: &SettingsFile, key: &str) -> Result<(Block, Block), FileError> {
+    let entries = file.properties(key)?.into_iter();
+    Ok(entries.partition(|(name, _)| is_security_property(name)))
 }
 
 /// The drivers for Kafka and for Redpanda both use Kafka's Java client.
@@ -288,7 +321,7 @@ consumerConfig: |
             "useTransactions: true",
             "driverClass: a.redpanda.tx.RedpandaBenchmarkDriver\nrequestsPerTransaction: 2",
             "consumerConfig: 'group.protocol=consumer'",
-            "commonConfig: 'security.protocol=SSL'",
+            "producerConfig: 'security.protocol=SSL'",
         ] {
             assert!(
                 matches!(driver(text), Err(FileError::NotSupported { .. })),

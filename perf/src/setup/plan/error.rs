@@ -1,5 +1,7 @@
 //! What flags and files together must not say.
 
+use corelog::client::security::SecurityConfigError;
+
 use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX};
 use crate::input::settings_file::FileError;
 use crate::load::keys::KeyDistributor;
@@ -13,6 +15,8 @@ pub enum PlanError {
     Workload(#[from] WorkloadError),
     #[error(transparent)]
     Driver(#[from] FileError),
+    #[error(transparent)]
+    Security(#[from] SecurityConfigError),
     #[error("{name} must be greater than 0")]
     Zero { name: &'static str },
     #[error(

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use corelog::client::security::Security;
+
 use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX, within};
 use super::client_defaults::ClientDefaults;
 use super::{KeyPlan, LoadPlan, PlanError, ReplayPlan};
@@ -112,7 +114,9 @@ impl RunArgs {
             0 => 0,
             _ => self.consumers.unwrap_or(load.consumer_per_subscription),
         };
+        let mut properties = self.security.properties(driver.security.0)?;
         Ok(LoadPlan {
+            security: Security::from_properties(&properties)?,
             workload: load.name,
             driver: self
                 .driver
@@ -123,6 +127,7 @@ impl RunArgs {
                 &self
                     .bootstrap
                     .clone()
+                    .or(properties.remove("bootstrap.servers"))
                     .or(driver.bootstrap)
                     .unwrap_or_else(bootstrap::unnamed),
             ),

@@ -16,6 +16,8 @@ pub use error::PlanError;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use corelog::client::security::Security;
+
 use crate::input::replay_from::ReplayFrom;
 use crate::kafka::client::fetch::FetchLimits;
 use crate::kafka::compression::Compression;
@@ -45,6 +47,7 @@ pub struct LoadPlan {
     /// Properties of the driver file that the load does not apply.
     pub not_applied: Vec<String>,
     pub bootstrap: String,
+    pub security: Security,
     pub replication: u16,
     pub topic_settings: Vec<(String, String)>,
     pub warmup: Duration,

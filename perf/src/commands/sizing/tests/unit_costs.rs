@@ -48,6 +48,20 @@ fn cpu_cores(arguments: &[&str]) -> f64 {
     cpu.next().unwrap().cluster_needs
 }
 
+#[test]
+fn tls_costs_every_transfer_of_a_byte_and_has_no_assumed_cost() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut report = report();
+    report["tls"] = json!({"cpu_s_per_gb": 0.25});
+    let path = write(directory.path(), "report.json", &report);
+    let path = path.to_str().unwrap();
+    let added = cpu_cores(&with(&["--from", path, "--tls"])) - cpu_cores(&with(&["--from", path]));
+    // Once from the producer, twice for each of two followers, and once to the consumer.
+    assert!((added - 6.0 * 0.25).abs() < 1e-9, "{added}");
+    let refused = sized(&with(&["--tls"])).unwrap_err().to_string();
+    assert!(refused.contains("--c-tls"), "{refused}");
+}
+
 /// Plants a value in a good report and says why it is refused.
 fn refused_with(pointer: &str, value: Value) -> String {
     let directory = tempfile::tempdir().unwrap();

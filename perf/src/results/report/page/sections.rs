@@ -85,7 +85,9 @@ pub fn summary(report: &Report) -> Markup {
             }
         }
         p class="soft" {
-            "Broker " (report.provenance.broker.bootstrap) ", "
+            "Broker " (report.provenance.broker.bootstrap)
+            @if let Some(name) = report.provenance.broker.security_protocol { " over " (name) }
+            ", "
             (counted(report.workload.partitions_per_topic, "partition")) ", " (report.workload.message_size) "-byte records, acks="
             (report.workload.durability.shown_acks()) ", "
             @match report.workload.durability.synced_before_ack {

@@ -1,0 +1,76 @@
+//! What TLS adds to a broker's CPU per GB: the same load through a plaintext and a TLS listener, in alternating runs.
+
+use corelog::client::security::SecurityArguments;
+use serde::Serialize;
+
+use super::error::UnitCostsError;
+use super::flags::UnitCostsArgs;
+use super::quiet::Quiet;
+use super::stretch::{self, Shape, Stretch};
+use crate::input::interrupt::Interrupt;
+use crate::kafka::client::cluster::Cluster;
+use crate::kafka::client::connection::SecurityScope;
+
+/// Runs on each listener.
+const RUN_COUNT: usize = 2;
+
+#[derive(Clone, Debug, Serialize)]
+pub struct TlsCost {
+    /// The mean of decrypting a produced GB and encrypting a fetched one.
+    pub cpu_s_per_gb: f64,
+    pub plaintext_cores: f64,
+    pub tls_cores: f64,
+}
+
+/// The flags for `--bootstrap`, and those for `--tls-bootstrap`. Checks that the latter accepts connections.
+pub fn split(
+    flags: &UnitCostsArgs,
+) -> Result<(UnitCostsArgs, Option<UnitCostsArgs>), UnitCostsError> {
+    let Some(address) = &flags.tls_bootstrap else {
+        return Ok((flags.clone(), None));
+    };
+    let (mut plaintext, mut tls) = (flags.clone(), flags.clone());
+    plaintext.security = SecurityArguments::default();
+    tls.bootstrap.clone_from(address);
+    tls.security.tls = true;
+    let _security = SecurityScope::enter(tls.security.load()?);
+    Cluster::connect(address)?;
+    Ok((plaintext, Some(tls)))
+}
+
+/// `listeners` has the flags for the plaintext listener, then those for the TLS listener.
+pub fn measure(
+    listeners: [&UnitCostsArgs; 2],
+    shape: &Shape,
+    quiet: &Quiet<'_>,
+    interrupt: &Interrupt,
+) -> Result<(TlsCost, Vec<Stretch>), UnitCostsError> {
+    let mut runs = [Vec::new(), Vec::new()];
+    for _ in 0..RUN_COUNT {
+        for ((flags, how), runs) in listeners.iter().zip(["without", "with"]).zip(&mut runs) {
+            let shape = Shape {
+                name: format!("{}, {how} TLS", shape.name),
+                ..shape.clone()
+            };
+            quiet.wait()?;
+            runs.push(stretch::run(flags, &shape, interrupt)?.0);
+        }
+    }
+    Ok((TlsCost::of(&runs[0], &runs[1]), runs.concat()))
+}
+
+impl TlsCost {
+    fn of(plaintext: &[Stretch], tls: &[Stretch]) -> Self {
+        let mean = |runs: &[Stretch], of: fn(&Stretch) -> f64| {
+            runs.iter().map(of).sum::<f64>() / runs.len() as f64
+        };
+        let plaintext_cores = mean(plaintext, |run| run.broker_cores);
+        let tls_cores = mean(tls, |run| run.broker_cores);
+        let gb_per_s = mean(tls, |run| run.produced_mb_per_s + run.consumed_mb_per_s) / 1e3;
+        Self {
+            cpu_s_per_gb: (tls_cores - plaintext_cores) / gb_per_s,
+            plaintext_cores,
+            tls_cores,
+        }
+    }
+}

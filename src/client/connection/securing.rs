@@ -1,0 +1,175 @@
+//! The TLS handshake, the SASL login and its renewal (KIP-368), and the diagnosis of a client that does not match its listener.
+
+use std::io::{self, ErrorKind};
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kafka_protocol::messages::{
+    ApiKey, SaslAuthenticateRequest, SaslHandshakeRequest, SaslHandshakeResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::client::error::{ClientError, ErrorCode};
+use crate::client::security::SecurityFailure;
+use crate::io::tls::explain;
+
+use super::Connection;
+use super::socket::handshake;
+
+/// The share of a session's lifetime after which the client logs in again.
+const RENEWAL_SHARE: f64 = 0.85;
+
+/// The first bytes of a TLS alert record, with which a TLS listener answers a Kafka request.
+const TLS_ALERT: [u8; 2] = [21, 3];
+
+impl Connection {
+    pub(super) fn shake_hands(&mut self) -> Result<(), ClientError> {
+        self.wait
+            .awaits(|| format!("the TLS handshake with {}", self.address));
+        let deadline = Instant::now() + self.options.greeting_timeout;
+        handshake(&mut self.stream, deadline, &self.wait).map_err(|error| {
+            // A broker that is stopping does the same, so these two count as an outage.
+            let what = match error.kind() {
+                ErrorKind::UnexpectedEof | ErrorKind::ConnectionReset | ErrorKind::BrokenPipe => {
+                    "it closed the connection during the TLS handshake"
+                }
+                ErrorKind::WouldBlock | ErrorKind::TimedOut => {
+                    "it did not answer the TLS handshake"
+                }
+                _ => return self.io("the TLS handshake", error),
+            };
+            let reason = format!("{what}; check that the listener uses TLS");
+            ClientError::Connect {
+                address: self.address.clone(),
+                source: io::Error::new(error.kind(), reason),
+            }
+        })
+    }
+
+    /// The failure that a socket error stands for, if rustls caused the error.
+    pub(super) fn tls_failure(&self, error: &io::Error) -> Option<ClientError> {
+        let cause = error.get_ref()?.downcast_ref::<rustls::Error>()?;
+        Some(SecurityFailure::Tls(explain(cause)).at(&self.address))
+    }
+
+    /// Refuses the size prefix of a response if it is the start of a TLS alert.
+    pub(super) fn refuse_tls_alert(&self, prefix: [u8; 4]) -> Result<(), ClientError> {
+        let is_greeting = self.next_correlation_id == 1;
+        if is_greeting && prefix.starts_with(&TLS_ALERT) {
+            return Err(SecurityFailure::TlsRequired.at(&self.address));
+        }
+        Ok(())
+    }
+
+    /// A SASL listener closes the connection at the first request after ApiVersions, without a reason. A handshake with no mechanism on
+    /// a second connection shows whether that happened.
+    pub(super) fn missing_login(&self, correlation_id: i32) -> Option<ClientError> {
+        let may_be_missing = correlation_id == 1 && self.security.login().is_none();
+        if !may_be_missing || self.wait.is_over() {
+            return None;
+        }
+        let mut probe =
+            Self::open_supervised(&self.address, &self.options, &self.security, &self.wait).ok()?;
+        let response = probe.offer_mechanism("").ok()?;
+        (ErrorCode(response.error_code) == ErrorCode::UNSUPPORTED_SASL_MECHANISM).then(|| {
+            let mechanisms = names(&response);
+            SecurityFailure::LoginRequired { mechanisms }.at(&self.address)
+        })
+    }
+
+    pub(super) fn is_login_due(&self) -> bool {
+        self.login_due_at.is_some_and(|at| Instant::now() >= at)
+    }
+
+    /// Logs in, or logs in again. Does nothing without credentials.
+    pub(super) fn log_in(&mut self) -> Result<(), ClientError> {
+        let Some(login) = self.security.login().cloned() else {
+            return Ok(());
+        };
+        let (mut exchange, first) = login.start().map_err(|failure| failure.at(&self.address))?;
+        self.login_due_at = None;
+        self.choose_mechanism(login.mechanism().name())?;
+        // Set aside, so that the exchange reads its own responses.
+        let early = std::mem::take(&mut self.early_responses);
+        let mut next = Some(first);
+        let mut lifetime_ms = 0;
+        let mut sent_at = Instant::now();
+        while let Some(message) = next {
+            sent_at = Instant::now();
+            let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+            let response = self.call(&request)?;
+            let failed = |reason| SecurityFailure::Login(reason).at(&self.address);
+            if response.error_code != 0 {
+                let code = ErrorCode(response.error_code);
+                let reason = response
+                    .error_message
+                    .as_deref()
+                    .unwrap_or("no reason given");
+                return Err(failed(format!("{code}: {reason}")));
+            }
+            lifetime_ms = response.session_lifetime_ms;
+            next = exchange
+                .step(&response.auth_bytes)
+                .map_err(|error| failed(error.to_string()))?;
+        }
+        self.early_responses = early;
+        if let Ok(lifetime_ms @ 1..) = u64::try_from(lifetime_ms) {
+            let lifetime = Duration::from_millis(lifetime_ms);
+            self.login_due_at = sent_at.checked_add(lifetime.mul_f64(RENEWAL_SHARE));
+        }
+        Ok(())
+    }
+
+    fn choose_mechanism(&mut self, asked: &'static str) -> Result<(), ClientError> {
+        let failure = match self.offer_mechanism(asked) {
+            Err(ClientError::Version { .. }) => SecurityFailure::LoginNotUsed,
+            Err(error) => return Err(error),
+            Ok(response) => match ErrorCode(response.error_code) {
+                ErrorCode::NONE => return Ok(()),
+                ErrorCode::ILLEGAL_SASL_STATE => SecurityFailure::LoginNotUsed,
+                ErrorCode::UNSUPPORTED_SASL_MECHANISM => SecurityFailure::Mechanism {
+                    asked,
+                    enabled: names(&response),
+                },
+                code => SecurityFailure::Login(code.to_string()),
+            },
+        };
+        Err(failure.at(&self.address))
+    }
+
+    /// Responses to requests that are still in flight come first, and are kept for the caller who sent them.
+    fn offer_mechanism(
+        &mut self,
+        name: &'static str,
+    ) -> Result<SaslHandshakeResponse, ClientError> {
+        let request =
+            SaslHandshakeRequest::default().with_mechanism(StrBytes::from_static_str(name));
+        let first_unsent = self.next_correlation_id;
+        let sent = self.send(&request)?;
+        let timeout = self.options.response_timeout;
+        let deadline = Instant::now() + timeout;
+        loop {
+            let mut frame = Vec::new();
+            let left = deadline.saturating_duration_since(Instant::now());
+            self.read_frame(&mut frame, left)
+                .map_err(|error| self.unanswered(ApiKey::SaslHandshake, timeout, error))?;
+            let id = frame.first_chunk().copied().map(i32::from_be_bytes);
+            let is_earlier = id.is_some_and(|id| first_unsent.wrapping_sub(id) > 0);
+            if !is_earlier || self.early_responses.len() >= EARLY_RESPONSES_MAX {
+                return self.decode::<SaslHandshakeRequest>(sent, Bytes::from(frame));
+            }
+            self.early_responses.push_back(frame);
+        }
+    }
+}
+
+/// More responses than any caller has in flight. A further one is a protocol error.
+const EARLY_RESPONSES_MAX: usize = 4096;
+
+fn names(response: &SaslHandshakeResponse) -> Vec<String> {
+    response
+        .mechanisms
+        .iter()
+        .map(ToString::to_string)
+        .collect()
+}

@@ -1,0 +1,64 @@
+//! Why security settings are invalid, and why a secured connection failed. No message contains a secret.
+
+use std::io;
+use std::path::PathBuf;
+
+use crate::client::error::ClientError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum SecurityConfigError {
+    #[error("cannot read {}: {reason}", path.display())]
+    File { path: PathBuf, reason: String },
+    #[error("client property {name}: {reason}")]
+    Property { name: String, reason: String },
+    #[error("{0}")]
+    Incomplete(&'static str),
+    #[error("cannot set up TLS: {0}")]
+    Tls(String),
+}
+
+impl SecurityConfigError {
+    pub(super) fn property(name: &str, reason: impl ToString) -> Self {
+        Self::Property {
+            name: name.to_owned(),
+            reason: reason.to_string(),
+        }
+    }
+}
+
+/// The cause of a [`ClientError::Connect`] that a retry does not fix.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum SecurityFailure {
+    #[error(transparent)]
+    Settings(#[from] SecurityConfigError),
+    #[error("the listener uses TLS; pass --tls, or set security.protocol to SSL or SASL_SSL")]
+    TlsRequired,
+    #[error("TLS failed: {0}")]
+    Tls(String),
+    #[error(
+        "the listener requires a SASL login with {}; pass --sasl-username, or set security.protocol and sasl.* in --command-config",
+        mechanisms.join(" or ")
+    )]
+    LoginRequired { mechanisms: Vec<String> },
+    #[error("the listener does not use SASL; connect without a login, or to another listener")]
+    LoginNotUsed,
+    #[error("the listener does not accept the SASL mechanism {asked}; it accepts {}", enabled.join(", "))]
+    Mechanism {
+        asked: &'static str,
+        enabled: Vec<String>,
+    },
+    #[error("the SASL login failed: {0}")]
+    Login(String),
+    #[error("cannot get an OAUTHBEARER token from {from}: {reason}")]
+    Token { from: String, reason: String },
+}
+
+impl SecurityFailure {
+    pub(crate) fn at(self, address: &str) -> ClientError {
+        ClientError::Connect {
+            address: address.to_owned(),
+            source: io::Error::other(self),
+        }
+    }
+}

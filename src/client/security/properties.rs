@@ -1,0 +1,168 @@
+//! The security properties of Kafka's Java client and of librdkafka.
+
+use std::collections::BTreeMap;
+
+use crate::model::{KeyStore, Secret, SecurityProtocol, TlsSettings, TrustStore};
+
+use super::error::SecurityConfigError;
+
+/// A name that ends in a dot stands for all names that start with it.
+const READ: &[&str] = &[
+    "security.protocol",
+    "enable.ssl.certificate.verification",
+    "https.ca.location",
+    "ssl.ca.location",
+    "ssl.ca.pem",
+    "ssl.certificate.location",
+    "ssl.certificate.pem",
+    "ssl.cipher.suites",
+    "ssl.enabled.protocols",
+    "ssl.endpoint.identification.algorithm",
+    "ssl.key.location",
+    "ssl.key.password",
+    "ssl.key.pem",
+    "ssl.keystore.certificate.chain",
+    "ssl.keystore.key",
+    "ssl.keystore.location",
+    "ssl.keystore.password",
+    "ssl.keystore.type",
+    "ssl.protocol",
+    "ssl.truststore.certificates",
+    "ssl.truststore.location",
+    "ssl.truststore.password",
+    "ssl.truststore.type",
+    "sasl.jaas.config",
+    "sasl.login.callback.handler.class",
+    "sasl.mechanism",
+    "sasl.mechanisms",
+    "sasl.oauthbearer.client.credentials.client.id",
+    "sasl.oauthbearer.client.credentials.client.secret",
+    "sasl.oauthbearer.client.id",
+    "sasl.oauthbearer.client.secret",
+    "sasl.oauthbearer.header.urlencode",
+    "sasl.oauthbearer.scope",
+    "sasl.oauthbearer.token.endpoint.url",
+    "sasl.password",
+    "sasl.username",
+];
+
+/// These tune parts of other clients, and do not change who is trusted or who logs in.
+const WITHOUT_EFFECT: &[&str] = &[
+    "sasl.kerberos.",
+    "sasl.login.connect.timeout.ms",
+    "sasl.login.read.timeout.ms",
+    "sasl.login.refresh.",
+    "sasl.login.retry.",
+    "sasl.oauthbearer.method",
+    "sasl.oauthbearer.scope.claim.name",
+    "sasl.oauthbearer.sub.claim.name",
+    "ssl.keymanager.algorithm",
+    "ssl.provider",
+    "ssl.secure.random.implementation",
+    "ssl.trustmanager.algorithm",
+];
+
+/// Whether [`Security::from_properties`](super::Security::from_properties) is responsible for this property.
+pub fn is_security_property(name: &str) -> bool {
+    name.starts_with("ssl.") || name.starts_with("sasl.") || READ.contains(&name)
+}
+
+pub(super) struct Properties<'a>(&'a BTreeMap<String, String>);
+
+impl<'a> Properties<'a> {
+    /// Refuses an unknown security property of a feature that is in use, because ignoring it could weaken the connection.
+    pub(super) fn checked(
+        entries: &'a BTreeMap<String, String>,
+    ) -> Result<Self, SecurityConfigError> {
+        let properties = Self(entries);
+        let protocol = properties.protocol()?;
+        let is_in_use = |name: &str| {
+            (protocol.uses_tls() && name.starts_with("ssl."))
+                || (protocol.uses_sasl() && name.starts_with("sasl."))
+        };
+        let is_known = |name: &str| {
+            let mut known = READ.iter().chain(WITHOUT_EFFECT);
+            known.any(|known| *known == name || (known.ends_with('.') && name.starts_with(known)))
+        };
+        match entries
+            .keys()
+            .find(|name| is_in_use(name) && !is_known(name))
+        {
+            Some(name) => Err(SecurityConfigError::property(name, "not supported")),
+            None => Ok(properties),
+        }
+    }
+
+    /// An empty value counts as none.
+    pub(super) fn get(&self, name: &str) -> Option<&'a str> {
+        let value = self.0.get(name)?;
+        (!value.is_empty()).then_some(value)
+    }
+
+    pub(super) fn protocol(&self) -> Result<SecurityProtocol, SecurityConfigError> {
+        let name = "security.protocol";
+        let value = self.get(name).unwrap_or("PLAINTEXT");
+        SecurityProtocol::parse(&value.to_uppercase()).ok_or_else(|| {
+            let reason = format!("'{value}' is not PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL");
+            SecurityConfigError::property(name, reason)
+        })
+    }
+
+    /// librdkafka's names take precedence, because the flags set those.
+    pub(super) fn tls_settings(&self) -> Result<TlsSettings, SecurityConfigError> {
+        let verification = "enable.ssl.certificate.verification";
+        if self
+            .get(verification)
+            .is_some_and(|value| !value.eq_ignore_ascii_case("true"))
+        {
+            let reason = "certificates are always verified; set ssl.ca.location to the broker's CA";
+            return Err(SecurityConfigError::property(verification, reason));
+        }
+        let java = |name: &str| match (name, self.0.get(name)?.as_str()) {
+            ("ssl.endpoint.identification.algorithm", "none") => Some(String::new()),
+            (_, value) => Some(value.to_owned()),
+        };
+        let mut settings = TlsSettings::from_properties(java).map_err(SecurityConfigError::Tls)?;
+        // "probe" is librdkafka's word for the system's certificates.
+        if let Some(path) = self.get("ssl.ca.location").filter(|path| *path != "probe") {
+            settings.trust_store = Some(pem_trust_store(path));
+        } else if let Some(pem) = self.get("ssl.ca.pem") {
+            settings.trust_store = Some(TrustStore::Inline(pem.to_owned()));
+        }
+        if let Some(store) = self.librdkafka_key_store()? {
+            settings.key_store = Some(store);
+        }
+        Ok(settings)
+    }
+
+    fn librdkafka_key_store(&self) -> Result<Option<KeyStore>, SecurityConfigError> {
+        let key_password = self.get("ssl.key.password").map(Secret::new);
+        let pair = |certificate, key| (self.get(certificate), self.get(key));
+        match (
+            pair("ssl.certificate.location", "ssl.key.location"),
+            pair("ssl.certificate.pem", "ssl.key.pem"),
+        ) {
+            ((Some(chain), Some(key)), _) => Ok(Some(KeyStore::PemFiles {
+                chain: chain.into(),
+                key: key.into(),
+                key_password,
+            })),
+            (_, (Some(chain), Some(key))) => Ok(Some(KeyStore::Inline {
+                chain: chain.to_owned(),
+                key: Secret::new(key),
+                key_password,
+            })),
+            ((None, None), (None, None)) => Ok(None),
+            _ => Err(SecurityConfigError::Incomplete(
+                "a client certificate needs both ssl.certificate.location and ssl.key.location, or both ssl.certificate.pem and ssl.key.pem",
+            )),
+        }
+    }
+}
+
+pub(super) fn pem_trust_store(path: &str) -> TrustStore {
+    TrustStore::File {
+        path: path.into(),
+        password: None,
+    }
+}

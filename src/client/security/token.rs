@@ -1,0 +1,131 @@
+//! OAUTHBEARER tokens, from a file or from an identity provider by the client credentials grant (RFC 6749, section 4.4).
+
+use std::fs;
+use std::path::PathBuf;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use rustls::ClientConfig;
+use serde_json::Value;
+
+use crate::model::Secret;
+
+use super::error::SecurityFailure;
+use super::{basic, http};
+
+const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(10);
+/// A longer response is an error.
+const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
+/// How long a token is reused if the provider does not state its lifetime.
+const REUSE_DEFAULT: Duration = Duration::from_secs(10);
+const REUSE_MAX: Duration = Duration::from_secs(3600);
+
+pub(in crate::client) enum TokenSource {
+    /// Read for each login, so another program can renew the token.
+    File(PathBuf),
+    Endpoint(Box<TokenEndpoint>),
+}
+
+impl TokenSource {
+    pub(super) fn token(&self) -> Result<Secret, SecurityFailure> {
+        let (from, token) = match self {
+            Self::File(path) => {
+                let text = fs::read_to_string(path).map_err(|error| error.to_string());
+                let token = text.and_then(|text| match text.trim() {
+                    "" => Err("the file is empty".to_owned()),
+                    token => Ok(Secret::new(token)),
+                });
+                (path.display().to_string(), token)
+            }
+            Self::Endpoint(endpoint) => (endpoint.url.clone(), endpoint.token()),
+        };
+        token.map_err(|reason| SecurityFailure::Token { from, reason })
+    }
+}
+
+pub(in crate::client) struct TokenEndpoint {
+    url: String,
+    authorization: Secret,
+    form: String,
+    agent: ureq::Agent,
+    /// The last token, and until when new logins use it. The lock is held during a request, so many connections cause only one.
+    last: Mutex<Option<(Secret, Instant)>>,
+}
+
+impl TokenEndpoint {
+    /// `is_encoded`: whether the provider expects the id and the secret URL-encoded.
+    pub(super) fn new(
+        url: &str,
+        (id, secret): (&str, &str),
+        is_encoded: bool,
+        scope: Option<&str>,
+        tls: Option<Arc<ClientConfig>>,
+    ) -> Self {
+        let authorization = if is_encoded {
+            basic(&url_encoded(id), &url_encoded(secret))
+        } else {
+            basic(id, secret)
+        };
+        let scope = scope.map_or(String::new(), |scope| {
+            format!("&scope={}", url_encoded(scope))
+        });
+        Self {
+            url: url.to_owned(),
+            authorization: Secret::new(authorization),
+            form: format!("grant_type=client_credentials{scope}"),
+            agent: http::agent(tls, ENDPOINT_TIMEOUT),
+            last: Mutex::new(None),
+        }
+    }
+
+    fn token(&self) -> Result<Secret, String> {
+        let mut last = self.last.lock().expect("nothing panics under this lock");
+        if let Some((token, _)) = last.as_ref().filter(|(_, until)| Instant::now() < *until) {
+            return Ok(token.clone());
+        }
+        let (token, reuse) = self.request()?;
+        *last = Some((token.clone(), Instant::now() + reuse));
+        Ok(token)
+    }
+
+    /// A token is reused for half of its lifetime, so a re-authentication, which comes later, always gets a new one.
+    fn request(&self) -> Result<(Secret, Duration), String> {
+        let mut response = self
+            .agent
+            .post(&self.url)
+            .header("Authorization", self.authorization.expose())
+            .header("Accept", "application/json")
+            .content_type("application/x-www-form-urlencoded")
+            .send(&self.form)
+            .map_err(|error| error.to_string())?;
+        let body = response.body_mut().with_config().limit(RESPONSE_BYTES_MAX);
+        let body = body.read_to_vec().map_err(|error| error.to_string())?;
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
+        if !response.status().is_success() {
+            // Only the error code is shown, because a description may quote the request.
+            let code = json["error"].as_str().unwrap_or("no error code");
+            return Err(format!(
+                "HTTP {} ({})",
+                response.status(),
+                code.escape_debug()
+            ));
+        }
+        let token = json["access_token"].as_str();
+        let token = token.ok_or("the response is not JSON with an access_token")?;
+        let reuse = json["expires_in"]
+            .as_u64()
+            .map_or(REUSE_DEFAULT, |seconds| Duration::from_secs(seconds) / 2);
+        Ok((Secret::new(token), reuse.min(REUSE_MAX)))
+    }
+}
+
+fn url_encoded(text: &str) -> String {
+    let encode = |byte: u8| {
+        if byte.is_ascii_alphanumeric() || b"-._~".contains(&byte) {
+            char::from(byte).to_string()
+        } else {
+            format!("%{byte:02X}")
+        }
+    };
+    text.bytes().map(encode).collect()
+}

@@ -17,10 +17,10 @@ PATIENT = [*turns.KAFKA_SETTINGS, "replica.lag.time.max.ms=3600000"]
 PROMPT_DELETION = "log.segment.delete.delay.ms=1000"
 
 
-def of_kafka(folder, count, detached=False):
+def of_kafka(folder, count, detached=False, more=()):
     ports = free_ports(2 * count)
     ports, nodes = list(zip(ports[:count], ports[count:])), []
-    settings = [*brokers.KAFKA_SETTINGS, *PATIENT, "min.insync.replicas=2", PROMPT_DELETION]
+    settings = [*brokers.KAFKA_SETTINGS, *PATIENT, "min.insync.replicas=2", PROMPT_DELETION, *more]
     for node in range(1, count + 1):
         (folder / str(node)).mkdir(parents=True)
         nodes.append(brokers.BenchKafka(fetch.kafka_libs(), folder / str(node), settings, node, ports))

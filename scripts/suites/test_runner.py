@@ -73,13 +73,15 @@ class TestRunner:
         self.folder = folder
         self.bootstrap = bootstrap
         self.whole = whole
+        # More variables for the test, and a directory that it finds as ./fixtures.
+        self.environment, self.fixtures = {}, None
         self.config = folder / "test.conf"
         self.config.write_text(f"bootstrap.servers={bootstrap}\n")
         self.kafka = folder / "kafka"
         (self.kafka / "bin").mkdir(parents=True)
         for name, main in KAFKA_TOOLS.items():
             script = self.kafka / "bin" / name
-            script.write_text(f"#!/bin/sh\nexec java -cp '{kafka_libs}/*' {main} \"$@\"\n")
+            script.write_text(f"#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -cp '{kafka_libs}/*' {main} \"$@\"\n")
             script.chmod(0o755)
 
     def run(self, number, limit_s):
@@ -92,7 +94,10 @@ class TestRunner:
             "LD_LIBRARY_PATH": str(self.binary.parent),
             "KAFKA_PATH": str(self.kafka),
             "BROKERS": self.bootstrap,
+            **self.environment,
         }
+        if self.fixtures:
+            os.symlink(self.fixtures, f"{folder}/fixtures")
         if number in PARTS:
             environment["SUBTESTS"] = PARTS[number]
         started = time.monotonic()

@@ -30,12 +30,12 @@ def until(what, holds):
 
 
 class LocalCluster:
-    def __init__(self, binary, folder, count, settings=(), base_port=None, controllers=0, racks=0):
+    def __init__(self, binary, folder, count, settings=(), base_port=None, controllers=0, racks=0, flags=()):
         self.binary, self.folder, self.count = binary, pathlib.Path(folder), count
         self.pids, self.clients, self.admins = {}, {}, {}
         # Below the ports that the kernel hands out.
         self.base_port = base_port or random.randrange(24_000, 32_000, 100)
-        layout = ["--base-port", self.base_port, "--controllers", controllers, "--racks", racks]
+        layout = ["--base-port", self.base_port, "--controllers", controllers, "--racks", racks, *flags]
         self.script("start", count, "--binary", binary, *layout, *(f"--set={it}" for it in settings))
 
     def __enter__(self):

@@ -307,12 +307,12 @@ class ToolProcess:
     """kafka/ToolRunner.java, which calls the tools' main methods one after another. A tool that does not end takes the
     process with it, and so fails every check after it."""
 
-    def __init__(self):
+    def __init__(self, jvm_options=()):
         jars = sorted(pathlib.Path(os.environ["CORELOG_KAFKA_LIBS"]).glob("*.jar"))
         (tools,) = (jar for jar in jars if re.fullmatch(r"kafka-tools-\d.*\.jar", jar.name))
         classpath = ":".join([os.environ["CORELOG_KAFKA_CLASSES"], *(str(jar) for jar in jars if jar != tools)])
         self.process = subprocess.Popen(
-            ["java", *JVM_OPTIONS, "-cp", classpath, "ToolRunner", str(tools)],
+            ["java", *JVM_OPTIONS, *jvm_options, "-cp", classpath, "ToolRunner", str(tools)],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             text=True,

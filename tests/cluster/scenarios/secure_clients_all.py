@@ -25,7 +25,8 @@ def kafkajs_works_in_every_way(binary: str, folder: pathlib.Path) -> None:
 def the_java_client_and_its_tools_work_in_every_way(binary: str, folder: pathlib.Path) -> None:
     with SecuredBroker(binary, folder, ONLY_THE_USER) as broker:
         os.environ |= {"CORELOG_KAFKA_LIBS": str(CACHE / "kafka/libs"), "CORELOG_KAFKA_CLASSES": str(CACHE / "kafka/classes")}
-        with contextlib.closing(java_tools.ToolProcess([f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={broker.issuer.url}/token"])) as jvm:
+        allowed = f"-Dorg.apache.kafka.sasl.oauthbearer.allowed.urls={broker.issuer.url}/token"
+        with contextlib.closing(java_tools.ToolProcess([allowed])) as jvm:
 
             def with_java(broker: SecuredBroker, protocol: str, mechanism: str, topic: str) -> str:
                 config = broker.write_properties("java", broker.java_properties(protocol, mechanism))

@@ -39,8 +39,10 @@ class SecurityRunner:
         if number == "0097":
             properties |= prepare_certificates(broker, runner)
         runner.config.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
+        outcome: Outcome
         if number != "0126":
-            return runner.run(number, limit_s)
+            outcome = runner.run(number, limit_s)
+            return outcome
         # The suite's own library is built without curl, which OIDC needs. confluent-kafka's has it.
         library = next(CACHE.glob("python/lib/*/site-packages/confluent_kafka.libs/librdkafka-*"), None)
         (folder / "librdkafka.so.1").symlink_to(library or sys.exit("confluent-kafka is missing: run scripts/install-test-peers"))

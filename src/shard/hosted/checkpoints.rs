@@ -134,13 +134,13 @@ mod tests {
     fn a_snapshot_is_not_written_after_a_later_one_nor_one_that_says_the_same() {
         let checkpoints = Checkpoints::new(checkpointed(0));
         let (first, second) = (checkpoints.on_taken(), checkpoints.on_taken());
-        assert!(checkpoints.is_news(first, point(5, 0)));
+        assert!(checkpoints.is_news(first, point(5, 0), false));
         checkpoints.on_written(second, point(9, 0), checkpointed(9));
-        assert!(!checkpoints.is_news(first, point(5, 0)));
+        assert!(!checkpoints.is_news(first, point(5, 0), false));
         let third = checkpoints.on_taken();
-        assert!(!checkpoints.is_news(third, point(9, 0)));
+        assert!(!checkpoints.is_news(third, point(9, 0), false));
         assert!(
-            checkpoints.is_news(third, point(9, 9)),
+            checkpoints.is_news(third, point(9, 9), false),
             "the log has rolled"
         );
         assert_eq!(checkpoints.last().offset, Offset(9));

@@ -189,7 +189,7 @@ fn layers(source: Source<'_>) -> Vec<Violation> {
 }
 
 /// The folders of the shard; each uses only those before it.
-const SHARD_FOLDERS: [&str; 9] = [
+const SHARD_FOLDERS: [&str; 10] = [
     "hosted",
     "transaction_calls",
     "write",

@@ -16,7 +16,7 @@ use crate::api::{
     incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
     list_groups, list_offsets, list_partition_reassignments, member_changes, metadata,
     offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
-    update_features, write_txn_markers,
+    txn_offset_commit, update_features, write_txn_markers,
 };
 use crate::api::{
     add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
@@ -119,6 +119,7 @@ pub fn dispatch(
         }
         ApiKey::WriteTxnMarkers => shared(write_txn_markers::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetCommit => shared(offset_commit::dispatch(context, id, body.decode()?)),
+        ApiKey::TxnOffsetCommit => shared(txn_offset_commit::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetFetch => shared(offset_fetch::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetDelete => shared(offset_delete::dispatch(context, id, body.decode()?)),
         ApiKey::JoinGroup => waiting(join_group::dispatch(

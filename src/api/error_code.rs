@@ -279,6 +279,9 @@ pub fn of_group(error: GroupError) -> ResponseError {
         GroupError::CoordinatorNotAvailable => ResponseError::CoordinatorNotAvailable,
         GroupError::NotCoordinator => ResponseError::NotCoordinator,
         GroupError::GroupTooLarge => ResponseError::UnknownServerError,
+        GroupError::ProducerFenced => ResponseError::InvalidProducerEpoch,
+        GroupError::WrongProducerId => ResponseError::InvalidProducerIdMapping,
+        GroupError::NotInTransaction => ResponseError::InvalidTxnState,
     }
 }
 

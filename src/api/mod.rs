@@ -78,5 +78,6 @@ pub mod sync_group;
 mod test_context;
 mod text;
 mod transaction_coordinator;
+mod txn_offset_commit;
 pub mod update_features;
 mod write_txn_markers;

@@ -1,5 +1,5 @@
 //! OffsetFetch (key 9), versions 1 to 9. KIP-88 (all offsets of a group, from version 2 on), KIP-320 (leader epochs, from 5 on), KIP-447
-//! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on). Corelog has no transactions, so every offset is stable.
+//! (stable offsets only, from 7 on), KIP-709 (batched groups, from 8 on).
 
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequest;
@@ -47,9 +47,22 @@ struct Found {
 struct Place {
     index: i32,
     committed: Option<Committed>,
+    /// The request requires stable offsets, and an open transaction may change this one.
+    is_unstable: bool,
+}
+
+impl Place {
+    fn error_code(&self) -> i16 {
+        if self.is_unstable {
+            ResponseError::UnstableOffsetCommit.code()
+        } else {
+            0
+        }
+    }
 }
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest) -> PendingReply {
+    let require_stable = request.require_stable;
     let asked = asked(request, id.version);
     let groups = allowed_groups(
         context,
@@ -69,8 +82,10 @@ pub fn dispatch(context: &ApiContext, id: RequestId, request: OffsetFetchRequest
     let context = context.clone();
     Box::pin(async move {
         let mut replies = replies.await;
-        replies.iter_mut().for_each(|it| hide_deleted(it, &image));
         let lists_all: Vec<bool> = asked.iter().map(|group| group.topics.is_none()).collect();
+        replies
+            .iter_mut()
+            .for_each(|it| hide(it, &image, require_stable));
         let found = put_together(asked, &groups, replies);
         let codes: Vec<i16> = found.iter().map(|it| it.error_code).collect();
         let mut response = respond(found, id.version);
@@ -116,13 +131,15 @@ fn partitions(
     FetchPartitions::These(topics.collect())
 }
 
-/// The coordinator keeps the offsets of a deleted topic until their tombstones are committed.
-fn hide_deleted(reply: &mut GroupReply, image: &MetadataImage) {
+/// The coordinator keeps the offsets of a deleted topic until their tombstones are committed, so they are hidden here. Unstable offsets are
+/// hidden from a client that requires stable ones.
+fn hide(reply: &mut GroupReply, image: &MetadataImage, require_stable: bool) {
     let Ok(GroupAnswer::FetchOffsets(Ok(offsets))) = reply else {
         return;
     };
     for fetched in offsets {
-        if image.topic_by_id(fetched.topic_id).is_none() {
+        fetched.is_unstable &= require_stable;
+        if fetched.is_unstable || image.topic_by_id(fetched.topic_id).is_none() {
             fetched.committed = None;
         }
     }
@@ -175,6 +192,7 @@ fn without_offsets((name, indexes): (WireTopicName, Vec<i32>)) -> (WireTopicName
     let places = indexes.into_iter().map(|index| Place {
         index,
         committed: None,
+        is_unstable: false,
     });
     (name, places.collect())
 }
@@ -189,15 +207,20 @@ fn fill(topics: &mut [(WireTopicName, Vec<Place>)], offsets: Vec<FetchedOffset>)
         let fetched = offsets.next().expect("each partition is answered");
         assert_eq!(fetched.partition.0, place.index, "in the request's order");
         place.committed = fetched.committed;
+        place.is_unstable = fetched.is_unstable;
     }
 }
 
 fn by_topic(offsets: Vec<FetchedOffset>) -> Vec<(WireTopicName, Vec<Place>)> {
     let mut topics: Vec<(TopicName, Vec<Place>)> = Vec::new();
-    for fetched in offsets.into_iter().filter(|it| it.committed.is_some()) {
+    for fetched in offsets
+        .into_iter()
+        .filter(|it| it.committed.is_some() || it.is_unstable)
+    {
         let place = Place {
             index: fetched.partition.0,
             committed: fetched.committed,
+            is_unstable: fetched.is_unstable,
         };
         match topics.last_mut() {
             Some((topic, places)) if *topic == fetched.topic => places.push(place),
@@ -221,6 +244,7 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
                         .with_committed_offset(offset)
                         .with_committed_leader_epoch(epoch)
                         .with_metadata(Some(text(metadata)))
+                        .with_error_code(place.error_code())
                 });
                 OffsetFetchResponseTopics::default()
                     .with_name(name)
@@ -250,7 +274,10 @@ fn respond(mut found: Vec<Found>, version: i16) -> OffsetFetchResponse {
                 .with_committed_offset(offset)
                 .with_committed_leader_epoch(epoch)
                 .with_metadata(Some(text(metadata)))
-                .with_error_code(found.error_code)
+                .with_error_code(match found.error_code {
+                    0 => place.error_code(),
+                    of_group => of_group,
+                })
         });
         OffsetFetchResponseTopic::default()
             .with_name(name)
@@ -308,13 +335,15 @@ fn wire_of(committed: Option<&Committed>) -> (i64, i32, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{read_back, string};
+    use crate::api::admin_context::AdminContext;
+    use crate::api::test_context::{TestContext, read_back, string};
     use crate::group::GroupError;
     use crate::model::{LeaderEpoch, Offset, TopicId};
 
     fn fetched(topic: &str, index: i32, offset: Option<i64>) -> FetchedOffset {
         FetchedOffset {
             topic_id: TopicId::ZERO,
+            is_unstable: false,
             topic: TopicName::new(topic).unwrap(),
             partition: PartitionIndex(index),
             committed: offset.map(|offset| Committed {
@@ -398,6 +427,29 @@ mod tests {
             let reply = Ok(GroupAnswer::FetchOffsets(Ok(offsets)));
             let response = answer(None, reply, version);
             assert_eq!(places(&response, version).len(), 2, "version {version}");
+        }
+    }
+
+    #[test]
+    fn only_a_client_that_requires_stable_offsets_is_told_of_an_unstable_one() {
+        let image = TestContext::new().with_topic("a", 1).image();
+        let unstable = FetchedOffset {
+            topic_id: image.topic("a").unwrap().id,
+            is_unstable: true,
+            ..fetched("a", 0, Some(5))
+        };
+        for version in 7..=9 {
+            for topics in [None, Some(vec![named("a", &[0])])] {
+                for (require_stable, offset, code) in [(false, 5, 0), (true, -1, 88)] {
+                    let mut reply = Ok(GroupAnswer::FetchOffsets(Ok(vec![unstable.clone()])));
+                    hide(&mut reply, &image, require_stable);
+                    let response = answer(topics.clone(), reply, version);
+                    assert_eq!(
+                        places(&response, version),
+                        [("a".to_owned(), 0, offset, code)]
+                    );
+                }
+            }
         }
     }
 

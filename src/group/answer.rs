@@ -69,6 +69,8 @@ pub struct FetchedOffset {
     pub partition: PartitionIndex,
     /// `None`: nothing is committed, which the wire says as offset -1, epoch -1 and empty metadata.
     pub committed: Option<Committed>,
+    /// An open transaction has committed an offset for this partition, so its marker may change `committed`.
+    pub is_unstable: bool,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -166,4 +168,13 @@ pub enum GroupError {
     /// UNKNOWN_SERVER_ERROR.
     #[error("the group's members do not fit in a record")]
     GroupTooLarge,
+    /// INVALID_PRODUCER_EPOCH.
+    #[error("a newer producer epoch has fenced this producer")]
+    ProducerFenced,
+    /// INVALID_PRODUCER_ID_MAPPING.
+    #[error("the transactional id has another producer id")]
+    WrongProducerId,
+    /// TRANSACTION_ABORTABLE, or INVALID_TXN_STATE for clients that do not know it.
+    #[error("the group's offsets are not part of an open transaction of this producer")]
+    NotInTransaction,
 }

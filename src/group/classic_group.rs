@@ -8,6 +8,7 @@ use super::answer::{Committed, FetchedOffset, GroupAnswer, GroupError};
 use super::group_offsets::{GroupOffsets, StoredOffset, TopicIds};
 use super::id::GroupId;
 use super::membership::Membership;
+use super::open_transactions::OpenTransactions;
 use super::pending_writes::{Awaited, CommittingOffset};
 use super::record::{encode_group_key, encode_offset_key};
 use super::request::{
@@ -19,10 +20,15 @@ use super::timers::Alarm;
 use super::turn::Turn;
 use super::write::GroupRecord;
 use crate::metrics::GroupSample;
-use crate::model::{PartitionIndex, TimestampMs, TopicId, TopicName, TopicPartition};
+use crate::model::{
+    PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TopicPartition, TransactionOutcome,
+};
 
 /// Partitions that one group has committed offsets for. At the limit a commit to a further one: INVALID_COMMIT_OFFSET_SIZE.
 pub const OFFSETS_PER_GROUP_MAX: usize = 100_000;
+
+/// Transactional commits for one partition of one group that are pending or being written. At the limit: INVALID_COMMIT_OFFSET_SIZE.
+pub const PENDING_OFFSETS_PER_PARTITION_MAX: usize = 1_000;
 
 /// The longest metadata that a record can hold.
 const RECORD_STRING_BYTES_MAX: usize = i16::MAX as usize;
@@ -107,8 +113,19 @@ impl<T> ClassicGroup<T> {
                 let mut growth = 0usize;
                 for wanted in &request.offsets {
                     let held = self.offsets.bytes_of(&wanted.topic, wanted.partition);
-                    let wanted = GroupOffsets::SLOT_BYTES + wanted.metadata.len();
-                    growth += wanted.saturating_sub(held);
+                    let metadata_bytes = wanted.metadata.len();
+                    growth += (GroupOffsets::SLOT_BYTES + metadata_bytes).saturating_sub(held);
+                    // One pending offset for each partition is always accepted, so that full memory does not stop running applications.
+                    if request.transaction.is_some()
+                        && self
+                            .offsets
+                            .transaction_count(&wanted.topic, wanted.partition)
+                            > 0
+                    {
+                        growth += GroupOffsets::PENDING_BYTES
+                            + OpenTransactions::ENTRY_BYTES
+                            + metadata_bytes;
+                    }
                 }
                 growth
             }
@@ -161,22 +178,45 @@ impl<T> ClassicGroup<T> {
         topic: &TopicName,
         partition: PartitionIndex,
         stored: Option<StoredOffset>,
+        producer: Option<ProducerId>,
     ) {
         match stored {
-            Some(stored) => self.offsets.put(topic, partition, stored),
+            Some(stored) => self.offsets.put(topic, partition, stored, producer),
             None => self.offsets.remove(topic, partition),
         }
     }
 
     // ---- offsets
 
+    pub fn end_pending_offset(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        producer: ProducerId,
+        outcome: TransactionOutcome,
+    ) {
+        self.offsets
+            .end_pending(topic, partition, producer, outcome);
+    }
+
     fn commit(&mut self, turn: &mut Turn<'_, T>, request: CommitRequest, token: T) {
-        let checked = self.membership.check_commit(
-            turn,
+        let producer = request
+            .transaction
+            .as_ref()
+            .map(|transaction| transaction.producer_id);
+        let (generation, member, instance) = (
             request.generation,
             &request.member,
             request.instance.as_ref(),
         );
+        let checked = match producer {
+            Some(_) => self
+                .membership
+                .check_transactional_commit(generation, member, instance),
+            None => self
+                .membership
+                .check_commit(turn, generation, member, instance),
+        };
         if let Err(error) = checked {
             let results = vec![Err(error); request.offsets.len()];
             return turn.answer(token, GroupAnswer::Commit(results));
@@ -189,11 +229,11 @@ impl<T> ClassicGroup<T> {
         let mut records = Vec::new();
         let mut offsets = Vec::new();
         for (index, wanted) in request.offsets.into_iter().enumerate() {
-            let checked = self.check_offset(turn, &wanted);
+            let checked = self.check_offset(turn, &wanted, producer);
             results.push(checked);
             if checked.is_ok() {
                 self.offsets
-                    .begin(&wanted.topic, wanted.topic_id, wanted.partition);
+                    .begin(&wanted.topic, wanted.topic_id, wanted.partition, producer);
                 let stored = StoredOffset {
                     offset: wanted.offset,
                     leader_epoch: wanted.leader_epoch,
@@ -216,18 +256,32 @@ impl<T> ClassicGroup<T> {
         }
         let awaited = Awaited::Commit {
             offsets,
+            producer,
             answer: Some((token, results)),
         };
         turn.write(self.id(), records, awaited);
     }
 
-    fn check_offset(&self, turn: &Turn<'_, T>, wanted: &OffsetToCommit) -> Result<(), GroupError> {
+    fn check_offset(
+        &self,
+        turn: &Turn<'_, T>,
+        wanted: &OffsetToCommit,
+        producer: Option<ProducerId>,
+    ) -> Result<(), GroupError> {
         let metadata_max = turn.rules.offset_metadata_max_bytes;
         if wanted.metadata.len() > metadata_max.min(RECORD_STRING_BYTES_MAX) {
             return Err(GroupError::OffsetMetadataTooLarge);
         }
         if self.offsets.len() >= OFFSETS_PER_GROUP_MAX
             && !self.offsets.has(&wanted.topic, wanted.partition)
+        {
+            return Err(GroupError::CommitTooLarge);
+        }
+        if producer.is_some()
+            && self
+                .offsets
+                .transaction_count(&wanted.topic, wanted.partition)
+                >= PENDING_OFFSETS_PER_PARTITION_MAX
         {
             return Err(GroupError::CommitTooLarge);
         }
@@ -239,7 +293,8 @@ impl<T> ClassicGroup<T> {
             FetchPartitions::All => {
                 let stored = self.offsets.iter();
                 let stored = stored.filter_map(|(topic, partition, stored)| {
-                    Some(fetched(topic, partition, Some(stored?)))
+                    let is_stable = self.offsets.transaction_count(topic, partition) == 0;
+                    Some(fetched(topic, partition, Some(stored?), is_stable))
                 });
                 stored.collect()
             }
@@ -247,9 +302,10 @@ impl<T> ClassicGroup<T> {
                 let mut found = Vec::new();
                 for asked in topics {
                     for &partition in &asked.partitions {
-                        let stored = self.offsets.get(&asked.topic, partition);
+                        let (stored, is_stable) =
+                            self.offsets.get_with_stability(&asked.topic, partition);
                         let stored = stored.filter(|it| is_same_topic(it.topic_id, asked.topic_id));
-                        found.push(fetched(&asked.topic, partition, stored));
+                        found.push(fetched(&asked.topic, partition, stored, is_stable));
                     }
                 }
                 found
@@ -341,14 +397,17 @@ impl<T> ClassicGroup<T> {
     }
 
     /// KIP-211: the offsets of a group that has been empty for the retention time, those of topics that no member wants any more and of
-    /// groups without members by their own age, all as of `judging`. The group goes with the last of them.
+    /// groups without members by their own age, all as of `judging`. The group goes with the last of them. A partition with a pending
+    /// offset does not expire.
     pub fn expire(&mut self, turn: &mut Turn<'_, T>, judging: TimestampMs) {
         if self.writing > 0 || self.is_ending {
             return;
         }
         let mut gone = Vec::new();
         for (topic, partition, stored) in self.offsets.iter() {
-            if stored.is_some_and(|stored| self.is_expired(turn.rules, judging, topic, stored)) {
+            if stored.is_some_and(|stored| self.is_expired(turn.rules, judging, topic, stored))
+                && self.offsets.transaction_count(topic, partition) == 0
+            {
                 gone.push((topic.clone(), partition));
             }
         }
@@ -417,8 +476,10 @@ fn fetched(
     topic: &TopicName,
     partition: PartitionIndex,
     stored: Option<&StoredOffset>,
+    is_stable: bool,
 ) -> FetchedOffset {
     FetchedOffset {
+        is_unstable: !is_stable,
         topic_id: stored.map_or(TopicId::ZERO, |it| it.topic_id),
         topic: topic.clone(),
         partition,

@@ -1,11 +1,14 @@
 //! The coordinator of all groups in one `__consumer_offsets` partition.
 
+mod markers;
+
 use super::answer::{GroupAnswer, GroupError, ListedGroup};
 use super::check::check;
 use super::classic_group::ClassicGroup;
 use super::group_offsets::{StoredOffset, TopicIds};
 use super::id::GroupId;
 use super::membership::Membership;
+use super::open_transactions::OpenTransactions;
 use super::pending_writes::{Awaited, PendingWrites};
 use super::record::{BadRecord, GroupValue, OffsetValue, RecordKey};
 use super::request::{
@@ -20,7 +23,7 @@ use crate::io::clock::Monotonic;
 use crate::io::random::KeyedMap;
 use crate::metrics::GroupSample;
 use crate::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
-use crate::model::{TimestampMs, TopicId, TopicName};
+use crate::model::{ProducerId, TimestampMs, TopicId, TopicName};
 
 /// Groups of one partition of `__consumer_offsets`, those included that only hold offsets. At the limit a join to a new one:
 /// GROUP_MAX_SIZE_REACHED, a commit to a new one: INVALID_COMMIT_OFFSET_SIZE.
@@ -42,7 +45,9 @@ pub struct Coordinator<T> {
     groups: KeyedMap<GroupId, ClassicGroup<T>>,
     timers: Timers,
     writes: PendingWrites<T>,
+    open_transactions: OpenTransactions,
     sweep: Sweep,
+    /// Of `groups`.
     bytes: usize,
     bytes_max: usize,
     member_count: usize,
@@ -52,7 +57,7 @@ pub struct Coordinator<T> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Replayed {
     Applied,
-    /// A record of a kind that this coordinator does not keep (transactions', KIP-848's), by the version of its key.
+    /// A record of a kind that this coordinator does not keep (KIP-848's, for example), by the version of its key.
     OtherKind(i16),
 }
 
@@ -63,6 +68,7 @@ impl<T> Coordinator<T> {
             groups: KeyedMap::default(),
             timers: Timers::default(),
             writes: PendingWrites::default(),
+            open_transactions: OpenTransactions::default(),
             sweep: Sweep::default(),
             bytes: 0,
             bytes_max: GROUP_BYTES_PER_PARTITION_MAX,
@@ -90,13 +96,14 @@ impl<T> Coordinator<T> {
 
     /// What the groups take in memory, roughly.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.open_transactions.bytes()
     }
 
     /// One record of the log, at the start. `value` is `None` for a tombstone. A bad record changes nothing. `topic_id` is asked for an
-    /// offset whose value has none.
+    /// offset whose value has none. `producer` is set in a transactional batch, whose offsets are pending until `on_marker`.
     pub fn replay(
         &mut self,
+        producer: Option<ProducerId>,
         key: &[u8],
         value: Option<&[u8]>,
         topic_id: impl FnOnce(&TopicName) -> Option<TopicId>,
@@ -114,13 +121,17 @@ impl<T> Coordinator<T> {
                 {
                     stored.topic_id = topic_id(&topic).unwrap_or(TopicId::ZERO);
                 }
-                self.replay_into(group, |group| {
-                    group.restore_offset(&topic, partition, stored);
+                if let Some(producer) = producer {
+                    self.open_transactions
+                        .add(producer, &group, &topic, partition);
+                }
+                self.apply_to(group, |group| {
+                    group.restore_offset(&topic, partition, stored, producer);
                 });
             }
             RecordKey::Group(id) => {
                 let value = value.map(GroupValue::decode).transpose()?;
-                self.replay_into(id.clone(), |group| match &value {
+                self.apply_to(id.clone(), |group| match &value {
                     Some(value) => group.restore_membership(Membership::restored(id, value)),
                     None => group.restore_tombstone(),
                 });
@@ -130,20 +141,24 @@ impl<T> Coordinator<T> {
         Ok(Replayed::Applied)
     }
 
-    fn replay_into(&mut self, id: GroupId, change: impl FnOnce(&mut ClassicGroup<T>)) {
-        let group = self
-            .groups
-            .entry(id.clone())
-            .or_insert_with(|| ClassicGroup::new(id.clone()));
+    /// Applies a record of the log to its group, which is created or removed as needed.
+    fn apply_to(&mut self, id: GroupId, change: impl FnOnce(&mut ClassicGroup<T>)) {
+        let group = self.groups.entry(id.clone()).or_insert_with(|| {
+            let group = ClassicGroup::new(id.clone());
+            self.bytes += group.bytes();
+            group
+        });
+        self.bytes -= group.bytes();
         change(group);
         if group.is_nothing() {
             self.groups.remove(&id);
+        } else {
+            self.bytes += group.bytes();
         }
     }
 
     /// Everything was replayed. What is left is to `begin_sessions` in every group.
     pub fn loaded(&mut self, now: Monotonic) {
-        self.bytes = self.groups.values().map(ClassicGroup::bytes).sum();
         self.member_count = self
             .groups
             .values()
@@ -255,7 +270,7 @@ impl<T> Coordinator<T> {
             Some(group) => group.growth(request),
             None => ClassicGroup::<T>::new(id.clone()).growth(request),
         };
-        let is_full = growth > 0 && self.bytes + growth > self.bytes_max;
+        let is_full = growth > 0 && self.bytes() + growth > self.bytes_max;
         if is_full || (is_new && self.groups.len() >= GROUPS_PER_PARTITION_MAX) {
             self.sweep.hurry(now);
             return Err(match request {
@@ -377,6 +392,17 @@ impl<T> Coordinator<T> {
     ) -> Effects<T> {
         let mut effects = Effects::default();
         if let Some((id, awaited)) = self.writes.end(write) {
+            if let Awaited::Commit {
+                offsets,
+                producer: Some(producer),
+                ..
+            } = &awaited
+            {
+                for offset in offsets {
+                    self.open_transactions
+                        .add(*producer, &id, &offset.topic, offset.partition);
+                }
+            }
             self.on_group(&id, now, wall, &mut effects, |group, turn| {
                 group.on_confirmed(turn, awaited);
             });

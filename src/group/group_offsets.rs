@@ -1,10 +1,16 @@
-//! The committed offsets of one group.
+//! The committed offsets of one group, and the pending offsets of open transactions.
+//!
+//! For each partition the last record in the log wins, among plain commits, tombstones and the commits of committed transactions. The
+//! position of a transaction's marker does not matter. Compaction keeps the same record, so a load restores the same offset.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::record::OffsetValue;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
+use crate::model::{
+    LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
+    TransactionOutcome,
+};
 
 /// What one group has committed. An offset is seen once its record is on disk; until then its place is only taken.
 #[derive(Debug, Default)]
@@ -12,6 +18,7 @@ pub struct GroupOffsets {
     topics: BTreeMap<TopicName, BTreeMap<PartitionIndex, Slot>>,
     count: usize,
     metadata_bytes: usize,
+    pending_bytes: usize,
 }
 
 #[derive(Debug, Default)]
@@ -21,13 +28,66 @@ struct Slot {
     writing: u32,
     /// The topic id of the newest of these commits.
     writing_for: Option<TopicId>,
+    /// How many of these commits belong to a transaction.
+    writing_transactional: u32,
+    /// In log order, at most one for each producer.
+    pending: Vec<PendingOffset>,
+}
+
+/// An offset that is in the log and waits for its transaction's marker.
+#[derive(Debug)]
+struct PendingOffset {
+    producer: ProducerId,
+    offset: StoredOffset,
+    /// A later record has taken effect, so this offset never will.
+    is_superseded: bool,
+}
+
+impl PendingOffset {
+    fn bytes(&self) -> usize {
+        GroupOffsets::PENDING_BYTES + self.offset.metadata.len()
+    }
 }
 
 impl Slot {
     /// The topic id that the slot will have once its writes are committed.
     fn newest_topic_id(&self) -> Option<TopicId> {
         let writing_for = self.writing_for.filter(|_| self.writing > 0);
-        writing_for.or(self.stored.as_ref().map(|stored| stored.topic_id))
+        let pending = self.pending.last().filter(|pending| !pending.is_superseded);
+        let newest = pending
+            .map(|pending| &pending.offset)
+            .or(self.stored.as_ref());
+        writing_for.or(newest.map(|newest| newest.topic_id))
+    }
+
+    fn transaction_count(&self) -> usize {
+        self.pending.len() + self.writing_transactional as usize
+    }
+
+    fn end_write(&mut self, producer: Option<ProducerId>) {
+        self.writing -= 1;
+        self.writing_transactional -= u32::from(producer.is_some());
+    }
+
+    /// Removes the producer's pending offset. Also returns how many pending offsets are before it in the log.
+    fn take_pending(&mut self, producer: ProducerId) -> Option<(PendingOffset, usize)> {
+        let index = self
+            .pending
+            .iter()
+            .position(|pending| pending.producer == producer)?;
+        let taken = self.pending.remove(index);
+        if self.pending.is_empty() {
+            self.pending = Vec::new();
+        }
+        Some((taken, index))
+    }
+
+    /// Stores an offset whose record follows the first `earlier_count` pending offsets. Returns the offset that it replaces.
+    fn store(&mut self, stored: StoredOffset, earlier_count: usize) -> Option<StoredOffset> {
+        for earlier in self.pending.iter_mut().take(earlier_count) {
+            earlier.is_superseded = true;
+        }
+        self.stored.replace(stored)
     }
 }
 
@@ -73,7 +133,10 @@ impl GroupOffsets {
     /// What the place of one takes in memory, roughly.
     pub const SLOT_BYTES: usize = 160;
 
-    /// Partitions with an offset, or with one that is being written.
+    /// The memory of one pending offset without its metadata, roughly.
+    pub const PENDING_BYTES: usize = 96;
+
+    /// Partitions with an offset, or with one that is pending or being written.
     pub fn len(&self) -> usize {
         self.count
     }
@@ -85,7 +148,10 @@ impl GroupOffsets {
     /// What they take in memory, roughly.
     pub fn bytes(&self) -> usize {
         const TOPIC_BYTES: usize = 512;
-        self.count * Self::SLOT_BYTES + self.topics.len() * TOPIC_BYTES + self.metadata_bytes
+        self.count * Self::SLOT_BYTES
+            + self.topics.len() * TOPIC_BYTES
+            + self.metadata_bytes
+            + self.pending_bytes
     }
 
     pub fn has(&self, topic: &TopicName, partition: PartitionIndex) -> bool {
@@ -101,11 +167,24 @@ impl GroupOffsets {
         })
     }
 
-    pub fn get(&self, topic: &TopicName, partition: PartitionIndex) -> Option<&StoredOffset> {
-        self.slot(topic, partition)?.stored.as_ref()
+    /// How many transactional commits for this partition are pending or being written.
+    pub fn transaction_count(&self, topic: &TopicName, partition: PartitionIndex) -> usize {
+        self.slot(topic, partition)
+            .map_or(0, Slot::transaction_count)
     }
 
-    /// With those that are only being written.
+    /// The committed offset, and whether a transaction may still change it.
+    pub fn get_with_stability(
+        &self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) -> (Option<&StoredOffset>, bool) {
+        self.slot(topic, partition).map_or((None, true), |slot| {
+            (slot.stored.as_ref(), slot.transaction_count() == 0)
+        })
+    }
+
+    /// With those that are only pending or being written.
     pub fn iter(
         &self,
     ) -> impl Iterator<Item = (&TopicName, PartitionIndex, Option<&StoredOffset>)> {
@@ -129,38 +208,111 @@ impl GroupOffsets {
         deleted
     }
 
-    /// A commit of this partition is being written.
-    pub fn begin(&mut self, topic: &TopicName, topic_id: TopicId, partition: PartitionIndex) {
+    /// A commit of this partition is being written. `producer` is set if the commit belongs to a transaction.
+    pub fn begin(
+        &mut self,
+        topic: &TopicName,
+        topic_id: TopicId,
+        partition: PartitionIndex,
+        producer: Option<ProducerId>,
+    ) {
         let slot = self.slot_mut(topic, partition);
         slot.writing += 1;
+        slot.writing_transactional += u32::from(producer.is_some());
         slot.writing_for = Some(topic_id);
     }
 
     /// It is on disk.
-    pub fn confirm(&mut self, topic: &TopicName, partition: PartitionIndex, stored: StoredOffset) {
-        self.slot_mut(topic, partition).writing -= 1;
-        self.put(topic, partition, stored);
+    pub fn confirm(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        stored: StoredOffset,
+        producer: Option<ProducerId>,
+    ) {
+        self.slot_mut(topic, partition).end_write(producer);
+        self.put(topic, partition, stored, producer);
     }
 
     /// It never will be.
-    pub fn refuse(&mut self, topic: &TopicName, partition: PartitionIndex) {
-        self.slot_mut(topic, partition).writing -= 1;
+    pub fn refuse(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        producer: Option<ProducerId>,
+    ) {
+        self.slot_mut(topic, partition).end_write(producer);
         self.drop_if_unused(topic, partition);
     }
 
-    pub fn put(&mut self, topic: &TopicName, partition: PartitionIndex, stored: StoredOffset) {
-        self.metadata_bytes += stored.metadata.len();
+    /// Applies the log's next record for this partition. With a `producer` the offset is pending.
+    pub fn put(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        offset: StoredOffset,
+        producer: Option<ProducerId>,
+    ) {
+        let Some(producer) = producer else {
+            return self.store(topic, partition, offset, usize::MAX);
+        };
+        let pending = PendingOffset {
+            producer,
+            offset,
+            is_superseded: false,
+        };
+        self.pending_bytes += pending.bytes();
         let slot = self.slot_mut(topic, partition);
-        if let Some(old) = slot.stored.replace(stored) {
+        let replaced = slot.take_pending(producer);
+        slot.pending.reserve_exact(1);
+        slot.pending.push(pending);
+        self.pending_bytes -= replaced.map_or(0, |(replaced, _)| replaced.bytes());
+    }
+
+    /// Applies the producer's marker to its pending offset for this partition, if it has one.
+    pub fn end_pending(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        producer: ProducerId,
+        outcome: TransactionOutcome,
+    ) {
+        let slot = self
+            .topics
+            .get_mut(topic)
+            .and_then(|partitions| partitions.get_mut(&partition));
+        let Some((pending, earlier_count)) = slot.and_then(|slot| slot.take_pending(producer))
+        else {
+            return;
+        };
+        self.pending_bytes -= pending.bytes();
+        if outcome == TransactionOutcome::Commit && !pending.is_superseded {
+            self.store(topic, partition, pending.offset, earlier_count);
+        } else {
+            self.drop_if_unused(topic, partition);
+        }
+    }
+
+    fn store(
+        &mut self,
+        topic: &TopicName,
+        partition: PartitionIndex,
+        stored: StoredOffset,
+        earlier_count: usize,
+    ) {
+        self.metadata_bytes += stored.metadata.len();
+        if let Some(old) = self.slot_mut(topic, partition).store(stored, earlier_count) {
             self.metadata_bytes -= old.metadata.len();
         }
     }
 
-    /// Its tombstone is on disk. A commit that is written behind it keeps the place.
+    /// Its tombstone is on disk, which also deletes the pending offsets. A commit that is written after the tombstone keeps the slot.
     pub fn remove(&mut self, topic: &TopicName, partition: PartitionIndex) {
         if self.has(topic, partition) {
-            let stored = self.slot_mut(topic, partition).stored.take();
+            let slot = self.slot_mut(topic, partition);
+            let (stored, pending) = (slot.stored.take(), std::mem::take(&mut slot.pending));
             self.metadata_bytes -= stored.map_or(0, |old| old.metadata.len());
+            self.pending_bytes -= pending.iter().map(PendingOffset::bytes).sum::<usize>();
             self.drop_if_unused(topic, partition);
         }
     }
@@ -198,7 +350,8 @@ impl GroupOffsets {
         let Some(partitions) = self.topics.get_mut(topic) else {
             return;
         };
-        let unused = |slot: &Slot| slot.stored.is_none() && slot.writing == 0;
+        let unused =
+            |slot: &Slot| slot.stored.is_none() && slot.writing == 0 && slot.pending.is_empty();
         if partitions.get(&partition).is_some_and(unused) {
             partitions.remove(&partition);
             self.count -= 1;
@@ -228,13 +381,16 @@ mod tests {
     fn an_offset_is_seen_once_it_is_confirmed() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
-        offsets.begin(&topic, TopicId::ZERO, zero);
-        assert_eq!((offsets.len(), offsets.get(&topic, zero)), (1, None));
-        offsets.confirm(&topic, zero, stored(5));
-        assert_eq!(offsets.get(&topic, zero), Some(&stored(5)));
-        offsets.begin(&topic, TopicId::ZERO, zero);
-        offsets.refuse(&topic, zero);
-        assert_eq!(offsets.get(&topic, zero), Some(&stored(5)));
+        offsets.begin(&topic, TopicId::ZERO, zero, None);
+        assert_eq!(
+            (offsets.len(), offsets.get_with_stability(&topic, zero).0),
+            (1, None)
+        );
+        offsets.confirm(&topic, zero, stored(5), None);
+        assert_eq!(offsets.get_with_stability(&topic, zero).0, Some(&stored(5)));
+        offsets.begin(&topic, TopicId::ZERO, zero, None);
+        offsets.refuse(&topic, zero, None);
+        assert_eq!(offsets.get_with_stability(&topic, zero).0, Some(&stored(5)));
         offsets.remove(&topic, zero);
         assert!(offsets.is_empty());
         assert_eq!(offsets.bytes(), 0);
@@ -244,8 +400,8 @@ mod tests {
     fn a_refused_first_commit_leaves_nothing() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
-        offsets.begin(&topic, TopicId::ZERO, zero);
-        offsets.refuse(&topic, zero);
+        offsets.begin(&topic, TopicId::ZERO, zero, None);
+        offsets.refuse(&topic, zero, None);
         assert!(offsets.is_empty());
         assert_eq!(offsets.bytes(), 0);
     }
@@ -254,11 +410,14 @@ mod tests {
     fn a_commit_behind_a_tombstone_keeps_its_place() {
         let (topic, zero) = (TopicName::new("t").unwrap(), PartitionIndex(0));
         let mut offsets = GroupOffsets::default();
-        offsets.put(&topic, zero, stored(5));
-        offsets.begin(&topic, TopicId::ZERO, zero);
+        offsets.put(&topic, zero, stored(5), None);
+        offsets.begin(&topic, TopicId::ZERO, zero, None);
         offsets.remove(&topic, zero);
-        assert_eq!((offsets.len(), offsets.get(&topic, zero)), (1, None));
-        offsets.confirm(&topic, zero, stored(6));
-        assert_eq!(offsets.get(&topic, zero), Some(&stored(6)));
+        assert_eq!(
+            (offsets.len(), offsets.get_with_stability(&topic, zero).0),
+            (1, None)
+        );
+        offsets.confirm(&topic, zero, stored(6), None);
+        assert_eq!(offsets.get_with_stability(&topic, zero).0, Some(&stored(6)));
     }
 }

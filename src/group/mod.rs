@@ -1,6 +1,7 @@
 //! The consumer group coordinator, for Kafka's classic protocol: group membership, rebalances and committed offsets.
 //!
-//! Owns: the groups' state machine, the committed offsets, and the record format of `__consumer_offsets`.
+//! Owns: the groups' state machine, the committed offsets, the offsets that wait for a transaction's marker, and the record format of
+//! `__consumer_offsets`.
 //! Must never know: shards, sockets, API versions, clocks, files. The caller passes the time with each call. A pending request is a token
 //! that the coordinator returns with the response. The coordinator returns the records to write, and the caller reports when they are
 //! committed.
@@ -17,6 +18,7 @@ mod id;
 mod member;
 mod members;
 mod membership;
+mod open_transactions;
 mod pending_writes;
 mod record;
 mod request;
@@ -41,7 +43,7 @@ pub use record::{BadRecord, RecordPart};
 pub use request::{
     CommitRequest, DeleteOffsetsRequest, FetchOffsetsRequest, FetchPartitions, GroupRequest,
     HeartbeatRequest, JoinProtocol, JoinRequest, LeaveRequest, LeavingMember, ListRequest,
-    OffsetToCommit, SyncRequest, TopicPartitions,
+    OffsetToCommit, OffsetTransaction, SyncRequest, TopicPartitions,
 };
 pub use rules::GroupRules;
 pub use state::GroupState;

@@ -9,13 +9,15 @@ use super::group_offsets::StoredOffset;
 use super::id::{Generation, GroupId, MemberId};
 use super::member::Protocols;
 use super::write::GroupWriteId;
-use crate::model::{PartitionIndex, TopicName};
+use crate::model::{PartitionIndex, ProducerId, TopicName};
 
 /// What happens once a write is on disk, and who waits for it.
 #[derive(Debug)]
 pub enum Awaited<T> {
     Commit {
         offsets: Vec<CommittingOffset>,
+        /// The producer whose transaction the offsets belong to.
+        producer: Option<ProducerId>,
         /// The client and the results of its whole request, in which `offsets` count as successful. `None` after a timeout.
         answer: Option<(T, Vec<Result<(), GroupError>>)>,
     },

@@ -5,7 +5,10 @@ use bytes::Bytes;
 use super::answer::{GroupAnswer, GroupError, JoinRefused};
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::state::GroupState;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
+use crate::model::{
+    LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
+    TransactionFlow, TransactionalId,
+};
 
 /// Each is answered with the variant of `GroupAnswer` of the same name, exactly once.
 #[derive(Clone, Debug)]
@@ -126,6 +129,17 @@ pub struct CommitRequest {
     /// Versions 2 to 4 carry `retention_time_ms`: the offsets expire that long after the commit, whatever the setting says.
     pub retention_ms: Option<i64>,
     pub offsets: Vec<OffsetToCommit>,
+    /// Set by TxnOffsetCommit: the offsets stay pending until the transaction's marker.
+    pub transaction: Option<OffsetTransaction>,
+}
+
+/// The transaction to which a commit belongs. The host verifies it before it passes the commit to the coordinator.
+#[derive(Clone, Debug)]
+pub struct OffsetTransaction {
+    pub id: TransactionalId,
+    pub producer_id: ProducerId,
+    pub producer_epoch: ProducerEpoch,
+    pub flow: TransactionFlow,
 }
 
 #[derive(Clone, Debug)]
@@ -141,7 +155,7 @@ pub struct OffsetToCommit {
     pub metadata: String,
 }
 
-/// One group of an OffsetFetch request. `require_stable` asks for nothing here: no offset waits for a transaction.
+/// One group of an OffsetFetch request.
 #[derive(Clone, Debug)]
 pub struct FetchOffsetsRequest {
     pub group: GroupId,

@@ -98,6 +98,8 @@ pub enum Planted {
     EndTxnBeforePrepare,
     /// A transaction that exceeds its timeout is never aborted.
     TransactionTimeoutIgnored,
+    /// The offsets of an aborted transaction are applied.
+    AbortedOffsetsApplied,
     /// Journal blocks are freed before their segments are synced.
     JournalFreedEarly,
     /// A journal entry counts as durable although earlier bytes of its log are not written yet.
@@ -133,7 +135,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 63] = [
+    pub const ALL: [Self; 64] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -181,6 +183,7 @@ impl Planted {
         Self::MarkersNotResent,
         Self::EndTxnBeforePrepare,
         Self::TransactionTimeoutIgnored,
+        Self::AbortedOffsetsApplied,
         Self::JournalFreedEarly,
         Self::DurableAcrossHole,
         Self::StaleLapReplayed,

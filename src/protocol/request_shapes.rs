@@ -547,6 +547,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::AddOffsetsToTxn, 3, transactions::ADD_OFFSETS),
     request(ApiKey::EndTxn, 3, transactions::END),
     request(ApiKey::WriteTxnMarkers, 1, write_txn_markers::FIELDS),
+    request(ApiKey::TxnOffsetCommit, 3, transactions::COMMIT_OFFSETS),
     request(ApiKey::DescribeAcls, 2, ACL_FILTER),
     request(ApiKey::CreateAcls, 2, CREATE_ACLS),
     request(ApiKey::DeleteAcls, 2, DELETE_ACLS),

@@ -50,11 +50,7 @@ pub fn decode(batch: &[u8]) -> Option<Marker> {
     let header = RecordBatchHeader::parse(batch).ok().filter(may_be_marker)?;
     let mut records = batch.get(RECORD_BATCH_HEADER_BYTES..header.size_bytes())?;
     let record = RecordBody::parse(split_record(&mut records).ok()?).ok()?;
-    let outcome = match i16::from_be_bytes(*record.key?.get(2..)?.first_chunk()?) {
-        ABORT => TransactionOutcome::Abort,
-        COMMIT => TransactionOutcome::Commit,
-        _ => return None,
-    };
+    let outcome = outcome_of(record.key?)?;
     let coordinator_epoch = i32::from_be_bytes(*record.value?.get(2..)?.first_chunk()?);
     Some(Marker {
         producer_id: header.producer_id,
@@ -62,6 +58,15 @@ pub fn decode(batch: &[u8]) -> Option<Marker> {
         coordinator_epoch: CoordinatorEpoch(coordinator_epoch),
         outcome,
     })
+}
+
+/// `None` if `key` is that of another control record.
+pub fn outcome_of(key: &[u8]) -> Option<TransactionOutcome> {
+    match i16::from_be_bytes(*key.get(2..)?.first_chunk()?) {
+        ABORT => Some(TransactionOutcome::Abort),
+        COMMIT => Some(TransactionOutcome::Commit),
+        _ => None,
+    }
 }
 
 #[cfg(test)]

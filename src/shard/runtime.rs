@@ -166,7 +166,7 @@ impl Shard {
         }
         match command {
             Command::Append(request, reply) => parts.intake.append(request, reply),
-            Command::WriteMarkers(items, reply) => parts.intake.write_markers(items, reply),
+            Command::WriteMarkers(items, reply) => parts.groups.write_markers(items, reply),
             Command::Read(request, reply) => parts.reader.read(request, reply),
             Command::AwaitData(items, poll) => parts.polls.await_data(items, poll),
             Command::Watch(items, reply) => {

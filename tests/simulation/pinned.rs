@@ -158,6 +158,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::TombstoneTooEarly => (2, &["the tombstone"]),
         Planted::MetadataBehindHole => (2, REFUSED_START),
         Planted::DirectoryNameUnsynced => (103, &[") is gone"]),
+        Planted::AbortedOffsetsApplied => (0, &["the committed offset"]),
         Planted::CommitBeforeWrite => (0, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (2, WRONG_PRODUCER),
         Planted::NameReusedEarly => (10, &["lost: value", "stop was not clean", "takes no value"]),

@@ -19,10 +19,14 @@ impl<T> ClassicGroup<T> {
     pub fn on_confirmed(&mut self, turn: &mut Turn<'_, T>, awaited: Awaited<T>) {
         self.writing -= 1;
         match awaited {
-            Awaited::Commit { offsets, answer } => {
+            Awaited::Commit {
+                offsets,
+                producer,
+                answer,
+            } => {
                 for offset in offsets {
                     self.offsets
-                        .confirm(&offset.topic, offset.partition, offset.stored);
+                        .confirm(&offset.topic, offset.partition, offset.stored, producer);
                 }
                 if let Some((token, results)) = answer {
                     turn.answer(token, GroupAnswer::Commit(results));
@@ -97,9 +101,12 @@ impl<T> ClassicGroup<T> {
             self.rewrite_later(turn);
         }
         match awaited {
-            Awaited::Commit { offsets, .. } => {
+            Awaited::Commit {
+                offsets, producer, ..
+            } => {
                 for offset in offsets {
-                    self.offsets.refuse(&offset.topic, offset.partition);
+                    self.offsets
+                        .refuse(&offset.topic, offset.partition, producer);
                 }
             }
             Awaited::Assignment { generation, .. } => {
@@ -140,7 +147,9 @@ impl<T> ClassicGroup<T> {
 /// Answers the client that waits in `awaited` with an error. Members wait in the membership instead.
 fn fail_client<T>(turn: &mut Turn<'_, T>, awaited: &mut Awaited<T>, why: WriteRefused) {
     match awaited {
-        Awaited::Commit { offsets, answer } => {
+        Awaited::Commit {
+            offsets, answer, ..
+        } => {
             if let Some((token, mut results)) = answer.take() {
                 for offset in offsets {
                     results[offset.index] = Err(why.commit_error());

@@ -248,6 +248,25 @@ impl<T> Membership<T> {
         Ok(())
     }
 
+    /// KIP-447: a transactional commit that names a member must come from the current generation. Producers that name no member are fenced
+    /// by their epoch alone. A rebalance in progress is no reason to refuse, and the commit does not count as a heartbeat.
+    pub fn check_transactional_commit(
+        &self,
+        generation: Generation,
+        member: &MemberId,
+        instance: Option<&InstanceId>,
+    ) -> Result<(), GroupError> {
+        let is_member = generation.0 >= 0 || !member.is_unknown() || instance.is_some();
+        if !is_member || generation.0 < 0 && self.state == GroupState::Empty {
+            return Ok(());
+        }
+        self.members.check(member, instance)?;
+        if generation != self.generation {
+            return Err(GroupError::IllegalGeneration);
+        }
+        Ok(())
+    }
+
     /// Everybody who waits, when the coordinator ends.
     pub fn stop(&mut self) -> Vec<(T, GroupAnswer)> {
         let mut answers = Vec::new();

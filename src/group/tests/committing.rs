@@ -294,7 +294,7 @@ fn offsets_of_a_group_expire_when_it_has_been_empty_for_long() {
     stage.advance(seconds(1_300));
     stage.confirm_all();
     assert_eq!(stage.coordinator.group_count(), 0);
-    let key = &stage.log.last().unwrap().key;
+    let key = &stage.records().next_back().unwrap().key;
     assert_eq!(&key[..], b"\0\x02\0\x01g", "the group's own tombstone");
 }
 

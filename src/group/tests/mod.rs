@@ -9,3 +9,4 @@ mod schedule;
 mod stage;
 mod static_members;
 mod timeouts;
+mod transactions;

@@ -58,26 +58,26 @@ fn a_rebalance_that_was_cut_short_begins_from_the_last_generation_on_disk() {
 fn a_bad_record_changes_nothing_and_one_of_another_kind_is_named() {
     let mut coordinator = Coordinator::<u32>::new(Default::default());
     assert!(matches!(
-        coordinator.replay(b"\0\x01\0\x01g", Some(b""), |_| None),
+        coordinator.replay(None, b"\0\x01\0\x01g", Some(b""), |_| None),
         Err(BadRecord::Truncated { .. })
     ));
     let key = b"\0\x01\0\x01g\0\x01t\0\0\0\0";
     assert!(
         coordinator
-            .replay(key, Some(b"\0\x03\0\0"), |_| None)
+            .replay(None, key, Some(b"\0\x03\0\0"), |_| None)
             .is_err()
     );
     assert_eq!(
-        coordinator.replay(key, Some(b"\0\x63\0\0"), |_| None),
+        coordinator.replay(None, key, Some(b"\0\x63\0\0"), |_| None),
         Err(BadRecord::ValueVersion(0x63))
     );
     assert_eq!(coordinator.group_count(), 0);
     assert_eq!(
-        coordinator.replay(b"\0\x05whatever", Some(b"x"), |_| None),
+        coordinator.replay(None, b"\0\x05whatever", Some(b"x"), |_| None),
         Ok(Replayed::OtherKind(5))
     );
     assert_eq!(
-        coordinator.replay(key, None, |_| None),
+        coordinator.replay(None, key, None, |_| None),
         Ok(Replayed::Applied)
     );
     assert_eq!(coordinator.group_count(), 0);

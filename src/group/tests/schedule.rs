@@ -372,7 +372,7 @@ impl Stage {
     /// The partition's last offset below the high watermark.
     fn logged_offset(&self, partition: i32) -> Option<i64> {
         let key = encode_offset_key(&group(), &topic(), PartitionIndex(partition));
-        let last = self.log.iter().rfind(|record| record.key == key)?;
+        let last = self.records().rfind(|record| record.key == key)?;
         let value = OffsetValue::decode(last.value.as_ref()?);
         Some(value.expect("what was written can be read").offset.0)
     }
@@ -380,7 +380,7 @@ impl Stage {
     /// The group's generation on disk.
     fn logged_generation(&self) -> Generation {
         let is_group = |key: &[u8]| key.starts_with(b"\0\x02");
-        let mut records = self.log.iter().rev();
+        let mut records = self.records().rev();
         let last = records.find(|record| is_group(&record.key));
         let value = last.and_then(|record| record.value.clone());
         value.map_or(Generation::BEFORE_FIRST, |value| {

@@ -6,13 +6,23 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use crate::group::{
-    CommitRequest, Coordinator, Effects, FetchOffsetsRequest, FetchPartitions, Generation,
-    GroupAnswer, GroupError, GroupId, GroupRecord, GroupRequest, GroupRules, GroupState,
-    GroupWrite, HeartbeatRequest, InstanceId, JoinProtocol, JoinRequest, Joined, LeaveRequest,
-    LeavingMember, MemberId, OffsetToCommit, SyncRequest, Synced, WriteRefused,
+    CommitRequest, Coordinator, Effects, FetchOffsetsRequest, FetchPartitions, FetchedOffset,
+    Generation, GroupAnswer, GroupError, GroupId, GroupRecord, GroupRequest, GroupRules,
+    GroupState, GroupWrite, GroupWriteId, HeartbeatRequest, InstanceId, JoinProtocol, JoinRequest,
+    Joined, LeaveRequest, LeavingMember, MemberId, OffsetToCommit, SyncRequest, Synced,
+    WriteRefused,
 };
 use crate::io::clock::Monotonic;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TimestampMs, TopicId, TopicName};
+use crate::model::{
+    LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
+    TransactionOutcome,
+};
+
+pub enum Logged {
+    /// With its producer, if it is in a transactional batch.
+    Record(Option<ProducerId>, GroupRecord),
+    Marker(ProducerId, TransactionOutcome),
+}
 
 pub struct Stage {
     pub coordinator: Coordinator<u32>,
@@ -22,7 +32,9 @@ pub struct Stage {
     /// How far it has jumped ahead, which no age follows.
     pub held_ms: i64,
     /// What is on disk.
-    pub log: Vec<GroupRecord>,
+    pub log: Vec<Logged>,
+    /// The producers of transactional writes.
+    producers: BTreeMap<GroupWriteId, ProducerId>,
     /// What is on its way there.
     pub writes: VecDeque<GroupWrite>,
     /// How many of the first `writes` have timed out. They are in the log, so none of them can be refused.
@@ -52,6 +64,7 @@ impl Stage {
             wall: TimestampMs(1_000_000_000_000),
             held_ms: 0,
             log: Vec::new(),
+            producers: BTreeMap::new(),
             writes: VecDeque::new(),
             timed_out_count: 0,
             topic_id: Some(TopicId::ZERO),
@@ -90,9 +103,18 @@ impl Stage {
     pub fn ask(&mut self, request: GroupRequest) -> u32 {
         let token = self.asked;
         self.asked += 1;
+        let producer = match &request {
+            GroupRequest::Commit(commit) => commit
+                .transaction
+                .as_ref()
+                .map(|transaction| transaction.producer_id),
+            _ => None,
+        };
         let effects = self
             .coordinator
             .execute(request, token, self.now, self.wall);
+        self.producers
+            .extend(effects.writes.iter().map(|write| write.id).zip(producer));
         self.absorb(effects);
         token
     }
@@ -114,7 +136,13 @@ impl Stage {
             return false;
         };
         self.timed_out_count = self.timed_out_count.saturating_sub(1);
-        self.log.extend(write.records);
+        let producer = self.producers.remove(&write.id);
+        self.log.extend(
+            write
+                .records
+                .into_iter()
+                .map(|record| Logged::Record(producer, record)),
+        );
         let effects = self.coordinator.on_confirmed(write.id, self.now, self.wall);
         self.absorb(effects);
         true
@@ -122,6 +150,21 @@ impl Stage {
 
     pub fn confirm_all(&mut self) {
         while self.confirm_one() {}
+    }
+
+    /// The log without its markers.
+    pub fn records(&self) -> impl DoubleEndedIterator<Item = &GroupRecord> {
+        self.log.iter().filter_map(|logged| match logged {
+            Logged::Record(_, record) => Some(record),
+            Logged::Marker(..) => None,
+        })
+    }
+
+    /// Commits all writes, and then the marker.
+    pub fn marker(&mut self, producer: i64, outcome: TransactionOutcome) {
+        self.confirm_all();
+        self.log.push(Logged::Marker(ProducerId(producer), outcome));
+        self.coordinator.on_marker(ProducerId(producer), outcome);
     }
 
     pub fn refuse_one(&mut self, why: WriteRefused) -> bool {
@@ -197,11 +240,22 @@ impl Stage {
         self.timed_out_count = 0;
         self.answered.extend(0..self.asked);
         self.coordinator = Coordinator::new(self.rules.clone());
-        for record in &self.log {
-            let replayed = self
-                .coordinator
-                .replay(&record.key, record.value.as_deref(), |_| record.topic_id);
-            replayed.expect("what was written can be read");
+        self.producers.clear();
+        for logged in &self.log {
+            match logged {
+                Logged::Marker(producer, outcome) => {
+                    self.coordinator.on_marker(*producer, *outcome)
+                }
+                Logged::Record(producer, record) => {
+                    let replayed = self.coordinator.replay(
+                        *producer,
+                        &record.key,
+                        record.value.as_deref(),
+                        |_| record.topic_id,
+                    );
+                    replayed.expect("what was written can be read");
+                }
+            }
         }
         self.begin();
     }
@@ -292,6 +346,13 @@ impl Stage {
     /// What a fetch says once whatever there is to write is written.
     pub fn fetch(&mut self, partition: i32) -> Option<i64> {
         self.confirm_all();
+        self.fetched(partition)
+            .committed
+            .map(|committed| committed.offset.0)
+    }
+
+    /// The whole answer for one partition, without writing anything first.
+    pub fn fetched(&mut self, partition: i32) -> FetchedOffset {
         let request = FetchOffsetsRequest {
             group: group(),
             partitions: FetchPartitions::These(vec![crate::group::TopicPartitions {
@@ -300,20 +361,18 @@ impl Stage {
                 partitions: vec![PartitionIndex(partition)],
             }]),
         };
-        match self.call(GroupRequest::FetchOffsets(request)) {
-            GroupAnswer::FetchOffsets(Ok(found)) => {
-                found[0].committed.as_ref().map(|it| it.offset.0)
-            }
+        let token = self.ask(GroupRequest::FetchOffsets(request));
+        match self.take(token) {
+            Some(GroupAnswer::FetchOffsets(Ok(mut found))) => found.remove(0),
             other => panic!("{other:?}"),
         }
     }
 
     /// What a fetch sees now, without writing anything first.
     pub fn peek(&mut self, partition: i32) -> Option<i64> {
-        let writes = std::mem::take(&mut self.writes);
-        let seen = self.fetch(partition);
-        self.writes = writes;
-        seen
+        self.fetched(partition)
+            .committed
+            .map(|committed| committed.offset.0)
     }
 
     /// The answers of a commit of one offset.
@@ -439,6 +498,7 @@ pub fn simple_commit(partition: i32, at: i64) -> CommitRequest {
         instance: None,
         retention_ms: None,
         offsets: vec![offset(partition, at)],
+        transaction: None,
     }
 }
 

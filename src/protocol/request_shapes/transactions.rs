@@ -1,4 +1,4 @@
-//! The shapes of the requests to a transaction coordinator.
+//! The shapes of the requests about transactions.
 
 use crate::protocol::field::{BOOL, Field, INT16, INT32, INT64, Kind, array, field};
 
@@ -42,4 +42,28 @@ pub(super) const LIST: &[Field] = &[
     field("TransactionalIdPattern", Kind::String)
         .since(2)
         .nullable_since(2),
+];
+
+const COMMITTED_PARTITION: Kind = Kind::Struct(&[
+    field("PartitionIndex", INT32),
+    field("CommittedOffset", INT64),
+    field("CommittedLeaderEpoch", INT32).since(2),
+    field("CommittedMetadata", Kind::String).nullable(),
+]);
+
+pub(super) const COMMIT_OFFSETS: &[Field] = &[
+    field("TransactionalId", Kind::String),
+    field("GroupId", Kind::String),
+    field("ProducerId", INT64),
+    field("ProducerEpoch", INT16),
+    field("GenerationIdOrMemberEpoch", INT32).since(3),
+    field("MemberId", Kind::String).since(3),
+    field("GroupInstanceId", Kind::String).since(3).nullable(),
+    array(
+        "Topics",
+        &Kind::Struct(&[
+            field("Name", Kind::String),
+            array("Partitions", &COMMITTED_PARTITION),
+        ]),
+    ),
 ];

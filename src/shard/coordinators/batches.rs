@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 
+use crate::model::{ProducerEpoch, ProducerId, Sequence};
+use crate::partition::transaction_guard::TransactionGuard;
 use crate::record::encode::BatchBuilder;
+use crate::record::header::Attributes;
 
 /// The writes of one iteration share a batch up to this size. Further writes begin another batch.
 const STATE_BATCH_BYTES: usize = 256 * 1024;
@@ -14,10 +17,20 @@ const RECORD_OVERHEAD_BYTES_MAX: usize = 64;
 pub struct StateBatch<W> {
     pub records: Bytes,
     pub writes: Vec<W>,
+    /// Set for a transactional batch.
+    pub guard: Option<TransactionGuard>,
+}
+
+/// A producer whose transaction is known to include the coordinator's partition.
+#[derive(Clone, Copy)]
+pub struct VerifiedProducer {
+    pub id: ProducerId,
+    pub epoch: ProducerEpoch,
+    pub guard: TransactionGuard,
 }
 
 pub struct BatchPacker<W> {
-    batches: Vec<(BatchBuilder, Vec<W>)>,
+    batches: Vec<(BatchBuilder, Vec<W>, Option<TransactionGuard>)>,
     room_bytes: usize,
 }
 
@@ -38,22 +51,38 @@ impl<W> BatchPacker<W> {
     /// Returns the batch that takes all records of `write`. A write that is larger than `STATE_BATCH_BYTES` has a batch of its own, which
     /// the log refuses if it is too large for any.
     pub fn batch_for(&mut self, write: W, write_bytes: usize) -> &mut BatchBuilder {
-        if self.batches.is_empty() || write_bytes > self.room_bytes {
-            self.batches.push((BatchBuilder::new(), Vec::new()));
+        if self.room_bytes == 0 || write_bytes > self.room_bytes {
+            self.batches.push((BatchBuilder::new(), Vec::new(), None));
             self.room_bytes = STATE_BATCH_BYTES.max(write_bytes);
         }
         self.room_bytes -= write_bytes;
-        let (builder, writes) = self.batches.last_mut().expect("a batch was begun");
+        let (builder, writes, _) = self.batches.last_mut().expect("a batch was begun");
         writes.push(write);
         builder
+    }
+
+    /// Returns a batch in the producer's transaction that takes only the records of `write`.
+    pub fn transactional_batch_for(
+        &mut self,
+        write: W,
+        producer: VerifiedProducer,
+    ) -> &mut BatchBuilder {
+        let builder = BatchBuilder::new()
+            .attributes(Attributes(0).with_transactional())
+            .producer(producer.id, producer.epoch, Sequence::FIRST);
+        self.batches
+            .push((builder, vec![write], Some(producer.guard)));
+        self.room_bytes = 0;
+        &mut self.batches.last_mut().expect("a batch was begun").0
     }
 
     pub fn finish(self) -> Vec<StateBatch<W>> {
         let batches = self.batches.into_iter();
         batches
-            .map(|(builder, writes)| StateBatch {
+            .map(|(builder, writes, guard)| StateBatch {
                 records: builder.build().into(),
                 writes,
+                guard,
             })
             .collect()
     }

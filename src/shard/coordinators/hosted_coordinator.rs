@@ -24,7 +24,7 @@ pub trait HostedCoordinator: Sized + 'static {
     fn writer(&self) -> &StateWriter<Self::WriteId>;
 
     /// Called only while the coordinator serves. It fills `slot` exactly once, now or later.
-    fn execute(&self, request: Self::Request, slot: ReplySlot<Reply<Self>>);
+    fn execute(self: &Rc<Self>, request: Self::Request, slot: ReplySlot<Reply<Self>>);
 
     /// Takes what has to be appended. Called at the end of the event-loop iteration in which the coordinator woke its writer.
     fn take_batches(&self) -> Vec<StateBatch<Self::WriteId>>;

@@ -12,12 +12,14 @@ use crate::io::event::{Event, Signal};
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::record::InvalidBatch;
+use crate::record::marker::MARKER_BYTES_MAX;
 use crate::shard::call::Call;
-use crate::shard::command::{AppendReply, PartitionError};
+use crate::shard::command::{AppendReply, MarkerItem, PartitionError};
 use crate::shard::coordinators::batches::StateBatch;
 use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
 use crate::shard::coordinators::late_appends::{LateAppend, LateAppends};
 use crate::shard::hosted::token::AppendReceipt;
+use crate::shard::reply_group::ReplySlot;
 use crate::shard::write::intake::Intake;
 
 /// A batch that waits for its acknowledgement.
@@ -26,6 +28,8 @@ struct OwnAppend<W> {
     size_bytes: usize,
     receipt: AppendReceipt,
     done: Call<Vec<AppendReply>>,
+    /// Also receives the result of the append.
+    forward_to: Option<ReplySlot<AppendReply>>,
 }
 
 /// `W` is the id of a write.
@@ -59,6 +63,10 @@ impl<W> StateWriter<W> {
         self.has_writes.raise();
     }
 
+    pub fn intake(&self) -> &Rc<Intake> {
+        &self.intake
+    }
+
     /// Makes `settle` check its condition again.
     pub fn notify_settled(&self) {
         self.settled.notify();
@@ -77,26 +85,71 @@ pub(super) async fn append_writes<H: HostedCoordinator>(hosted: Rc<H>) {
     let (tenure, writer) = (hosted.tenure(), hosted.writer());
     while !tenure.has_resigned() {
         writer.has_writes.wait().await;
-        for StateBatch { records, writes } in hosted.take_batches() {
+        for StateBatch {
+            records,
+            writes,
+            guard,
+        } in hosted.take_batches()
+        {
             if writer.late.borrow().is_full() {
                 let outcome = WriteOutcome::Refused(WriteRefused::Unavailable);
                 report(&*hosted, &writes, outcome);
                 continue;
             }
             let (size_bytes, receipt) = (records.len(), AppendReceipt::default());
-            let done = writer
-                .intake
-                .append_own(tenure.partition(), records, receipt.clone());
+            let (intake, partition) = (&writer.intake, tenure.partition());
+            let done = match guard {
+                None => intake.append_own(partition, records, receipt.clone()),
+                Some(guard) => {
+                    intake.append_own_transactional(partition, records, receipt.clone(), guard)
+                }
+            };
             writer.appends.borrow_mut().push_back(OwnAppend {
                 writes,
                 size_bytes,
                 receipt,
                 done,
+                forward_to: None,
             });
         }
-        if !writer.is_confirming.replace(true) {
-            executor::spawn_local(confirm_writes(hosted.clone())).detach();
-        }
+        begin_confirming(&hosted);
+    }
+}
+
+/// Appends a transaction's marker now. The coordinator gets its outcome as that of `write`, in log order with its own writes.
+pub fn append_marker<H: HostedCoordinator>(
+    hosted: &Rc<H>,
+    item: MarkerItem,
+    write: H::WriteId,
+    slot: ReplySlot<AppendReply>,
+) {
+    let (tenure, writer) = (hosted.tenure(), hosted.writer());
+    if writer.late.borrow().is_full() {
+        return tenure
+            .context()
+            .router()
+            .fill(slot, Err(PartitionError::TimedOut));
+    }
+    let receipt = AppendReceipt::default();
+    let done = writer.intake.append_own_marker(
+        tenure.partition(),
+        item.marker,
+        item.flow,
+        receipt.clone(),
+    );
+    writer.appends.borrow_mut().push_back(OwnAppend {
+        writes: vec![write],
+        size_bytes: MARKER_BYTES_MAX,
+        receipt,
+        done,
+        forward_to: Some(slot),
+    });
+    begin_confirming(hosted);
+}
+
+fn begin_confirming<H: HostedCoordinator>(hosted: &Rc<H>) {
+    if !hosted.writer().is_confirming.replace(true) {
+        executor::spawn_local(confirm_writes(hosted.clone())).detach();
     }
 }
 
@@ -105,10 +158,14 @@ async fn confirm_writes<H: HostedCoordinator>(hosted: Rc<H>) {
     let (tenure, writer) = (hosted.tenure(), hosted.writer());
     let next = || writer.appends.borrow_mut().pop_front();
     while let Some(append) = next() {
-        let failure = if Planted::CommitBeforeWrite.is_here() {
+        let failure = if Planted::CommitBeforeWrite.is_here() && append.forward_to.is_none() {
             None
         } else {
-            append.done.await.remove(0).err()
+            let reply = append.done.await.remove(0);
+            if let Some(slot) = append.forward_to {
+                tenure.context().router().fill(slot, reply.clone());
+            }
+            reply.err()
         };
         if tenure.has_resigned() {
             continue;

@@ -74,6 +74,11 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
         }
     }
 
+    /// The partition's coordinator, whether or not it serves.
+    pub fn get(&self, id: TopicPartition) -> Option<Rc<H>> {
+        self.hosted.borrow().get(&id).cloned()
+    }
+
     pub fn serving(&self, id: TopicPartition) -> Result<Rc<H>, NotServing> {
         match self.hosted.borrow().get(&id) {
             Some(hosted) if !self.context.is_stopping() => {

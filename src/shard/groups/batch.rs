@@ -1,13 +1,25 @@
 //! Turns the writes of a group coordinator into batches.
 
 use crate::group::{GroupWrite, GroupWriteId};
-use crate::model::{TimestampMs, TopicId};
+use crate::model::{ProducerId, TimestampMs, TopicId, TransactionOutcome};
 use crate::record::records::RecordHeaders;
-use crate::shard::coordinators::batches::{BatchPacker, StateBatch, record_bytes_max};
+use crate::shard::coordinators::batches::{
+    BatchPacker, StateBatch, VerifiedProducer, record_bytes_max,
+};
 
 /// An offset with its own expiry time has a value of version 1, which has no topic id. The id's 16 bytes go into this record header, which
 /// Kafka's tools and older nodes ignore.
 const TOPIC_ID_HEADER: &str = "topic.id";
+
+/// What the group coordinator is told about when the log commits it.
+#[derive(Clone, Copy)]
+pub enum LogWrite {
+    Records(GroupWriteId),
+    Marker(ProducerId, TransactionOutcome),
+}
+
+/// A write that waits for the end of the event-loop iteration, with its producer if it belongs to a transaction.
+pub type QueuedWrite = (GroupWrite, Option<VerifiedProducer>);
 
 pub fn topic_id_in(headers: RecordHeaders<'_>) -> Option<TopicId> {
     let (_, value) = headers
@@ -17,14 +29,18 @@ pub fn topic_id_in(headers: RecordHeaders<'_>) -> Option<TopicId> {
 }
 
 /// Each write goes into one batch as a whole.
-pub fn batches_of(writes: Vec<GroupWrite>, now: TimestampMs) -> Vec<StateBatch<GroupWriteId>> {
+pub fn batches_of(writes: Vec<QueuedWrite>, now: TimestampMs) -> Vec<StateBatch<LogWrite>> {
     let mut packer = BatchPacker::default();
-    for write in writes {
+    for (write, producer) in writes {
         let records = write.records.iter();
         let write_bytes = records
             .map(|record| record_bytes_max(&record.key, record.value.as_ref()))
             .sum();
-        let batch = packer.batch_for(write.id, write_bytes);
+        let id = LogWrite::Records(write.id);
+        let batch = match producer {
+            None => packer.batch_for(id, write_bytes),
+            Some(producer) => packer.transactional_batch_for(id, producer),
+        };
         for record in &write.records {
             let topic_id = record.topic_id.as_ref();
             let header = topic_id.map(|id| (TOPIC_ID_HEADER, Some(&id.0.as_bytes()[..])));

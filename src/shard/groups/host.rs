@@ -11,12 +11,13 @@ use crate::metrics::{Gauge, GroupSample};
 use crate::model::TopicPartition;
 use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::shard::call::ReplyTo;
-use crate::shard::command::{GroupItem, GroupReply};
+use crate::shard::command::{AppendReply, GroupItem, GroupReply, MarkerItem};
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::table::CoordinatorTable;
 use crate::shard::groups::hosted_groups::HostedGroups;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
+use crate::shard::reply_group::{Complete, ReplyGroup};
 use crate::shard::write::intake::Intake;
 
 pub struct GroupHost {
@@ -62,6 +63,22 @@ impl GroupHost {
 
     pub fn ask(&self, items: Vec<GroupItem>, reply: ReplyTo<Vec<GroupReply>>) {
         self.hosted.ask(items, reply);
+    }
+
+    /// Appends transaction markers to any partitions of this shard. A marker for the offsets topic goes through its group coordinator.
+    pub fn write_markers(&self, items: Vec<MarkerItem>, reply: ReplyTo<Vec<AppendReply>>) {
+        let slots = match ReplyGroup::open(items.len(), reply) {
+            Ok(slots) => slots,
+            Err(Complete { reply, replies }) => {
+                return self.context.router().answer(reply, replies);
+            }
+        };
+        for (item, slot) in items.into_iter().zip(slots) {
+            match self.hosted.get(item.partition) {
+                Some(groups) => groups.write_marker(item, slot),
+                None => self.intake.write_marker(item, slot),
+            }
+        }
     }
 
     /// New settings hold, and the offsets that were committed for deleted topics go.

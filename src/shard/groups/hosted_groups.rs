@@ -1,13 +1,14 @@
 //! Runs the group coordinator of one partition of the offsets topic, for one leader epoch. It carries out the effects of each call to the
 //! coordinator: it answers pending requests, queues records for the log, and sets the timer to the next deadline.
 
+mod transactions;
+
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
 
 use crate::coordinator::WriteOutcome;
 use crate::group::{
-    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest,
-    GroupRules, GroupWrite, GroupWriteId,
+    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules,
 };
 use crate::io::clock::Monotonic;
 use crate::io::executor;
@@ -16,15 +17,16 @@ use crate::metadata::MetadataImage;
 use crate::metrics::{Counter, Latency};
 use crate::model::{TimestampMs, TopicId, TopicName};
 use crate::record::header::RecordBatchHeader;
+use crate::record::marker;
 use crate::record::records::Record;
 use crate::shard::command::GroupReply;
 use crate::shard::context::ShardContext;
-use crate::shard::coordinators::batches::StateBatch;
+use crate::shard::coordinators::batches::{StateBatch, VerifiedProducer};
 use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
 use crate::shard::coordinators::loader::{self, Unreadable};
 use crate::shard::coordinators::state_writer::{StateWriter, apply_late_appends};
 use crate::shard::coordinators::tenure::{NotServing, Tenure};
-use crate::shard::groups::batch::{batches_of, topic_id_in};
+use crate::shard::groups::batch::{LogWrite, QueuedWrite, batches_of, topic_id_in};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::write::intake::Intake;
@@ -39,12 +41,12 @@ type GroupEffects = Effects<ReplySlot<GroupReply>>;
 pub struct HostedGroups {
     context: Rc<ShardContext>,
     tenure: Tenure,
-    writer: StateWriter<GroupWriteId>,
+    writer: StateWriter<LogWrite>,
     coordinator: RefCell<GroupCoordinator>,
     /// The groups may hold offsets of deleted topics.
     has_deletions: Cell<bool>,
     /// To be appended at the end of this event-loop iteration.
-    writes: RefCell<Vec<GroupWrite>>,
+    writes: RefCell<Vec<QueuedWrite>>,
     /// Changes of all groups that are in progress, some groups at a time.
     sliced_count: Cell<usize>,
 }
@@ -121,13 +123,21 @@ impl HostedGroups {
         record: &Record<'_>,
         image: &MetadataImage,
     ) -> Result<(), Unreadable> {
+        let key = record.key.ok_or(Unreadable::NoKey)?;
         if header.attributes.is_control() {
+            if let Some(outcome) = marker::outcome_of(key) {
+                self.coordinator().on_marker(header.producer_id, outcome);
+            }
             return Ok(());
         }
-        let key = record.key.ok_or(Unreadable::NoKey)?;
+        let producer = header
+            .attributes
+            .is_transactional()
+            .then_some(header.producer_id);
         let topic_id =
             |name: &TopicName| topic_id_in(record.headers).or_else(|| topic_ids_of(image)(name));
-        self.coordinator().replay(key, record.value, topic_id)?;
+        self.coordinator()
+            .replay(producer, key, record.value, topic_id)?;
         Ok(())
     }
 
@@ -140,6 +150,23 @@ impl HostedGroups {
             return Err(GroupError::CoordinatorLoading);
         }
         Ok(())
+    }
+
+    fn execute_for(
+        &self,
+        producer: Option<VerifiedProducer>,
+        request: GroupRequest,
+        slot: ReplySlot<GroupReply>,
+    ) {
+        if let GroupRequest::Commit(commit) = &request
+            && let Err(error) = self.check_topic_ids(commit)
+        {
+            return self.context.router().fill(slot, Err(error));
+        }
+        apply_late_appends(self);
+        self.run_for(producer, |coordinator, now, wall| {
+            coordinator.execute(request, slot, now, wall)
+        });
     }
 
     /// Deletes the offsets of deleted topics: now, or at the end of the load.
@@ -167,6 +194,15 @@ impl HostedGroups {
         &self,
         call: impl FnOnce(&mut GroupCoordinator, Monotonic, TimestampMs) -> GroupEffects,
     ) {
+        self.run_for(None, call);
+    }
+
+    /// Like `run`. With a `producer`, the resulting writes belong to its transaction.
+    fn run_for(
+        &self,
+        producer: Option<VerifiedProducer>,
+        call: impl FnOnce(&mut GroupCoordinator, Monotonic, TimestampMs) -> GroupEffects,
+    ) {
         if self.tenure.has_resigned() {
             return;
         }
@@ -187,7 +223,9 @@ impl HostedGroups {
             self.context.router().fill(slot, Ok(answer));
         }
         if !effects.writes.is_empty() {
-            self.writes.borrow_mut().extend(effects.writes);
+            self.writes
+                .borrow_mut()
+                .extend(effects.writes.into_iter().map(|write| (write, producer)));
             self.writer.wake();
         }
         self.tenure.set_deadline(self.next_deadline());
@@ -213,27 +251,30 @@ impl HostedCoordinator for HostedGroups {
     type Request = GroupRequest;
     type Answer = GroupAnswer;
     type Error = GroupError;
-    type WriteId = GroupWriteId;
+    type WriteId = LogWrite;
 
     fn tenure(&self) -> &Tenure {
         &self.tenure
     }
 
-    fn writer(&self) -> &StateWriter<GroupWriteId> {
+    fn writer(&self) -> &StateWriter<LogWrite> {
         &self.writer
     }
 
-    fn execute(&self, request: GroupRequest, slot: ReplySlot<GroupReply>) {
-        if let GroupRequest::Commit(commit) = &request
-            && let Err(error) = self.check_topic_ids(commit)
+    fn execute(self: &Rc<Self>, request: GroupRequest, slot: ReplySlot<GroupReply>) {
+        if let GroupRequest::Commit(CommitRequest {
+            transaction: Some(transaction),
+            ..
+        }) = &request
         {
-            return self.context.router().fill(slot, Err(error));
+            let committing = self.clone().commit_in(transaction.clone(), request, slot);
+            executor::spawn_local(committing).detach();
+            return;
         }
-        apply_late_appends(self);
-        self.run(|coordinator, now, wall| coordinator.execute(request, slot, now, wall));
+        self.execute_for(None, request, slot);
     }
 
-    fn take_batches(&self) -> Vec<StateBatch<GroupWriteId>> {
+    fn take_batches(&self) -> Vec<StateBatch<LogWrite>> {
         batches_of(self.writes.take(), self.context.clock().now())
     }
 
@@ -241,7 +282,15 @@ impl HostedCoordinator for HostedGroups {
         !self.writes.borrow().is_empty() || self.sliced_count.get() > 0
     }
 
-    fn on_write(&self, write: GroupWriteId, outcome: WriteOutcome) {
+    fn on_write(&self, write: LogWrite, outcome: WriteOutcome) {
+        let write = match (write, outcome) {
+            (LogWrite::Records(write), _) => write,
+            (LogWrite::Marker(producer, ended), WriteOutcome::Committed) => {
+                return self.coordinator().on_marker(producer, ended);
+            }
+            // The transaction coordinator sends the marker again.
+            (LogWrite::Marker(..), WriteOutcome::TimedOut(_) | WriteOutcome::Refused(_)) => return,
+        };
         self.run(|coordinator, now, wall| match outcome {
             WriteOutcome::Committed => coordinator.on_confirmed(write, now, wall),
             WriteOutcome::TimedOut(why) => coordinator.on_timed_out(write, why, now, wall),

@@ -209,12 +209,12 @@ mod tests {
         TestShard::run(async |shard| {
             let (moved, calm) = (shard.create("a", &[]).await, shard.create("b", &[]).await);
             shard.elect(&moved, Some(TestShard::NODE)).await;
-            let (local, intake) = (
+            let (local, groups) = (
                 LocalShards::new(&shard.parts.context),
-                shard.parts.intake.clone(),
+                shard.parts.groups.clone(),
             );
             local.set_executor(Box::new(move |command| match command {
-                Command::WriteMarkers(items, reply) => intake.write_markers(items, reply),
+                Command::WriteMarkers(items, reply) => groups.write_markers(items, reply),
                 other => panic!("{other:?}"),
             }));
             let partitions = [&moved, &calm].map(|hosted| (hosted.partition, LeaderEpoch::FIRST));

@@ -215,11 +215,11 @@ impl HostedCoordinator for HostedTransactions {
         &self.writer
     }
 
-    fn execute(&self, request: TransactionRequest, slot: Slot) {
+    fn execute(self: &Rc<Self>, request: TransactionRequest, slot: Slot) {
         if let Err(error) = self.check_topic_ids(&request) {
             return self.context().router().fill(slot, Err(error));
         }
-        apply_late_appends(self);
+        apply_late_appends(&**self);
         self.run(|coordinator, time| coordinator.execute(request, slot, time));
     }
 

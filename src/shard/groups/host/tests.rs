@@ -1,5 +1,7 @@
 //! Tests of group coordinators on a shard with a real log.
 
+mod transactions;
+
 use super::*;
 use crate::controller::ClusterView;
 use crate::group::{
@@ -13,6 +15,7 @@ use crate::metrics::Counter;
 use crate::model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicName};
 use crate::partition::leader::Acks;
 use crate::record::encode::BatchBuilder;
+use crate::shard::command::PartitionError;
 use crate::shard::test_shard::TestShard;
 use bytes::Bytes;
 use std::sync::Arc;
@@ -60,6 +63,7 @@ fn commit_request(shard: &TestShard, offset: i64) -> CommitRequest {
         instance: None,
         retention_ms: None,
         offsets: vec![offset],
+        transaction: None,
     }
 }
 

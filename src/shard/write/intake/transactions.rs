@@ -17,12 +17,12 @@ use crate::partition::leader::Acks;
 use crate::partition::replica::ProducerRefusal;
 use crate::partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
 use crate::record::{RecordBatchHeader, marker};
-use crate::shard::call::{Call, ReplyTo};
+use crate::shard::call::Call;
 use crate::shard::command::{AppendReply, MarkerItem, PartitionError, ProducerTransaction};
 use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::token::{AppendReceipt, AppendToken};
-use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
+use crate::shard::reply_group::ReplySlot;
 use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
@@ -258,23 +258,7 @@ impl Intake {
         call
     }
 
-    /// Answers each item when the whole ISR has its marker.
-    pub fn write_markers(
-        self: &Rc<Self>,
-        items: Vec<MarkerItem>,
-        reply: ReplyTo<Vec<AppendReply>>,
-    ) {
-        let slots = match ReplyGroup::open(items.len(), reply) {
-            Ok(slots) => slots,
-            Err(Complete { reply, replies }) => {
-                return self.context.router().answer(reply, replies);
-            }
-        };
-        for (item, slot) in items.into_iter().zip(slots) {
-            self.write_marker(item, slot);
-        }
-    }
-
+    /// Fills `slot` when the whole ISR has the marker.
     pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
         let token = self.own_token(slot);
         match self.table.led(item.partition) {

@@ -1,0 +1,22 @@
+//! Applies transaction markers to the pending offsets of all groups.
+
+use super::Coordinator;
+use crate::io::planted::Planted;
+use crate::model::{ProducerId, TransactionOutcome};
+
+impl<T> Coordinator<T> {
+    /// Commits or drops the producer's pending offsets. The caller passes each marker once it is committed, in log order with the replayed
+    /// records or the confirmed writes. A marker without pending offsets changes nothing.
+    pub fn on_marker(&mut self, producer: ProducerId, mut outcome: TransactionOutcome) {
+        if Planted::AbortedOffsetsApplied.is_here() {
+            outcome = TransactionOutcome::Commit;
+        }
+        for (id, partitions) in self.open_transactions.take(producer) {
+            self.apply_to(id, |group| {
+                for (topic, partition) in &partitions {
+                    group.end_pending_offset(topic, *partition, producer, outcome);
+                }
+            });
+        }
+    }
+}

@@ -1,0 +1,43 @@
+//! Finds the pending offsets of a producer, so that its marker visits no others.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::id::GroupId;
+use crate::model::{PartitionIndex, ProducerId, TopicName};
+
+/// The partitions for which one transaction has committed offsets, by group.
+pub type CommittedPartitions = BTreeMap<GroupId, BTreeSet<(TopicName, PartitionIndex)>>;
+
+/// A partition stays listed until the marker, even if a tombstone has deleted its pending offset.
+#[derive(Debug, Default)]
+pub struct OpenTransactions {
+    by_producer: BTreeMap<ProducerId, CommittedPartitions>,
+    entry_count: usize,
+}
+
+impl OpenTransactions {
+    /// The memory of one entry, roughly.
+    pub const ENTRY_BYTES: usize = 128;
+
+    pub fn bytes(&self) -> usize {
+        self.entry_count * Self::ENTRY_BYTES
+    }
+
+    pub fn add(
+        &mut self,
+        producer: ProducerId,
+        group: &GroupId,
+        topic: &TopicName,
+        partition: PartitionIndex,
+    ) {
+        let groups = self.by_producer.entry(producer).or_default();
+        let partitions = groups.entry(group.clone()).or_default();
+        self.entry_count += usize::from(partitions.insert((topic.clone(), partition)));
+    }
+
+    pub fn take(&mut self, producer: ProducerId) -> CommittedPartitions {
+        let groups = self.by_producer.remove(&producer).unwrap_or_default();
+        self.entry_count -= groups.values().map(BTreeSet::len).sum::<usize>();
+        groups
+    }
+}

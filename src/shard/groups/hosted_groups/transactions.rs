@@ -1,0 +1,82 @@
+//! The two ways in which transactions write to the offsets topic: offset commits and markers.
+
+use std::rc::Rc;
+
+use super::HostedGroups;
+use crate::group::{GroupError, GroupRequest, OffsetTransaction};
+use crate::partition::replica::ProducerRefusal;
+use crate::shard::command::{AppendReply, GroupReply, MarkerItem, PartitionError};
+use crate::shard::coordinators::batches::VerifiedProducer;
+use crate::shard::coordinators::state_writer::append_marker;
+use crate::shard::groups::batch::LogWrite;
+use crate::shard::reply_group::ReplySlot;
+use crate::shard::verification::{VerifyRefusal, VerifyRequest};
+
+impl HostedGroups {
+    /// Verifies the transaction and then executes the commit. In this order no rebalance can complete between the check of the member's
+    /// generation and the write, so the partition's next owner finds the offset pending.
+    pub(super) async fn commit_in(
+        self: Rc<Self>,
+        transaction: OffsetTransaction,
+        request: GroupRequest,
+        slot: ReplySlot<GroupReply>,
+    ) {
+        match self.verify(transaction).await {
+            Ok(producer) => self.execute_for(Some(producer), request, slot),
+            Err(error) => self.context.router().fill(slot, Err(error)),
+        }
+    }
+
+    async fn verify(&self, transaction: OffsetTransaction) -> Result<VerifiedProducer, GroupError> {
+        let (id, epoch, partition) = (
+            transaction.producer_id,
+            transaction.producer_epoch,
+            self.tenure.partition(),
+        );
+        let request = VerifyRequest {
+            transactional_id: transaction.id,
+            producer_id: id,
+            producer_epoch: epoch,
+            partition: partition.partition,
+            topic: partition.topic.clone(),
+            flow: transaction.flow,
+        };
+        let verified = self.writer.intake().verify(partition, request).await;
+        self.tenure.check_serving()?;
+        if self.context.is_stopping() {
+            return Err(GroupError::NotCoordinator);
+        }
+        let guard = verified.map_err(|error| group_error(&error))?;
+        Ok(VerifiedProducer { id, epoch, guard })
+    }
+
+    /// A load would miss a marker that is appended meanwhile, so until it ends the transaction coordinator gets an error and retries.
+    pub fn write_marker(self: &Rc<Self>, item: MarkerItem, slot: ReplySlot<AppendReply>) {
+        if self.is_loading() || self.tenure.has_resigned() || self.context.is_stopping() {
+            return self
+                .context
+                .router()
+                .fill(slot, Err(PartitionError::NotLeader));
+        }
+        let write = LogWrite::Marker(item.marker.producer_id, item.marker.outcome);
+        append_marker(self, item, write, slot);
+    }
+}
+
+fn group_error(error: &PartitionError) -> GroupError {
+    match error {
+        PartitionError::Producer(ProducerRefusal::Fenced { .. }) => GroupError::ProducerFenced,
+        PartitionError::Unverified(refusal) => match refusal {
+            VerifyRefusal::Fenced => GroupError::ProducerFenced,
+            VerifyRefusal::WrongProducerId => GroupError::WrongProducerId,
+            VerifyRefusal::NotInTransaction | VerifyRefusal::TooManyPartitions => {
+                GroupError::NotInTransaction
+            }
+            // Every client retries on this error, without looking for another group coordinator.
+            VerifyRefusal::Concurrent | VerifyRefusal::CoordinatorUnavailable => {
+                GroupError::CoordinatorLoading
+            }
+        },
+        _ => GroupError::NotCoordinator,
+    }
+}

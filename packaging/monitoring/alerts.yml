@@ -249,3 +249,11 @@ groups:
         annotations:
           summary: "{{ $labels.job }}: group {{ $labels.group }} is {{ $value | humanize }} records behind on {{ $labels.topic }}, and the lag grows"
           runbook: docs/operations.md#consumer-lag
+
+      # A coordinator aborts a transaction after transaction.max.timeout.ms at the latest, which is 15 minutes by default.
+      - alert: CorelogTransactionHanging
+        expr: max by (job, instance) (corelog_oldest_open_transaction_age_seconds) > 1200
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }}: a transaction has blocked read_committed consumers for {{ $value | humanizeDuration }}"
+          runbook: docs/operations.md#hanging-transaction

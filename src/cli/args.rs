@@ -13,6 +13,7 @@ use super::group::GroupCommand;
 use super::produce::ProduceArguments;
 use super::reassign::partitions::PartitionCommand;
 use super::topic::TopicCommand;
+use super::transaction::TransactionCommand;
 use super::user::UserCommand;
 
 /// Where a broker keeps its data if nothing else is said (`log.dirs`).
@@ -78,6 +79,11 @@ pub(super) enum Command {
     Acl {
         #[command(subcommand)]
         command: AclCommand,
+    },
+    /// List, describe and abort transactions.
+    Transaction {
+        #[command(subcommand)]
+        command: TransactionCommand,
     },
     /// List all configs, or show and change the configs of a topic or broker.
     Config(ConfigArguments),

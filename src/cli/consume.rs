@@ -10,13 +10,13 @@ mod start;
 use std::thread;
 use std::time::Duration;
 
-use clap::Args;
+use clap::{Args, ValueEnum};
 
 use crate::client::cluster::Cluster;
 use crate::client::membership::{Membership, REBALANCE_TIMEOUT};
 use crate::client::metadata::TopicPartition;
 use crate::client::wait::Wait;
-use crate::model::{Offset, TimestampMs, counted};
+use crate::model::{IsolationLevel, Offset, TimestampMs, counted};
 
 use super::cluster_arguments::ClusterArguments;
 use super::exit::{CliError, Outcome};
@@ -38,6 +38,17 @@ const JOIN_TIMEOUT_MIN: Duration = Duration::from_secs(4);
 
 /// The process exits this long after the first signal at the latest. The last commit and leaving the group take less.
 const STOP_TIMEOUT: Duration = Duration::from_secs(4);
+
+#[derive(Clone, Copy, Debug, ValueEnum)]
+#[value(rename_all = "snake_case")]
+enum Isolation {
+    /// Print all records, including those of open and aborted transactions.
+    #[value(alias = "read-uncommitted")]
+    ReadUncommitted,
+    /// Skip aborted records, and stop before the first record of an open transaction.
+    #[value(alias = "read-committed")]
+    ReadCommitted,
+}
 
 #[derive(Args, Debug)]
 pub(super) struct ConsumeArguments {
@@ -78,6 +89,14 @@ pub(super) struct ConsumeArguments {
     /// Stop each partition before its first record at or after this time. Takes the same values as --from-time.
     #[arg(long, value_name = "TIME", value_parser = parse_time)]
     until_time: Option<TimestampMs>,
+    /// Which records of transactions to print.
+    #[arg(
+        long,
+        alias = "isolation-level",
+        value_name = "LEVEL",
+        default_value = "read_uncommitted"
+    )]
+    isolation: Isolation,
     #[command(flatten)]
     filter: Filter,
     /// Output format of each record: %t topic, %p partition, %o offset, %T timestamp in ms, %k key, %v value, %h headers; \t, \n.
@@ -107,6 +126,10 @@ pub(super) struct ConsumeArguments {
 pub(super) fn run(arguments: &ConsumeArguments) -> Result<Outcome, CliError> {
     check_range(arguments)?;
     let mut cluster = arguments.cluster.connect()?;
+    cluster.set_isolation(match arguments.isolation {
+        Isolation::ReadUncommitted => IsolationLevel::ReadUncommitted,
+        Isolation::ReadCommitted => IsolationLevel::ReadCommitted,
+    });
     let start = match arguments.from_time {
         Some(time) => Start::Time(time),
         None => arguments.from,

@@ -34,6 +34,7 @@ mod signals;
 mod table;
 mod time;
 mod topic;
+mod transaction;
 mod user;
 mod watch;
 
@@ -84,6 +85,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Partition { command } => reassign::partitions::run(command),
         Command::Group { command } => group::run(command),
         Command::Acl { command } => acl::run(command),
+        Command::Transaction { command } => transaction::run(command),
         Command::Config(arguments) => config::run(arguments),
         Command::User { command } => user::run(command),
         Command::Produce(arguments) => produce::run(&arguments),

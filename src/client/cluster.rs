@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ApiKey, FindCoordinatorRequest, MetadataRequest};
 
-use crate::model::NodeId;
+use crate::model::{IsolationLevel, NodeId};
 
 use super::connection::{ClientOptions, Connection};
 use super::error::{ClientError, ErrorCode};
@@ -41,6 +41,7 @@ pub struct Cluster {
     leaders: BTreeMap<TopicPartition, String>,
     coordinators: BTreeMap<String, String>,
     controller: Option<String>,
+    isolation: IsolationLevel,
     wait: Wait,
 }
 
@@ -79,6 +80,7 @@ impl Cluster {
             leaders: BTreeMap::new(),
             coordinators: BTreeMap::new(),
             controller: None,
+            isolation: IsolationLevel::ReadUncommitted,
         })
     }
 
@@ -95,6 +97,16 @@ impl Cluster {
 
     pub fn options(&self) -> &ClientOptions {
         &self.options
+    }
+
+    pub fn isolation(&self) -> IsolationLevel {
+        self.isolation
+    }
+
+    /// Under `ReadCommitted`, fetches and offset lookups end at the last stable offset, fetches hide aborted records, and `committed`
+    /// waits for offsets that a transaction is about to change.
+    pub fn set_isolation(&mut self, isolation: IsolationLevel) {
+        self.isolation = isolation;
     }
 
     pub fn wait(&self) -> &Wait {

@@ -178,11 +178,13 @@ impl ErrorCode {
     pub const INVALID_REQUEST: Self = Self(42);
     pub const OUT_OF_ORDER_SEQUENCE_NUMBER: Self = Self(45);
     pub const DUPLICATE_SEQUENCE_NUMBER: Self = Self(46);
+    pub const CONCURRENT_TRANSACTIONS: Self = Self(51);
     pub const KAFKA_STORAGE_ERROR: Self = Self(56);
     pub const REASSIGNMENT_IN_PROGRESS: Self = Self(60);
     pub const GROUP_ID_NOT_FOUND: Self = Self(69);
     pub const MEMBER_ID_REQUIRED: Self = Self(79);
     pub const NO_REASSIGNMENT_IN_PROGRESS: Self = Self(85);
+    pub const TRANSACTIONAL_ID_NOT_FOUND: Self = Self(105);
 
     pub fn is_ok(self) -> bool {
         self == Self::NONE
@@ -252,6 +254,10 @@ impl ErrorCode {
             41 => "the broker is not the controller",
             42 => "the broker rejected the request as invalid; see its log",
             44 => "the request violates a cluster policy",
+            47 => "the producer has a newer epoch",
+            51 => "the previous transaction is still being completed",
+            52 => "a newer coordinator has written a marker for this producer",
+            53 => "not authorized for this transactional id",
             56 => "the broker's disk failed or is full",
             68 => "the group still has members",
             69 => "the group does not exist",
@@ -259,6 +265,8 @@ impl ErrorCode {
             81 => "the group has reached its maximum size",
             86 => "a member of the group is subscribed to the topic",
             87 => "the topic rejected a record as invalid",
+            88 => "an open transaction has committed an offset for this partition",
+            105 => "the transactional id does not exist",
             _ => return None,
         })
     }

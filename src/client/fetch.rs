@@ -9,13 +9,14 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{ApiKey, BrokerId, FetchRequest};
 
-use crate::model::Offset;
 use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
+use crate::model::{Offset, ProducerId};
 use crate::record::records::{Record, RecordReader};
 use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
 
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
+use super::isolation::{TransactionFilter, wire_code};
 use super::metadata::{Broker, TopicPartition, topic_name};
 
 /// How much one broker may send at once, and of one partition. A batch that is larger comes alone.
@@ -34,6 +35,7 @@ pub struct Fetched {
     pub high_watermark: Offset,
     /// Record batches, the last possibly cut off.
     records: Bytes,
+    filter: TransactionFilter,
 }
 
 impl Cluster {
@@ -87,7 +89,8 @@ impl Cluster {
         let leaders = self.until_ready(|cluster| cluster.by_leader(in_turn))?;
         let mut sent = Vec::new();
         for (leader, partitions) in &leaders {
-            let request = request(positions, partitions, wait, partition_bytes);
+            let request = request(positions, partitions, wait, partition_bytes)
+                .with_isolation_level(wire_code(self.isolation()));
             match self.ask(leader, |broker| broker.send(&request)) {
                 Ok(request) => sent.push((leader, request)),
                 Err(error) => {
@@ -114,11 +117,19 @@ impl Cluster {
                             let about = format!("records of {at}");
                             let refused =
                                 broker.refuse_error(ApiKey::Fetch, &about, part.error_code, None);
+                            let aborted = part.aborted_transactions.iter().flatten();
+                            let aborted = aborted.map(|aborted| {
+                                (
+                                    ProducerId(aborted.producer_id.0),
+                                    Offset(aborted.first_offset),
+                                )
+                            });
                             parts.push(refused.map(|()| Fetched {
                                 from: positions.get(&at).copied().unwrap_or(Offset::ZERO),
                                 at,
                                 high_watermark: Offset(part.high_watermark),
                                 records: part.records.clone().unwrap_or_default(),
+                                filter: TransactionFilter::new(aborted),
                             }));
                         }
                     }
@@ -244,8 +255,8 @@ fn request(
 }
 
 impl Fetched {
-    /// Hands out the records from the offset that was asked for on, until `each` breaks off, and returns the offset to go on with. What
-    /// transactions write for themselves is passed over.
+    /// Hands out the records from the offset that was asked for on, until `each` breaks off, and returns the offset to go on with. Markers
+    /// are skipped, and under `read_committed` so are aborted records.
     pub fn records(
         &self,
         mut each: impl FnMut(&Record<'_>, TimestampType) -> ControlFlow<()>,
@@ -255,6 +266,7 @@ impl Fetched {
             reason,
         };
         let mut next = self.from;
+        let mut filter = self.filter.clone();
         let mut rest: &[u8] = &self.records;
         while let Some(batch) = whole_batch(rest).map_err(&unreadable)? {
             rest = &rest[batch.len()..];
@@ -267,7 +279,7 @@ impl Fetched {
                     header.base_offset
                 )));
             }
-            if header.attributes.is_control() {
+            if filter.hides(&header) {
                 next = next.max(header.next_offset());
                 continue;
             }
@@ -312,6 +324,7 @@ mod tests {
             from: Offset(from),
             high_watermark: Offset(100),
             records: records.into(),
+            filter: TransactionFilter::default(),
         }
     }
 

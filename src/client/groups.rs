@@ -19,7 +19,7 @@ use kafka_protocol::messages::{
     ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
-use crate::model::Offset;
+use crate::model::{IsolationLevel, Offset};
 
 use super::cluster::Cluster;
 use super::connection::Connection;
@@ -217,7 +217,8 @@ impl Cluster {
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         let request = OffsetFetchRequest::default()
             .with_group_id(group_id(group))
-            .with_topics(None);
+            .with_topics(None)
+            .with_require_stable(self.isolation() == IsolationLevel::ReadCommitted);
         self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;
             broker.refuse_error(

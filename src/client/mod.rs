@@ -3,7 +3,7 @@
 //! It works with any broker that speaks the Kafka protocol, so it must not assume that the broker is Corelog.
 //!
 //! Owns: connections with TLS and SASL, API version negotiation, finding partition leaders, the controller and group coordinators, and typed requests for
-//! topics, configs, reassignments, offsets, records and groups.
+//! topics, configs, reassignments, offsets, records, groups and transactions.
 //! Must never know: the server side of this process, subcommands, terminals or output tables.
 //! Runs on: the calling thread, which it blocks for no longer than its timeouts. It never runs on a shard's core.
 //! After a crash: nothing here survives.
@@ -20,6 +20,7 @@ pub mod elections;
 pub mod error;
 pub mod fetch;
 pub mod groups;
+pub mod isolation;
 pub(crate) mod lag;
 pub mod log_dirs;
 pub mod membership;
@@ -27,6 +28,7 @@ pub mod metadata;
 pub mod murmur2;
 pub mod nodes;
 pub mod offsets;
+pub mod open_transactions;
 pub mod outage;
 pub mod produce;
 pub mod range_assignor;
@@ -35,5 +37,6 @@ pub mod response_shapes;
 pub mod security;
 pub(crate) mod sizes;
 pub mod topics;
+pub mod transactions;
 pub mod users;
 pub mod wait;

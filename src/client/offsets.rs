@@ -5,11 +5,12 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ApiKey, BrokerId, ListOffsetsRequest};
 
-use crate::model::{Offset, TimestampMs};
+use crate::model::{IsolationLevel, Offset, TimestampMs};
 
 use super::cluster::Cluster;
 use super::connection::Connection;
 use super::error::ClientError;
+use super::isolation::wire_code;
 use super::metadata::{Broker, TopicPartition, by_topic, topic_name};
 
 /// Which offset of each partition is asked for.
@@ -17,7 +18,7 @@ use super::metadata::{Broker, TopicPartition, by_topic, topic_name};
 pub enum OffsetAt {
     /// Of the first record that is still there.
     Earliest,
-    /// Behind the last record that consumers see: the high watermark.
+    /// Behind the last record that consumers see: the high watermark, or under `read_committed` the last stable offset.
     Latest,
     /// Of the first record whose timestamp is not before this one.
     Time(TimestampMs),
@@ -42,10 +43,31 @@ impl Cluster {
         partitions: &[TopicPartition],
         at: OffsetAt,
     ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, ClientError> {
+        self.offsets_under(self.isolation(), partitions, at)
+    }
+
+    /// Each partition's high watermark, whatever the isolation level.
+    pub fn high_watermarks(
+        &mut self,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, ClientError> {
+        self.offsets_under(
+            IsolationLevel::ReadUncommitted,
+            partitions,
+            OffsetAt::Latest,
+        )
+    }
+
+    fn offsets_under(
+        &mut self,
+        isolation: IsolationLevel,
+        partitions: &[TopicPartition],
+        at: OffsetAt,
+    ) -> Result<BTreeMap<TopicPartition, Option<Offset>>, ClientError> {
         self.until_ready(|cluster| {
             let mut offsets = BTreeMap::new();
             for (leader, partitions) in cluster.by_leader(partitions)? {
-                let request = list_offsets_request(&partitions, at);
+                let request = list_offsets_request(&partitions, at, isolation);
                 let found = cluster.ask(&leader, |broker| list_offsets(broker, &request))?;
                 offsets.extend(found);
             }
@@ -68,7 +90,7 @@ impl Cluster {
         partitions: &[&TopicPartition],
         at: OffsetAt,
     ) -> Result<Vec<(TopicPartition, Offset)>, ClientError> {
-        let request = list_offsets_request(partitions, at);
+        let request = list_offsets_request(partitions, at, self.isolation());
         let response = self.ask(&broker.address, |connection| connection.call(&request))?;
         let mut offsets = Vec::new();
         for topic in &response.topics {
@@ -83,7 +105,11 @@ impl Cluster {
     }
 }
 
-fn list_offsets_request(partitions: &[&TopicPartition], at: OffsetAt) -> ListOffsetsRequest {
+fn list_offsets_request(
+    partitions: &[&TopicPartition],
+    at: OffsetAt,
+    isolation: IsolationLevel,
+) -> ListOffsetsRequest {
     let asked = |(partition, ()): &(i32, ())| {
         ListOffsetsPartition::default()
             .with_partition_index(*partition)
@@ -100,6 +126,7 @@ fn list_offsets_request(partitions: &[&TopicPartition], at: OffsetAt) -> ListOff
         .collect();
     ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
+        .with_isolation_level(wire_code(isolation))
         .with_topics(topics)
 }
 

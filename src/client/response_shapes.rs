@@ -9,6 +9,7 @@ mod consumer_groups;
 mod login;
 mod nodes;
 mod replicas;
+mod transactions;
 mod users;
 
 use kafka_protocol::messages::ApiKey;
@@ -519,6 +520,12 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::DeleteTopics, (1, 5), 4, DELETE_TOPICS),
     api(ApiKey::DeleteRecords, (0, 2), 2, replicas::DELETE_RECORDS),
     api(ApiKey::InitProducerId, (0, 5), 2, INIT_PRODUCER_ID),
+    api(
+        ApiKey::WriteTxnMarkers,
+        (1, 1),
+        1,
+        transactions::WRITE_MARKERS,
+    ),
     api(ApiKey::DescribeAcls, (1, 3), 2, acls::DESCRIBE),
     api(ApiKey::CreateAcls, (1, 3), 2, acls::CREATE),
     api(ApiKey::DeleteAcls, (1, 3), 2, acls::DELETE),
@@ -556,7 +563,20 @@ pub const SPOKEN: &[SpokenApi] = &[
     api(ApiKey::AlterUserScramCredentials, (0, 0), 0, users::ALTER),
     api(ApiKey::DescribeQuorum, (2, 2), 0, nodes::DESCRIBE_QUORUM),
     api(ApiKey::DescribeCluster, (2, 2), 0, nodes::DESCRIBE_CLUSTER),
+    api(
+        ApiKey::DescribeProducers,
+        (0, 0),
+        0,
+        transactions::DESCRIBE_PRODUCERS,
+    ),
     api(ApiKey::UnregisterBroker, (0, 0), 0, nodes::VOTER_CHANGE),
+    api(
+        ApiKey::DescribeTransactions,
+        (0, 0),
+        0,
+        transactions::DESCRIBE,
+    ),
+    api(ApiKey::ListTransactions, (0, 2), 0, transactions::LIST),
     api(
         ApiKey::ConsumerGroupDescribe,
         (0, 1),

@@ -50,7 +50,7 @@ pub struct PartitionLoad {
     /// 0 if the partition was not sampled.
     pub sampled_records: u64,
     pub keyless_share: Option<f64>,
-    /// Offsets without a record, usually because compaction has removed it. They count for no key.
+    /// Offsets without a record, usually because compaction has removed it, or with a transaction marker. They count for no key.
     pub missing_share: Option<f64>,
     pub keys: Vec<HotKey>,
 }
@@ -83,7 +83,7 @@ impl Skew {
             .sum();
         (missing_share >= MISSING_SHARE_REPORTED).then(|| {
             format!(
-                "{:.1}% of the offsets have no record, usually because of compaction, so a key's true share can be much higher.",
+                "{:.1}% of the offsets have no record, usually because of compaction or transaction markers, so a key's true share can be much higher.",
                 100.0 * missing_share
             )
         })

@@ -198,6 +198,12 @@ CASES = {
         shards("clock_held_seconds", 3600, 3600),
         shards("clock_held_seconds", "3600x30 0x9", 0),
     ),
+    "CorelogTransactionHanging": Case(
+        "a: a transaction has blocked read_committed consumers for 40m 0s",
+        NODE,
+        shards("oldest_open_transaction_age_seconds", "0+60x40", 5),
+        shards("oldest_open_transaction_age_seconds", "0x24 0+60x15", "0+60x30 0x9"),
+    ),
     "CorelogSeriesOmitted": Case(
         "a omits 12 topic series because of metrics.series.max",
         NODE | {"kind": "topic"},

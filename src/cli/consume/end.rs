@@ -13,7 +13,7 @@ use crate::model::{Offset, TimestampMs};
 /// A partition ends at the first of these limits that it reaches.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Until {
-    /// The high watermark when reading begins.
+    /// The high watermark when reading begins, or under `read_committed` the last stable offset.
     pub(super) log_end: bool,
     pub(super) offset: Option<Offset>,
     pub(super) time: Option<TimestampMs>,

@@ -420,7 +420,7 @@ impl Session {
     ) -> Result<(), CliError> {
         let partitions: Vec<_> = self.positions.keys().cloned().collect();
         let starts = cluster.offsets(&partitions, OffsetAt::Earliest)?;
-        let ends = cluster.offsets(&partitions, OffsetAt::Latest)?;
+        let ends = cluster.high_watermarks(&partitions)?;
         let mut moved = false;
         for (at, position) in &mut self.positions {
             let start = starts[at].unwrap_or(Offset::ZERO);

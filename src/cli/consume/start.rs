@@ -46,7 +46,11 @@ impl Start {
         cluster: &mut Cluster,
         partitions: &[TopicPartition],
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-        let ends = cluster.offsets(partitions, OffsetAt::Latest)?;
+        let ends = match self {
+            // An offset within an open transaction is valid, even if it cannot be read yet.
+            Self::Offset(_) => cluster.high_watermarks(partitions)?,
+            _ => cluster.offsets(partitions, OffsetAt::Latest)?,
+        };
         let found = match self {
             Self::Latest => ends.clone(),
             Self::Time(time) => cluster.offsets(partitions, OffsetAt::Time(time))?,

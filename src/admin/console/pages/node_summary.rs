@@ -18,6 +18,9 @@ use crate::model::counted;
 /// A disk that fills up within this time is highlighted.
 const FULL_SOON_SECONDS: f64 = 86_400.0;
 
+/// An open transaction of this age is highlighted, as by the alert CorelogTransactionHanging.
+const TRANSACTION_LATE_SECONDS: f64 = 1_200.0;
+
 #[derive(Serialize)]
 pub(super) struct NodeSummary {
     pub(super) node: i32,
@@ -51,6 +54,8 @@ pub(super) struct Activity {
     follower_last_fetch_ms_max: u64,
     groups: u64,
     group_members: u64,
+    /// In the partitions that these shards lead. 0 without an open transaction.
+    oldest_open_transaction_seconds: u64,
     pub(super) request_bytes_in_flight: u64,
     pub(super) mesh_queue_messages: u64,
     pub(super) fetches_waiting: u64,
@@ -109,6 +114,7 @@ impl Activity {
             follower_last_fetch_ms_max: max(Gauge::FollowerLastFetchMsMax),
             groups: sum(Gauge::Groups),
             group_members: sum(Gauge::GroupMembers),
+            oldest_open_transaction_seconds: max(Gauge::OldestOpenTransactionAgeSeconds),
             request_bytes_in_flight: sum(Gauge::RequestBytesInFlight),
             mesh_queue_messages: sum(Gauge::MeshQueueMessages),
             fetches_waiting: sum(Gauge::FetchesWaiting),
@@ -184,6 +190,12 @@ impl NodeSummary {
             (direct, all) => format!("on {direct} of {all} shards"),
         };
         let follower_lag = counted(activity.follower_lag_offsets_max, "offset");
+        let open_seconds = activity.oldest_open_transaction_seconds as f64;
+        let oldest_open = if open_seconds > 0.0 {
+            units::duration(open_seconds)
+        } else {
+            "none".to_owned()
+        };
         html! {
             h2 { "Replication and groups" }
             dl.facts {
@@ -195,6 +207,7 @@ impl NodeSummary {
                 (fact("longest follower silence", format!("{} ms", activity.follower_last_fetch_ms_max)))
                 (fact("groups", count(activity.groups)))
                 (fact("group members", count(activity.group_members)))
+                (toned_fact(Tone::Warn.when(open_seconds > TRANSACTION_LATE_SECONDS), "oldest open transaction", oldest_open))
             }
             h2 { "Storage" }
             dl.facts {

@@ -254,9 +254,13 @@ fn ages(peers: &Peers, positions: BTreeSet<Position>) -> BTreeMap<Position, f64>
                 if peers.is_out_of_time() || fetched_bytes.load(Relaxed) >= TIMED_BYTES_MAX {
                     break;
                 }
-                let header = match next_batch(cluster, broker, position) {
-                    Ok(Some(header)) => header,
-                    Ok(None) | Err(ClientError::Refused { .. }) => continue,
+                let header = match next_data(cluster, broker, position) {
+                    Ok(Unread::Batch(header)) => header,
+                    Ok(Unread::OnlyMarkers) => {
+                        ages.push((position.clone(), 0.0));
+                        continue;
+                    }
+                    Ok(Unread::Unknown) | Err(ClientError::Refused { .. }) => continue,
                     Err(error) => return Err(error),
                 };
                 fetched_bytes.fetch_add(header.size_bytes(), Relaxed);
@@ -272,6 +276,36 @@ fn ages(peers: &Peers, positions: BTreeSet<Position>) -> BTreeMap<Position, f64>
         },
     );
     answers.into_values().flatten().collect()
+}
+
+/// What a consumer at some position has yet to read.
+enum Unread {
+    Batch(RecordBatchHeader),
+    OnlyMarkers,
+    Unknown,
+}
+
+/// Skips transaction markers: a consumer that has read every record may still have committed the offset of the last marker.
+fn next_data(
+    cluster: &mut Cluster,
+    leader: &Broker,
+    position: &Position,
+) -> Result<Unread, ClientError> {
+    /// After more markers in a row the age is unknown.
+    const MARKERS_SKIPPED_MAX: usize = 16;
+    let Some(mut header) = next_batch(cluster, leader, position)? else {
+        return Ok(Unread::Unknown);
+    };
+    for _ in 0..MARKERS_SKIPPED_MAX {
+        if !header.attributes.is_control() {
+            return Ok(Unread::Batch(header));
+        }
+        match cluster.batch_header(leader, &position.0, header.next_offset())? {
+            Some(next) => header = next,
+            None => return Ok(Unread::OnlyMarkers),
+        }
+    }
+    Ok(Unread::Unknown)
 }
 
 /// The batch at the position, or the first batch of the log if retention has deleted the position.

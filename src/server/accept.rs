@@ -14,8 +14,8 @@ use crate::io::executor::{self, Task};
 use crate::io::net::{Accepted, Listener};
 use crate::io::recv::RecvPool;
 use crate::metrics::{Counter, Gauge};
-use crate::model::Principal;
 use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
+use crate::model::{Principal, SecurityProtocol};
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
 use crate::server::connection_rules::ConnectionRules;
@@ -235,10 +235,15 @@ impl State {
             executor::spawn_local(async move {
                 let _given_back_last = (place, counted, in_listener);
                 if let Some(tls) = tls {
-                    let limit =
-                        Duration::from_millis(state.shard.config().tls_handshake_timeout_ms);
                     // Boxed, so that a plaintext connection's task stays small.
-                    match Box::pin(handshake::run(&connection, &tls, peer, limit)).await {
+                    let handshake = handshake::run(
+                        &connection,
+                        &tls,
+                        peer,
+                        &state.shard,
+                        &state.pending_logins,
+                    );
+                    match Box::pin(handshake).await {
                         Some(principal) => context.principal = principal,
                         None => return,
                     }
@@ -262,7 +267,7 @@ impl State {
             .rules
             .rates
             .reserve(&self.shard.config(), listener, self.now());
-        if self.rules.listeners[listener].login.is_some() {
+        if self.shard.config().listeners[listener].protocol != SecurityProtocol::Plaintext {
             pause = pause.max(self.pending_logins.accept_pause(self.now()));
         }
         if !pause.is_zero() {

@@ -1,4 +1,4 @@
-//! The first phase of a connection on an SSL or SASL_SSL listener.
+//! The first phase of a connection on an SSL or SASL_SSL listener. It shares the limits of connections that have not logged in.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -7,14 +7,19 @@ use crate::io::executor::timeout;
 use crate::io::net::Connection;
 use crate::io::tls::{ServerTls, TlsFailure};
 use crate::model::Principal;
+use crate::server::pending_logins::PendingLogins;
+use crate::shard::runtime::Shard;
 
 /// Returns the principal of the client's certificate. `None`: the handshake has failed, and that is counted and logged.
 pub async fn run(
     connection: &Connection,
     tls: &ServerTls,
     peer: SocketAddr,
-    limit: Duration,
+    shard: &Shard,
+    pending: &PendingLogins,
 ) -> Option<Principal> {
+    let _place = pending.enter(connection.closer());
+    let limit = Duration::from_millis(shard.config().tls_handshake_timeout_ms);
     let presented = timeout(limit, connection.accept_tls(tls)).await;
     let presented = presented.unwrap_or_else(|_| Err(TlsFailure::timeout(limit)));
     match presented.and_then(|certificate| tls.principal(Some(certificate.as_slice()))) {
@@ -25,6 +30,7 @@ pub async fn run(
         }
         Err(failure) => {
             tls.note_failure(peer, &failure);
+            pending.note_unfinished(shard.clock().monotonic());
             None
         }
     }

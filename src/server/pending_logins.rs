@@ -23,7 +23,7 @@ const LARGE_FRAMES_MAX: usize = 16;
 /// More connections than this per second that end without a login are a flood.
 const FLOOD_PER_SECOND: u32 = 100;
 
-/// During a flood, and for this long after it, a SASL listener pauses for [`FLOOD_ACCEPT_PAUSE`] before each new connection.
+/// During a flood, and for this long after it, a SASL or TLS listener pauses for [`FLOOD_ACCEPT_PAUSE`] before each new connection.
 const FLOOD_HOLD: Duration = Duration::from_secs(1);
 const FLOOD_ACCEPT_PAUSE: Duration = Duration::from_millis(4);
 
@@ -90,7 +90,7 @@ impl PendingLogins {
         }
     }
 
-    /// How long a SASL listener waits before it serves a new connection. The pause leaves the shard to established clients.
+    /// How long a SASL or TLS listener waits before it serves a new connection. The pause leaves the shard to established clients.
     pub fn accept_pause(&self, now: Monotonic) -> Duration {
         match self.flooded_at.get() {
             Some(at) if now.since(at) < FLOOD_HOLD => FLOOD_ACCEPT_PAUSE,

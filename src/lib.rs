@@ -22,6 +22,7 @@ pub mod model;
 pub mod partition;
 pub mod peer;
 pub mod protocol;
+pub mod quota;
 pub mod record;
 pub mod replication;
 pub mod sasl;

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::api::fetch_session_cache::ConnectionSession;
 use crate::api::gate::GateState;
+use crate::api::throttle::Throttle;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
@@ -32,6 +33,7 @@ pub struct ApiContext {
     pub is_tailing: Rc<Cell<bool>>,
     pub gate: GateState,
     pub fetch_session: Rc<ConnectionSession>,
+    pub throttle: Rc<Throttle>,
 }
 
 impl ApiContext {

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
+use crate::api::client_quotas;
 use crate::api::context::ApiContext;
 use crate::api::gate::{self, Verdict};
 use crate::api::reply::{PendingReply, Reply, RequestId};
@@ -105,7 +106,11 @@ pub fn dispatch(
     }
     match id.key {
         ApiKey::Produce => shared(produce::dispatch(context, id, body.decode()?)),
-        ApiKey::Fetch => shared(fetch::dispatch(context, replies, id, body.decode()?)),
+        ApiKey::Fetch => Ok(Dispatch {
+            reply: fetch::dispatch(context, replies, id, body.decode()?),
+            is_exclusive: context.throttle.fetch_bytes_max(&context.shard).is_some(),
+            holds_bytes: true,
+        }),
         ApiKey::ListOffsets => shared(list_offsets::dispatch(context, id, body.decode()?)),
         ApiKey::OffsetForLeaderEpoch => shared(offset_for_leader_epoch::dispatch(
             context,
@@ -172,6 +177,8 @@ pub fn dispatch(
         ApiKey::ListPartitionReassignments => {
             body.answer(context, list_partition_reassignments::handle)
         }
+        ApiKey::DescribeClientQuotas => body.answer(context, client_quotas::describe),
+        ApiKey::AlterClientQuotas => body.answer(context, client_quotas::alter),
         ApiKey::DescribeQuorum => body.answer(context, describe_quorum::handle),
         ApiKey::UpdateFeatures => body.answer(context, update_features::handle),
         ApiKey::AddRaftVoter => body.answer(context, member_changes::add_voter),

@@ -134,6 +134,8 @@ impl Fetch {
             None => selection.room_bytes(),
         };
         let asked_bytes = usize::try_from(request.max_bytes).unwrap_or(0);
+        let quota_bytes = context.throttle.fetch_bytes_max(&context.shard);
+        let asked_bytes = asked_bytes.min(quota_bytes.unwrap_or(usize::MAX));
         let response_bytes_max = asked_bytes.min(context.config().fetch_max_bytes);
         let max_wait = Duration::from_millis(u64::try_from(request.max_wait_ms).unwrap_or(0));
         let min_bytes = if selection.has_refusal() || max_wait.is_zero() {
@@ -387,7 +389,9 @@ impl Fetch {
             .flatten()
             .flatten()
             .map(|it| it.records_bytes);
-        if sizes.sum::<usize>() >= TAILING_RESPONSE_BYTES_MAX {
+        let sent_bytes: usize = sizes.sum();
+        context.throttle.charge_fetch(&context.shard, sent_bytes);
+        if sent_bytes >= TAILING_RESPONSE_BYTES_MAX {
             context.is_tailing.set(false);
         }
         let records_bytes = memory_bytes(&answers);

@@ -66,7 +66,7 @@ pub fn response_of(
         }
     });
     FetchResponse {
-        throttle_time_ms: 0,
+        throttle_time_ms: context.throttle.time_ms(&context.shard),
         error_code: 0,
         session_id: NO_SESSION_ID,
         topics: topics.collect(),

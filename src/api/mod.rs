@@ -18,6 +18,7 @@ mod alter_partition_reassignments;
 pub mod api_versions;
 mod authorized_operations;
 mod brokers;
+mod client_quotas;
 mod config_changes;
 mod config_resource;
 pub mod context;
@@ -77,6 +78,7 @@ pub mod sync_group;
 #[cfg(test)]
 mod test_context;
 mod text;
+pub mod throttle;
 mod transaction_coordinator;
 mod txn_offset_commit;
 pub mod update_features;

@@ -223,7 +223,8 @@ fn respond(
     topics: Vec<TopicSlots>,
 ) -> Result<Reply, crate::protocol::response::ResponseError> {
     let mut codes = Vec::new();
-    let mut response = ProduceResponse::default();
+    let throttle_time_ms = context.throttle.time_ms(&context.shard);
+    let mut response = ProduceResponse::default().with_throttle_time_ms(throttle_time_ms);
     let mut hints = LeaderHints::new(context);
     for topic in topics {
         let partitions = topic.slots.into_iter().map(|slot| {

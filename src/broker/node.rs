@@ -24,6 +24,7 @@ use crate::metadata::{DirectoryId, MetadataImage, Registration};
 use crate::metrics::MetricsRegistry;
 use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use crate::model::{BrokerEpoch, ShardId};
+use crate::quota::Budgets;
 use crate::server::connection_rules::ConnectionRules;
 use crate::storage::cache::CacheBudget;
 
@@ -332,6 +333,7 @@ impl Node {
 
         let mut listeners = bound.map_or_else(|| bind_all(parts), Ok)?;
         self.addresses = listeners[0].iter().map(BoundListener::local_addr).collect();
+        let quota_budgets = Budgets::default();
         let fetch_session_slots = SessionSlots::new(config.fetch_sessions_max);
         let connection_descriptors = DescriptorShare::new(parts.connections_max);
         let cache_budget = parts.cache.clone();
@@ -370,6 +372,7 @@ impl Node {
                 open_files_max: parts.open_segments_per_shard,
                 connection_descriptors: connection_descriptors.clone(),
                 connection_rules: connection_rules.clone(),
+                quota_budgets: quota_budgets.clone(),
                 fetch_session_slots: fetch_session_slots.clone(),
                 ended,
             };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use crate::api::context::ApiContext;
 use crate::api::fetch_session_cache::{SessionCache, SessionSlots};
 use crate::api::gate::GateState;
+use crate::api::throttle::Throttle;
 use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ClusterWatch, ControllerCommand};
@@ -25,6 +26,7 @@ use crate::model::Principal;
 use crate::model::ShardId;
 use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
+use crate::quota::Budgets;
 use crate::server::accept::Server;
 use crate::server::connection_rules::ConnectionRules;
 use crate::shard::command::Message;
@@ -61,6 +63,7 @@ pub struct ShardSeat {
     pub connection_descriptors: DescriptorShare,
     pub connection_rules: ConnectionRules,
     pub fetch_session_slots: SessionSlots,
+    pub quota_budgets: Budgets,
     /// Told when the shard has stopped and its clients have their answers.
     pub ended: AnswerSender<()>,
 }
@@ -135,6 +138,7 @@ pub async fn run(seat: ShardSeat) {
             is_tailing: Rc::default(),
             fetch_session: fetch_sessions.connection(),
             gate: GateState::new(&shard.config().authorizer),
+            throttle: Rc::new(Throttle::new(seat.quota_budgets.clone())),
             shard: shard.clone(),
             controller: controller.clone(),
             cluster: seat.cluster.clone(),

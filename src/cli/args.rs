@@ -11,6 +11,7 @@ use super::config::ConfigArguments;
 use super::consume::ConsumeArguments;
 use super::group::GroupCommand;
 use super::produce::ProduceArguments;
+use super::quota::QuotaCommand;
 use super::reassign::partitions::PartitionCommand;
 use super::topic::TopicCommand;
 use super::transaction::TransactionCommand;
@@ -91,6 +92,11 @@ pub(super) enum Command {
     User {
         #[command(subcommand)]
         command: UserCommand,
+    },
+    /// Set, delete and list client quotas.
+    Quota {
+        #[command(subcommand)]
+        command: QuotaCommand,
     },
     /// Produce one record per line of stdin or a file.
     Produce(ProduceArguments),

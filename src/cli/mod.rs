@@ -27,6 +27,7 @@ mod man_pages;
 mod partition_choice;
 pub mod preflight;
 mod produce;
+mod quota;
 mod reassign;
 mod recovery_bar;
 mod run_broker;
@@ -88,6 +89,7 @@ fn run(command: Command) -> Result<Outcome, CliError> {
         Command::Transaction { command } => transaction::run(command),
         Command::Config(arguments) => config::run(arguments),
         Command::User { command } => user::run(command),
+        Command::Quota { command } => quota::run(command),
         Command::Produce(arguments) => produce::run(&arguments),
         Command::Consume(arguments) => consume::run(&arguments),
         Command::Completions { shell } => completions::run(shell),

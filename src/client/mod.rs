@@ -31,6 +31,7 @@ pub mod offsets;
 pub mod open_transactions;
 pub mod outage;
 pub mod produce;
+pub mod quotas;
 pub mod range_assignor;
 pub mod reassignments;
 pub mod response_shapes;

@@ -8,6 +8,7 @@ mod acls;
 mod consumer_groups;
 mod login;
 mod nodes;
+mod quotas;
 mod replicas;
 mod transactions;
 mod users;
@@ -554,6 +555,8 @@ pub const SPOKEN: &[SpokenApi] = &[
         replicas::LIST,
     ),
     api(ApiKey::OffsetDelete, (0, 0), i16::MAX, OFFSET_DELETE),
+    api(ApiKey::DescribeClientQuotas, (0, 1), 1, quotas::DESCRIBE),
+    api(ApiKey::AlterClientQuotas, (0, 1), 1, quotas::ALTER),
     api(
         ApiKey::DescribeUserScramCredentials,
         (0, 0),

@@ -18,6 +18,7 @@ use super::listener::{HostName, HostPort, Listener, ListenerConfigs, inter_broke
 use super::overrides::Overrides;
 use super::peer_listener::PeerConfigs;
 use super::peer_security::{PeerTlsConfig, peer_tls};
+use super::quota_settings::QuotaConfig;
 use super::replication::{ReplicationConfig, parse_selector};
 use super::tls_settings;
 use super::topic::TopicConfig;
@@ -72,6 +73,7 @@ pub struct BrokerConfig {
     pub fetch_sessions_max: usize,
     pub groups: GroupConfig,
     pub healing: HealingConfig,
+    pub quota: QuotaConfig,
     /// The name of the listener on which this broker sends Kafka requests to other brokers. Empty on a node that is only a controller.
     pub inter_broker_listener: String,
     /// For clients: at least one on a broker, none on a node that is only a controller.
@@ -282,6 +284,10 @@ impl BrokerConfig {
                 &values.parsed("super.users", |list| Ok(list.to_owned()))?,
                 values.parsed("allow.everyone.if.no.acl.found", parse_boolean)?,
             )?,
+            quota: QuotaConfig {
+                window: Duration::from_secs(values.number("quota.window.size.seconds")?),
+                window_count: values.number("quota.window.num")?,
+            },
             healing: HealingConfig {
                 is_enabled: values.parsed("self.healing.enable", parse_boolean)?,
                 delay: Duration::from_millis(values.number("self.healing.delay.ms")?),

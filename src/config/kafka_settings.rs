@@ -57,7 +57,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
     (Only(&["true"], "a leader always verifies that its partition is in the transaction"), "transaction.partition.verification.enable"),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
-    (Only(&[LONG_MAX], "quotas are not supported"), "quota.consumer.default quota.producer.default"),
+    (Only(&[LONG_MAX], "set default quotas with corelog quota or kafka-configs"), "quota.consumer.default quota.producer.default"),
     (Only(&["-1"], "an offset commit always waits for all in-sync replicas"), "offsets.commit.required.acks"),
     (
         Only(&[LONG_MAX], "set log.message.timestamp.before.max.ms and log.message.timestamp.after.max.ms instead"),
@@ -117,7 +117,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         "alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
          auto.include.jmx.reporter config.providers. controller.quota.window.num controller.quota.window.size.seconds kafka.csv.metrics.dir
          kafka.metrics.polling.interval.secs metrics.jmx.exclude metrics.jmx.include metrics.num.samples metrics.recording.level
-         metrics.sample.window.ms quota.window.num quota.window.size.seconds
+         metrics.sample.window.ms
          replication.quota.window.num replication.quota.window.size.seconds telemetry.max.bytes",
     ),
     // Delegation tokens, Kerberos, and the logins of the broker as a SASL client:

@@ -46,6 +46,8 @@ catalogue! {
         ReadPauses => ("read_pauses", "Times that reading from a connection paused because the connection or shard reached \
              its limit of bytes in flight"),
         AuthorizationDenials => ("authorization_denials", "Requests, or items of a request, that the ACLs denied"),
+        ProduceThrottles => ("produce_throttles", "Produce requests that exceeded their client's quota, so that the connection was muted"),
+        FetchThrottles => ("fetch_throttles", "Fetch responses that exceeded their client's quota, so that the connection was muted"),
         MeshMessages => ("mesh_messages", "Messages sent to other shards"),
         MeshStalls => ("mesh_stalls", "Times that a message to another shard waited because the queue was full"),
         BatchesAppended => ("batches_appended", "Record batches appended to logs"),

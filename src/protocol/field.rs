@@ -37,10 +37,23 @@ pub const INT64: Kind = Kind::Fixed {
     name: "int64",
     size_bytes: 8,
 };
+pub const FLOAT64: Kind = Kind::Fixed {
+    name: "float64",
+    size_bytes: 8,
+};
 pub const UUID: Kind = Kind::Fixed {
     name: "uuid",
     size_bytes: 16,
 };
+
+/// The entity in the requests and responses of the quota APIs.
+pub const QUOTA_ENTITY: Field = array(
+    "Entity",
+    &Kind::Struct(&[
+        field("EntityType", Kind::String),
+        field("EntityName", Kind::String).nullable(),
+    ]),
+);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {

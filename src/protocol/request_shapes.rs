@@ -6,6 +6,7 @@ use kafka_protocol::messages::ApiKey;
 
 use super::field::{BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field, one};
 
+mod quotas;
 mod reassignments;
 mod sasl;
 mod transactions;
@@ -567,6 +568,8 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::ListPartitionReassignments, 0, reassignments::LIST),
     // Never flexible.
     request(ApiKey::OffsetDelete, i16::MAX, OFFSET_DELETE),
+    request(ApiKey::DescribeClientQuotas, 1, quotas::DESCRIBE),
+    request(ApiKey::AlterClientQuotas, 1, quotas::ALTER),
     request(
         ApiKey::DescribeUserScramCredentials,
         0,

@@ -13,6 +13,7 @@ use crate::api::context::ApiContext;
 use crate::api::dispatch;
 use crate::api::reply::RequestId;
 use crate::api::reply_budget::ReplySize;
+use crate::api::throttle::QuotaExhausted;
 use crate::io::executor;
 use crate::io::net::{Connection, NetError, Reader, Writer};
 use crate::io::recv::RecvPool;
@@ -41,6 +42,8 @@ pub enum ConnectionEnd {
     Response(#[from] crate::protocol::response::ResponseError),
     #[error("cannot decode the request: {0}")]
     Decode(dispatch::DecodeError),
+    #[error(transparent)]
+    Quota(#[from] QuotaExhausted),
 }
 
 impl ConnectionEnd {
@@ -138,6 +141,9 @@ async fn receive(
     let router = context.shard.router();
     let mut unfinished = Unfinished::default();
     loop {
+        // A muted connection reads nothing, so it holds none of the memory for requests.
+        let unmuted = context.throttle.unmuted(&context.shard, &context.principal);
+        presence.without_haste(context.shard.clock(), unmuted).await;
         let wanted_bytes = receiver.wanted_bytes();
         let ready = admission.ready_to_receive(router, &mut unfinished, wanted_bytes);
         presence.without_haste(context.shard.clock(), ready).await;
@@ -172,6 +178,14 @@ async fn receive(
                 }
                 Err(error) => return Err(error.into()),
             };
+            if let Ok(request) = &request {
+                let admitted = context
+                    .throttle
+                    .admit(&context.shard, &context.principal, request);
+                presence
+                    .without_haste(context.shard.clock(), admitted)
+                    .await?;
+            }
             let ready = admission.ready_to_dispatch(router, size);
             presence.without_haste(context.shard.clock(), ready).await;
             let mut admitted = admission.take(&mut undispatched, frame.len(), size);

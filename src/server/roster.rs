@@ -25,19 +25,20 @@ pub struct Presence {
 
 impl Presence {
     /// Awaits what the client is not to be blamed for: meanwhile a request that is half there is not late.
-    pub async fn without_haste(&self, clock: &Clock, wait: impl Future<Output = ()>) {
+    pub async fn without_haste<T>(&self, clock: &Clock, wait: impl Future<Output = T>) -> T {
         let mut wait = pin!(wait);
-        if future::poll_once(wait.as_mut()).await.is_some() {
-            return;
+        if let Some(result) = future::poll_once(wait.as_mut()).await {
+            return result;
         }
         let Some(since) = self.receiving_since.take() else {
             return wait.await;
         };
         let waits_since = clock.monotonic();
-        wait.await;
+        let result = wait.await;
         let now = clock.monotonic();
         self.receiving_since
             .set(Some(since + now.since(waits_since)));
+        result
     }
 }
 

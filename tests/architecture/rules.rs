@@ -19,7 +19,14 @@ const LAYERS: &[(u8, &[&str])] = &[
     ),
     (
         3,
-        &["authorizer", "partition", "peer", "client", "coordinator"],
+        &[
+            "authorizer",
+            "partition",
+            "peer",
+            "client",
+            "coordinator",
+            "quota",
+        ],
     ),
     (
         2,

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use crate::api::client_quotas;
 use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 
@@ -169,19 +170,7 @@ impl Deniable for AlterUserScramCredentialsRequest {
 
 impl Deniable for AlterClientQuotasRequest {
     fn denied(self, code: i16, _version: i16) -> AlterClientQuotasResponse {
-        use alter_client_quotas_response::*;
-        let entries = self.entries.into_iter().map(|entry| {
-            let entity = entry.entity.into_iter().map(|part| {
-                EntityData::default()
-                    .with_entity_type(part.entity_type)
-                    .with_entity_name(part.entity_name)
-            });
-            EntryData::default()
-                .with_entity(entity.collect())
-                .with_error_code(code)
-                .with_error_message(MESSAGE)
-        });
-        AlterClientQuotasResponse::default().with_entries(entries.collect())
+        client_quotas::alter_response(self, std::iter::repeat((code, MESSAGE)))
     }
 }
 

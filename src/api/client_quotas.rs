@@ -1,0 +1,315 @@
+//! DescribeClientQuotas (key 48) and AlterClientQuotas (key 49), versions 0 and 1. KIP-546, KIP-612 (connection rates by address).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::{
+    AlterClientQuotasRequest, AlterClientQuotasResponse, DescribeClientQuotasRequest,
+    DescribeClientQuotasResponse, alter_client_quotas_request as alter_request,
+    alter_client_quotas_response as altered, describe_client_quotas_request::ComponentData,
+    describe_client_quotas_response as described,
+};
+use kafka_protocol::protocol::StrBytes;
+
+use crate::api::admin_context::AdminContext;
+use crate::api::context::ApiContext;
+use crate::api::error_code;
+use crate::api::text::{message, text};
+use crate::controller::{ControllerCommand, NotStored, QuotaChange};
+use crate::metadata::{QuotaEntity, QuotaName};
+use crate::quota::Direction;
+
+const USER: &str = "user";
+const CLIENT_ID: &str = "client-id";
+const IP: &str = "ip";
+
+const CONNECTION_RATE: &str = "connection_creation_rate";
+
+const MATCH_EXACT: i8 = 0;
+const MATCH_DEFAULT: i8 = 1;
+const MATCH_ANY: i8 = 2;
+
+#[derive(Debug, PartialEq, thiserror::Error)]
+enum Invalid {
+    #[error("unknown entity type {0:?}; expected user, client-id or ip")]
+    EntityType(String),
+    #[error("the entity type {0} appears twice")]
+    RepeatedEntityType(String),
+    #[error("an entity needs a user, a client-id or an ip")]
+    EmptyEntity,
+    #[error("an ip cannot be combined with a user or a client-id")]
+    MixedEntity,
+    #[error("{0:?} is not an IP address")]
+    Address(String),
+    #[error("the entity appears twice in the request")]
+    RepeatedEntity,
+    #[error("match type {0} is unknown, or does not fit the name that was given")]
+    MatchType(i8),
+    #[error("{0} appears twice")]
+    RepeatedKey(String),
+    #[error(
+        "the quota {key} is not supported for this entity; the supported quotas are {supported}"
+    )]
+    Key { key: String, supported: String },
+    #[error("{key} must be a whole number from 1 to {max}")]
+    Value { key: String, max: i64 },
+}
+
+pub async fn describe(
+    context: ApiContext,
+    request: DescribeClientQuotasRequest,
+    _version: i16,
+) -> DescribeClientQuotasResponse {
+    let response = DescribeClientQuotasResponse::default();
+    let filter = match filter_of(&request.components) {
+        Ok(filter) => filter,
+        Err(invalid) => {
+            let error = match invalid {
+                Invalid::EntityType(_) => ResponseError::UnsupportedVersion,
+                _ => ResponseError::InvalidRequest,
+            };
+            let response = response.with_error_code(error.code()).with_entries(None);
+            return response.with_error_message(message(invalid));
+        }
+    };
+    let image = context.image();
+    let quotas = image.client_quotas();
+    let entries = quotas.entities().filter_map(|entity| {
+        let parts = parts_of(entity);
+        let matches = filter.iter().all(|(kind, wanted)| {
+            let mut named = parts.iter().filter(|(part_kind, _)| part_kind == kind);
+            named.any(|(_, name)| wanted.as_ref().is_none_or(|wanted| wanted == *name))
+        });
+        if !matches || (request.strict && parts.len() != filter.len()) {
+            return None;
+        }
+        let parts = parts.into_iter().map(|(kind, name)| {
+            described::EntityData::default()
+                .with_entity_type(text(kind))
+                .with_entity_name(match name {
+                    QuotaName::Default => None,
+                    QuotaName::Named(name) => Some(text(name)),
+                })
+        });
+        let values = quotas.values(entity).map(|(key, value)| {
+            let data = described::ValueData::default();
+            data.with_key(text(key)).with_value(value)
+        });
+        let entry = described::EntryData::default().with_entity(parts.collect());
+        Some(entry.with_values(values.collect()))
+    });
+    response
+        .with_error_message(None)
+        .with_entries(Some(entries.collect()))
+}
+
+pub async fn alter(
+    context: ApiContext,
+    request: AlterClientQuotasRequest,
+    _version: i16,
+) -> AlterClientQuotasResponse {
+    let (mut seen, mut changes) = (BTreeSet::new(), Vec::new());
+    let checked = request.entries.iter().map(|entry| {
+        let change = change_of(entry)?;
+        if !seen.insert(change.entity.clone()) {
+            return Err(Invalid::RepeatedEntity);
+        }
+        changes.push(change);
+        Ok(())
+    });
+    let checked: Vec<_> = checked.collect();
+    let (count, validate_only) = (changes.len(), request.validate_only);
+    let command = |reply| ControllerCommand::AlterClientQuotas {
+        changes,
+        validate_only,
+        reply,
+    };
+    let results = context.controller().ask(command).await;
+    let results = results.unwrap_or_else(|_| vec![Err(NotStored::Unconfirmed.into()); count]);
+    let mut results = results.into_iter();
+    let outcomes = checked.into_iter().map(|checked| match checked {
+        Err(invalid) => (ResponseError::InvalidRequest.code(), message(invalid)),
+        Ok(()) => match results.next().expect("each change has a result") {
+            Ok(()) => (0, None),
+            Err(error) => (
+                error_code::of_security_change(&error).code(),
+                message(error),
+            ),
+        },
+    });
+    alter_response(request, outcomes)
+}
+
+/// `outcomes` has an error code and a message for each entry of the request.
+pub(super) fn alter_response(
+    request: AlterClientQuotasRequest,
+    outcomes: impl Iterator<Item = (i16, Option<StrBytes>)>,
+) -> AlterClientQuotasResponse {
+    let entries = request.entries.into_iter().zip(outcomes);
+    let entries = entries.map(|(entry, (code, reason))| {
+        let entity = entry.entity.into_iter().map(|part| {
+            altered::EntityData::default()
+                .with_entity_type(part.entity_type)
+                .with_entity_name(part.entity_name)
+        });
+        let entry = altered::EntryData::default().with_entity(entity.collect());
+        entry.with_error_code(code).with_error_message(reason)
+    });
+    AlterClientQuotasResponse::default().with_entries(entries.collect())
+}
+
+/// By entity type. `None` matches every name, and the default.
+fn filter_of(components: &[ComponentData]) -> Result<BTreeMap<&str, Option<QuotaName>>, Invalid> {
+    let mut parts = Vec::new();
+    for component in components {
+        let kind = component.entity_type.as_str();
+        let wanted = match (component.match_type, component._match.as_deref()) {
+            (MATCH_EXACT, Some(name)) => Some(name_of(kind, Some(name))?),
+            (MATCH_DEFAULT, None) => Some(QuotaName::Default),
+            (MATCH_ANY, None) => None,
+            (other, _) => return Err(Invalid::MatchType(other)),
+        };
+        parts.push((kind, wanted));
+    }
+    by_entity_type(parts)
+}
+
+fn by_entity_type<T>(parts: Vec<(&str, T)>) -> Result<BTreeMap<&str, T>, Invalid> {
+    let mut by_type = BTreeMap::new();
+    for (kind, part) in parts {
+        if ![USER, CLIENT_ID, IP].contains(&kind) {
+            return Err(Invalid::EntityType(kind.into()));
+        }
+        if by_type.insert(kind, part).is_some() {
+            return Err(Invalid::RepeatedEntityType(kind.into()));
+        }
+    }
+    if by_type.contains_key(IP) && by_type.len() > 1 {
+        return Err(Invalid::MixedEntity);
+    }
+    Ok(by_type)
+}
+
+/// An address is stored in the one spelling under which connections look it up.
+fn name_of(kind: &str, name: Option<&str>) -> Result<QuotaName, Invalid> {
+    Ok(match name {
+        None => QuotaName::Default,
+        Some(name) if kind == IP => {
+            let address: IpAddr = name.parse().map_err(|_| Invalid::Address(name.into()))?;
+            QuotaName::Named(address.to_canonical().to_string())
+        }
+        Some(name) => QuotaName::Named(name.into()),
+    })
+}
+
+fn parts_of(entity: &QuotaEntity) -> Vec<(&'static str, &QuotaName)> {
+    match entity {
+        QuotaEntity::Client { user, client_id } => {
+            let user = user.iter().map(|name| (USER, name));
+            let client_id = client_id.iter().map(|name| (CLIENT_ID, name));
+            user.chain(client_id).collect()
+        }
+        QuotaEntity::Ip(name) => vec![(IP, name)],
+    }
+}
+
+fn change_of(entry: &alter_request::EntryData) -> Result<QuotaChange, Invalid> {
+    let parts = entry.entity.iter().map(|part| {
+        let kind = part.entity_type.as_str();
+        Ok((kind, name_of(kind, part.entity_name.as_deref())?))
+    });
+    let mut parts = by_entity_type(parts.collect::<Result<_, _>>()?)?;
+    let byte_rates = Direction::ALL.map(Direction::quota_key);
+    let (entity, keys, max) = match (
+        parts.remove(IP),
+        parts.remove(USER),
+        parts.remove(CLIENT_ID),
+    ) {
+        (None, None, None) => return Err(Invalid::EmptyEntity),
+        (Some(name), ..) => (
+            QuotaEntity::Ip(name),
+            &[CONNECTION_RATE][..],
+            i32::MAX.into(),
+        ),
+        (None, user, client_id) => (
+            QuotaEntity::Client { user, client_id },
+            &byte_rates[..],
+            i64::MAX,
+        ),
+    };
+    let mut values: Vec<(String, Option<f64>)> = Vec::new();
+    for operation in &entry.ops {
+        let (key, value) = (operation.key.to_string(), operation.value);
+        if !keys.contains(&key.as_str()) {
+            let supported = keys.join(" and ");
+            return Err(Invalid::Key { key, supported });
+        }
+        if values.iter().any(|(earlier, _)| *earlier == key) {
+            return Err(Invalid::RepeatedKey(key));
+        }
+        let is_valid = (1.0..=max as f64).contains(&value) && value.fract() == 0.0;
+        if !operation.remove && !is_valid {
+            return Err(Invalid::Value { key, max });
+        }
+        values.push((key, (!operation.remove).then_some(value)));
+    }
+    Ok(QuotaChange { entity, values })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn change(
+        parts: &[(&str, Option<&str>)],
+        key: &str,
+        value: f64,
+    ) -> Result<QuotaEntity, Invalid> {
+        let entity = parts.iter().map(|(kind, name)| {
+            alter_request::EntityData::default()
+                .with_entity_type(text(kind))
+                .with_entity_name(name.map(text))
+        });
+        let operation = alter_request::OpData::default().with_key(text(key));
+        let entry = alter_request::EntryData::default()
+            .with_entity(entity.collect())
+            .with_ops(vec![operation.with_value(value)]);
+        change_of(&entry).map(|change| change.entity)
+    }
+
+    #[test]
+    fn a_rate_is_a_positive_whole_number() {
+        let set = |value| change(&[(USER, None)], "producer_byte_rate", value);
+        assert!(set(1.0).is_ok() && set(i64::MAX as f64).is_ok());
+        for value in [0.0, -1.0, 1.5, 1e30, f64::NAN, f64::INFINITY] {
+            assert!(matches!(set(value), Err(Invalid::Value { .. })), "{value}");
+        }
+    }
+
+    #[test]
+    fn a_quota_that_would_not_be_enforced_is_refused() {
+        for (kind, key) in [
+            (USER, "request_percentage"),
+            (USER, "controller_mutation_rate"),
+            (USER, CONNECTION_RATE),
+            (IP, "producer_byte_rate"),
+        ] {
+            let refused = change(&[(kind, None)], key, 1.0);
+            assert!(matches!(refused, Err(Invalid::Key { .. })), "{key}");
+        }
+    }
+
+    #[test]
+    fn an_entity_is_a_client_or_one_address() {
+        let set = |parts: &[_]| change(parts, CONNECTION_RATE, 1.0);
+        assert_eq!(set(&[]), Err(Invalid::EmptyEntity));
+        assert_eq!(set(&[(IP, None), (USER, None)]), Err(Invalid::MixedEntity));
+        assert_eq!(
+            set(&[(IP, Some("host"))]),
+            Err(Invalid::Address("host".into()))
+        );
+        let loopback = QuotaEntity::Ip(QuotaName::Named("::1".into()));
+        assert_eq!(set(&[(IP, Some("0:0:0:0:0:0:0:1"))]), Ok(loopback));
+    }
+}

@@ -1,0 +1,230 @@
+//! Enforces the produce and fetch quotas on one connection (KIP-13, KIP-219).
+//!
+//! A request that exceeds the quota is answered at once, with the throttle time. The connection is then muted for that time, so a client
+//! that ignores the throttle time keeps its rate too. A connection that has not yet used a budget first waits for that budget's debt.
+
+use std::cell::{Cell, RefCell};
+use std::sync::Arc;
+use std::time::Duration;
+
+use kafka_protocol::messages::ApiKey;
+
+use crate::io::clock::Monotonic;
+use crate::io::executor;
+use crate::metadata::ClientQuotas;
+use crate::metrics::Counter;
+use crate::model::Principal;
+use crate::protocol::request::Request;
+use crate::quota::{Budget, Budgets, Direction, Rate, Windows};
+use crate::shard::runtime::Shard;
+
+/// A connection's first request waits at most this long for the debt of other connections, since its client would time out later.
+/// With a larger debt the connection is closed, and the request has no effect.
+const HOLD_MAX: Duration = Duration::from_secs(30);
+
+/// The pause before such a connection is closed, so that its client does not reconnect in a tight loop.
+const CLOSE_DELAY: Duration = Duration::from_secs(1);
+
+/// How often a muted connection checks whether its quota has changed or the broker is stopping.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+#[derive(Debug, thiserror::Error)]
+#[error("its {} quota is used up for the next {} s", .direction.quota_key(), .debt.as_secs())]
+pub struct QuotaExhausted {
+    direction: Direction,
+    debt: Duration,
+}
+
+pub struct Throttle {
+    budgets: Budgets,
+    limits: RefCell<Option<Limits>>,
+    muted_until: Cell<Option<Monotonic>>,
+}
+
+/// The result of the lookup for the latest request's client id.
+struct Limits {
+    quotas: Arc<ClientQuotas>,
+    client_id: String,
+    by_direction: [Option<Limit>; 2],
+}
+
+struct Limit {
+    rate: Rate,
+    budget: Arc<Budget>,
+    /// This connection has been charged, so it waits for its own throttle time instead of the budget's whole debt.
+    is_used: bool,
+}
+
+impl Throttle {
+    pub fn new(budgets: Budgets) -> Self {
+        Self {
+            budgets,
+            limits: RefCell::default(),
+            muted_until: Cell::default(),
+        }
+    }
+
+    pub fn for_new_connection(&self) -> Self {
+        Self::new(self.budgets.clone())
+    }
+
+    /// Completes when the connection may dispatch `request`, and charges it if it is a produce request.
+    pub async fn admit(
+        &self,
+        shard: &Shard,
+        user: &Principal,
+        request: &Request,
+    ) -> Result<(), QuotaExhausted> {
+        self.unmuted(shard, user).await;
+        let (direction, size_bytes) = match request.key {
+            ApiKey::Produce => (Direction::Produce, request.body.len()),
+            ApiKey::Fetch => (Direction::Fetch, 0),
+            _ => return Ok(()),
+        };
+        self.look_up(shard, user, &request.client_id);
+        let Some((budget, is_used)) = self.with_limit(direction, |limit| {
+            let is_used = std::mem::replace(&mut limit.is_used, true);
+            (limit.budget.clone(), is_used)
+        }) else {
+            return Ok(());
+        };
+        let now = shard.clock().monotonic();
+        let earlier_debt = if is_used {
+            Duration::ZERO
+        } else {
+            budget.debt(now)
+        };
+        if earlier_debt > HOLD_MAX {
+            executor::sleep(CLOSE_DELAY).await;
+            let debt = earlier_debt;
+            return Err(QuotaExhausted { direction, debt });
+        }
+        // Charged before the wait, so that connections that arrive together are spread out.
+        let debt = budget.charge(size_bytes, now);
+        self.mute(now, earlier_debt);
+        self.unmuted(shard, user).await;
+        // A limit that has changed during the wait is unused again.
+        let is_unchanged = self.with_limit(direction, |limit| limit.is_used) == Some(true);
+        if direction == Direction::Produce && is_unchanged && !debt.is_zero() {
+            shard.metrics().count(Counter::ProduceThrottles, 1);
+            self.mute(now, debt);
+        }
+        Ok(())
+    }
+
+    /// The most that one fetch response should carry, if the client has a fetch quota. Such a client's fetches run one at a time, because
+    /// a fetch is charged only when its size is known.
+    pub fn fetch_bytes_max(&self, shard: &Shard) -> Option<usize> {
+        self.with_limit(Direction::Fetch, |limit| {
+            (limit.rate.bytes_per_second * windows(shard).first.as_secs_f64()) as usize
+        })
+    }
+
+    pub fn charge_fetch(&self, shard: &Shard, size_bytes: usize) {
+        self.with_limit(Direction::Fetch, |limit| {
+            let now = shard.clock().monotonic();
+            let debt = limit.budget.charge(size_bytes, now);
+            if size_bytes > 0 && !debt.is_zero() {
+                shard.metrics().count(Counter::FetchThrottles, 1);
+                self.mute(now, debt);
+            }
+        });
+    }
+
+    /// The value for a response's `throttle_time_ms`.
+    pub fn time_ms(&self, shard: &Shard) -> i32 {
+        let Some(until) = self.muted_until.get() else {
+            return 0;
+        };
+        let left = until.since(shard.clock().monotonic());
+        i32::try_from(left.as_millis()).unwrap_or(i32::MAX)
+    }
+
+    /// Completes when the throttle time has passed, the connection's quota has changed, or the broker is stopping.
+    pub async fn unmuted(&self, shard: &Shard, user: &Principal) {
+        while let Some(until) = self.muted_until.get() {
+            let left = until.since(shard.clock().monotonic());
+            if left.is_zero() || shard.is_stopping() {
+                self.muted_until.set(None);
+                return;
+            }
+            executor::sleep(left.min(RECHECK_INTERVAL)).await;
+            let limits = self
+                .limits
+                .borrow()
+                .as_ref()
+                .map(|limits| (limits.client_id.clone(), limits.rates()));
+            if let Some((client_id, before)) = limits {
+                self.look_up(shard, user, &client_id);
+                if self.limits.borrow().as_ref().map(Limits::rates) != Some(before) {
+                    self.muted_until.set(None);
+                }
+            }
+        }
+    }
+
+    fn mute(&self, from: Monotonic, time: Duration) {
+        if !time.is_zero() {
+            self.muted_until.set(Some(from + time));
+        }
+    }
+
+    fn with_limit<T>(&self, direction: Direction, work: impl FnOnce(&mut Limit) -> T) -> Option<T> {
+        let mut limits = self.limits.borrow_mut();
+        limits.as_mut()?.by_direction[direction as usize]
+            .as_mut()
+            .map(work)
+    }
+
+    /// Brings `limits` up to date with the metadata and the client id.
+    fn look_up(&self, shard: &Shard, user: &Principal, client_id: &str) {
+        let (image, mut limits) = (shard.newest_image(), self.limits.borrow_mut());
+        let quotas = image.client_quotas();
+        if quotas.is_empty() {
+            *limits = None;
+            return;
+        }
+        if let Some(limits) = &*limits
+            && Arc::ptr_eq(&limits.quotas, quotas)
+            && limits.client_id == client_id
+        {
+            return;
+        }
+        let mut before = limits
+            .take()
+            .map(|limits| limits.by_direction)
+            .unwrap_or_default();
+        let by_direction = Direction::ALL.map(|direction| {
+            let rate = Rate::find(quotas, direction, user, client_id)?;
+            let unchanged = before[direction as usize].take_if(|limit| limit.rate == rate);
+            unchanged.or_else(|| {
+                let now = shard.clock().monotonic();
+                Some(Limit {
+                    budget: self.budgets.of(&rate, windows(shard), now),
+                    rate,
+                    is_used: false,
+                })
+            })
+        });
+        *limits = Some(Limits {
+            quotas: quotas.clone(),
+            client_id: client_id.to_owned(),
+            by_direction,
+        });
+    }
+}
+
+impl Limits {
+    fn rates(&self) -> [Option<Rate>; 2] {
+        let rate = |limit: &Option<Limit>| limit.as_ref().map(|limit| limit.rate.clone());
+        self.by_direction.each_ref().map(rate)
+    }
+}
+
+fn windows(shard: &Shard) -> Windows {
+    let quota = shard.config().quota;
+    Windows {
+        first: quota.window,
+        saved_max: quota.window * (quota.window_count - 1).max(1),
+    }
+}

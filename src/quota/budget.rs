@@ -1,0 +1,108 @@
+//! A token bucket of bytes that may go into debt.
+
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use crate::io::clock::Monotonic;
+
+/// How much unused quota a client may spend at once, as the time in which its rate earns that much.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Windows {
+    /// For a new budget.
+    pub first: Duration,
+    /// The most that a budget saves up.
+    pub saved_max: Duration,
+}
+
+/// A request is never refused for its size. It is charged in full, and the client pauses until the debt is paid.
+#[derive(Debug)]
+pub struct Budget(Mutex<Balance>);
+
+#[derive(Debug)]
+struct Balance {
+    /// Negative: a debt.
+    bytes: f64,
+    at: Monotonic,
+    bytes_per_second: f64,
+    windows: Windows,
+}
+
+impl Budget {
+    pub(super) fn new(bytes_per_second: f64, windows: Windows, now: Monotonic) -> Self {
+        assert!(
+            bytes_per_second > 0.0,
+            "the API accepts only positive rates"
+        );
+        Self(Mutex::new(Balance {
+            bytes: bytes_per_second * windows.first.as_secs_f64(),
+            at: now,
+            bytes_per_second,
+            windows,
+        }))
+    }
+
+    /// A debt remains, and is paid at the new rate.
+    pub(super) fn set_rate(&self, bytes_per_second: f64, now: Monotonic) {
+        self.at(now).bytes_per_second = bytes_per_second;
+    }
+
+    /// Returns the time until the budget is out of debt.
+    pub fn charge(&self, size_bytes: usize, now: Monotonic) -> Duration {
+        let mut balance = self.at(now);
+        balance.bytes -= size_bytes as f64;
+        let seconds = (-balance.bytes / balance.bytes_per_second).max(0.0);
+        Duration::try_from_secs_f64(seconds).unwrap_or(Duration::MAX)
+    }
+
+    pub fn debt(&self, now: Monotonic) -> Duration {
+        self.charge(0, now)
+    }
+
+    fn at(&self, now: Monotonic) -> MutexGuard<'_, Balance> {
+        let mut balance = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let earned_bytes = balance.bytes_per_second * now.since(balance.at).as_secs_f64();
+        let bytes_max = balance.bytes_per_second * balance.windows.saved_max.as_secs_f64();
+        balance.bytes = bytes_max.min(balance.bytes + earned_bytes);
+        // Another shard may have read the clock later and taken the lock earlier.
+        balance.at = balance.at.max(now);
+        balance
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use super::*;
+
+    pub const WINDOWS: Windows = Windows {
+        first: Duration::from_secs(1),
+        saved_max: Duration::from_secs(10),
+    };
+
+    pub fn second(seconds: u64) -> Monotonic {
+        Monotonic::default() + Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn a_client_pauses_for_what_exceeds_its_rate() {
+        let budget = Budget::new(100.0, WINDOWS, second(0));
+        assert_eq!(budget.charge(100, second(0)), Duration::ZERO);
+        assert_eq!(budget.charge(300, second(0)), Duration::from_secs(3));
+        assert_eq!(budget.debt(second(2)), Duration::from_secs(1));
+        assert_eq!(budget.debt(second(1)), Duration::from_secs(1));
+        assert_eq!(budget.debt(second(3)), Duration::ZERO);
+    }
+
+    #[test]
+    fn an_idle_client_saves_up_no_more_than_its_windows() {
+        let budget = Budget::new(100.0, WINDOWS, second(0));
+        assert_eq!(budget.charge(1200, second(500)), Duration::from_secs(2));
+    }
+
+    #[test]
+    fn a_debt_is_paid_at_the_new_rate() {
+        let budget = Budget::new(100.0, WINDOWS, second(0));
+        budget.charge(2200, second(0));
+        budget.set_rate(1000.0, second(1));
+        assert_eq!(budget.debt(second(1)), Duration::from_secs(2));
+    }
+}

@@ -3,6 +3,7 @@
 use axum::http::StatusCode;
 
 use super::cluster_state::cluster_state;
+use super::viewer::Viewer;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterView;
 use crate::health::{self, ProblemKind};
@@ -11,6 +12,7 @@ use crate::health::{self, ProblemKind};
 pub(super) fn respond(
     view: Option<&ClusterView>,
     config: &BrokerConfig,
+    viewer: &Viewer,
     query: Option<&str>,
 ) -> (StatusCode, String) {
     let failure =
@@ -20,7 +22,7 @@ pub(super) fn respond(
         Err(error) => return failure(StatusCode::BAD_REQUEST, error),
     };
     let cluster = match view.map(|view| cluster_state(view, config)).transpose() {
-        Ok(cluster) => cluster.unwrap_or_default(),
+        Ok(cluster) => viewer.hide_names(cluster.unwrap_or_default()),
         Err(error) => return failure(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()),
     };
     let report = health::can_stop(&cluster, config.node_id, &allowed);
@@ -51,9 +53,19 @@ fn allowed_kinds(query: &str) -> Result<Vec<ProblemKind>, String> {
 mod tests {
     use super::*;
 
+    fn respond_alone(query: Option<&str>) -> (StatusCode, String) {
+        let config = BrokerConfig::default();
+        respond(
+            None,
+            &config,
+            &Viewer::anonymous(config.authorizer.clone()),
+            query,
+        )
+    }
+
     #[test]
     fn a_node_that_has_not_joined_cannot_vouch_for_a_stop() {
-        let (status, body) = respond(None, &BrokerConfig::default(), None);
+        let (status, body) = respond_alone(None);
         assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
         assert!(body.contains("\"no_controller\""), "{body}");
     }
@@ -63,7 +75,7 @@ mod tests {
         let allowed = allowed_kinds("allow=single_replica%2Cat_min_isr&allow=quorum_loss");
         assert_eq!(allowed.map(|kinds| kinds.len()), Ok(3));
         for query in ["allow=", "allow=offline", "allow=no_controller", "force=1"] {
-            let (status, _) = respond(None, &BrokerConfig::default(), Some(query));
+            let (status, _) = respond_alone(Some(query));
             assert_eq!(status, StatusCode::BAD_REQUEST, "{query}");
         }
     }

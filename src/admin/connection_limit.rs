@@ -1,18 +1,22 @@
-//! Limits the number and lifetime of connections to the admin listener.
+//! Accepts the connections of the admin listener, runs their TLS handshakes, and limits their number and lifetime.
 
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
-use axum::serve::Listener;
+use axum::extract::connect_info::Connected;
+use axum::serve::{IncomingStream, Listener};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
+use tokio_rustls::{Accept, TlsAcceptor};
 
+use crate::io::tls::{ServerTls, TlsFailure};
+use crate::model::Principal;
 use crate::model::limits::ADMIN_CONNECTIONS_MAX;
 
 /// How long one connection to the admin listener may last, whatever it does. Then it is closed.
@@ -40,17 +44,33 @@ impl Default for Limits {
 /// it sends slowly, reads slowly or idles: so a few bad clients cannot shut the operator out for longer than that.
 pub(super) struct LimitedListener {
     listener: TcpListener,
+    tls: Option<Arc<ServerTls>>,
     permits: Arc<Semaphore>,
     connection_lifetime: Duration,
 }
 
 impl LimitedListener {
-    pub(super) fn new(listener: TcpListener, limits: Limits) -> Self {
+    pub(super) fn new(listener: TcpListener, tls: Option<Arc<ServerTls>>, limits: Limits) -> Self {
         Self {
             listener,
+            tls,
             permits: Arc::new(Semaphore::new(limits.connections_max)),
             connection_lifetime: limits.connection_lifetime,
         }
+    }
+}
+
+/// The other end of a connection.
+#[derive(Clone, Debug)]
+pub(super) struct Peer {
+    pub(super) address: SocketAddr,
+    /// Set by the handshake, if the client has presented a certificate.
+    pub(super) certified: Arc<OnceLock<Principal>>,
+}
+
+impl Connected<IncomingStream<'_, LimitedListener>> for Peer {
+    fn connect_info(stream: IncomingStream<'_, LimitedListener>) -> Self {
+        stream.io().peer.clone()
     }
 }
 
@@ -66,16 +86,24 @@ impl Listener for LimitedListener {
             .await
             .expect("the semaphore is never closed");
         // axum's own accept for TCP retries after errors and waits when file descriptors are short.
-        let (stream, address) = Listener::accept(&mut self.listener).await;
-        let deadline = Box::pin(sleep(self.connection_lifetime));
-        (
-            LimitedStream {
-                stream,
-                deadline,
-                _permit: permit,
+        let (socket, address) = Listener::accept(&mut self.listener).await;
+        let transport = match self.tls.clone() {
+            Some(tls) => Transport::Handshake(
+                Box::new(TlsAcceptor::from(tls.config()).accept(socket)),
+                tls,
+            ),
+            None => Transport::Open(Box::pin(socket)),
+        };
+        let stream = LimitedStream {
+            transport,
+            peer: Peer {
+                address,
+                certified: Arc::default(),
             },
-            address,
-        )
+            deadline: Box::pin(sleep(self.connection_lifetime)),
+            _permit: permit,
+        };
+        (stream, address)
     }
 
     fn local_addr(&self) -> io::Result<SocketAddr> {
@@ -83,19 +111,61 @@ impl Listener for LimitedListener {
     }
 }
 
+trait Stream: AsyncRead + AsyncWrite + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Send> Stream for S {}
+
+enum Transport {
+    /// The connection's first read runs the handshake, so a slow client does not delay the next accept.
+    Handshake(Box<Accept<TcpStream>>, Arc<ServerTls>),
+    Open(Pin<Box<dyn Stream>>),
+    Failed,
+}
+
 /// A connection that fails every read and write once its time is over.
 pub(super) struct LimitedStream {
-    stream: TcpStream,
+    transport: Transport,
+    peer: Peer,
     deadline: Pin<Box<Sleep>>,
     _permit: OwnedSemaphorePermit,
 }
 
 impl LimitedStream {
-    fn check_deadline(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        match self.deadline.as_mut().poll(context) {
-            Poll::Ready(()) => Err(io::ErrorKind::TimedOut.into()),
-            Poll::Pending => Ok(()),
+    fn poll_open(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<Pin<&mut (dyn Stream + 'static)>>> {
+        if self.deadline.as_mut().poll(context).is_ready() {
+            return Poll::Ready(Err(io::ErrorKind::TimedOut.into()));
         }
+        if let Transport::Handshake(handshake, tls) = &mut self.transport {
+            let opened = match ready!(Pin::new(handshake).poll(context)) {
+                Ok(stream) => match stream.get_ref().1.peer_certificates() {
+                    None => Ok(stream),
+                    chain => tls.principal(chain).map_err(Some).map(|principal| {
+                        self.peer.certified.get_or_init(|| principal);
+                        stream
+                    }),
+                },
+                // Any other error is a client that went away, such as a TCP probe.
+                Err(error) => Err(error
+                    .get_ref()
+                    .and_then(|cause| cause.downcast_ref::<rustls::Error>())
+                    .map(TlsFailure::from)),
+            };
+            match &opened {
+                Ok(_) => tls.note_handshake(),
+                Err(Some(failure)) => tls.note_failure(self.peer.address, failure),
+                Err(None) => {}
+            }
+            self.transport = opened.map_or(Transport::Failed, |stream| {
+                Transport::Open(Box::pin(stream))
+            });
+        }
+        Poll::Ready(match &mut self.transport {
+            Transport::Open(stream) => Ok(stream.as_mut()),
+            Transport::Handshake(..) | Transport::Failed => Err(io::ErrorKind::NotConnected.into()),
+        })
     }
 }
 
@@ -105,8 +175,7 @@ impl AsyncRead for LimitedStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.check_deadline(context)?;
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        ready!(self.poll_open(context))?.poll_read(context, buffer)
     }
 }
 
@@ -116,15 +185,14 @@ impl AsyncWrite for LimitedStream {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        self.check_deadline(context)?;
-        Pin::new(&mut self.stream).poll_write(context, bytes)
+        ready!(self.poll_open(context))?.poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(context)
+        ready!(self.poll_open(context))?.poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
+        ready!(self.poll_open(context))?.poll_shutdown(context)
     }
 }

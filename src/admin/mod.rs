@@ -1,10 +1,11 @@
 //! The HTTP admin listener: Prometheus metrics, liveness and readiness checks, the check before a stop, and the console.
 //!
-//! Owns: the admin listener and its thread, the readiness state of the process, and the output format of metrics.
+//! Owns: the admin listener and its thread, its logins, the readiness state of the process, and the output format of metrics.
 //! Must never know: clients or the log. It only reads metrics, the cluster's metadata and the readiness state.
 //! Runs on: its own thread, which is not pinned to a core, so that a scrape never runs on a shard's event loop.
 //! After a crash: nothing survives. The process starts as not ready.
 
+mod access;
 mod can_stop;
 mod cluster_figures;
 mod cluster_state;
@@ -13,11 +14,14 @@ mod console;
 mod disk_growth;
 mod liveness;
 mod metrics_page;
+mod own_client;
 mod process;
 mod readiness;
 mod series;
 mod server;
 mod tls_figures;
+mod viewer;
+mod worker;
 
 pub use readiness::{Phase, Readiness};
 pub use server::{AdminError, AdminServer};

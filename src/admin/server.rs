@@ -6,20 +6,21 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Instant, SystemTime};
 
-use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use axum::{Extension, Router, middleware};
 use prometheus_client::encoding::prometheus_text;
 use prometheus_client::registry::Registry;
 use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 
+use super::access::{self, Access, AdminSecurity};
 use super::can_stop;
 use super::cluster_figures::ClusterFigures;
-use super::connection_limit::{LimitedListener, Limits};
+use super::connection_limit::{LimitedListener, Limits, Peer};
 use super::console::{self, Console, Node};
 use super::disk_growth::DiskGrowth;
 use super::liveness::{Liveness, SAMPLE_INTERVAL};
@@ -28,12 +29,15 @@ use super::process::ProcessFigures;
 use super::readiness::{Phase, Readiness};
 use super::series::Series;
 use super::tls_figures::TlsFigures;
+use super::viewer::Viewer;
 use crate::config::{BrokerConfig, HostPort};
 use crate::controller::ClusterWatch;
 use crate::metrics::{Gauge, MetricsRegistry};
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {
+    #[error("admin.security.protocol: {0}")]
+    Security(String),
     #[error("admin.listener={listener}: cannot listen on this address: {source}")]
     Listen {
         listener: HostPort,
@@ -102,6 +106,16 @@ impl AdminServer {
         let listener = std::net::TcpListener::bind((host, listener.port)).map_err(listen)?;
         listener.set_nonblocking(true).map_err(listen)?;
         let bound = listener.local_addr().map_err(listen)?;
+        let security = AdminSecurity::load(&config, &cluster)?;
+        if let Some(exposure) = security.exposure().filter(|_| !bound.ip().is_loopback()) {
+            tracing::warn!(
+                "SECURITY: the admin listener on {bound} is exposed {exposure}; set admin.security.protocol=SASL_SSL, \
+                 or bind admin.listener to 127.0.0.1"
+            );
+        }
+        let tls = security.tls.clone();
+        let access = Access::start(security, &config, cluster.clone(), readiness.clone());
+        let access = Arc::new(access.map_err(AdminError::Thread)?);
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_io()
             .enable_time()
@@ -109,12 +123,12 @@ impl AdminServer {
             .map_err(AdminError::Thread)?;
         // Opens what figures of the process are read through, as long as there are descriptors.
         let _first = ProcessFigures::read();
-        let pages = Arc::new(Pages::new(metrics, readiness, cluster, config));
+        let pages = Arc::new(Pages::new(metrics, readiness, cluster, config, &access));
         let console =
             Console::start(pages.node(), limits.connections_max).map_err(AdminError::Thread)?;
         let (stop, stopped) = oneshot::channel();
         let serve = async move {
-            let listener = LimitedListener::new(TcpListener::from_std(listener)?, limits);
+            let listener = LimitedListener::new(TcpListener::from_std(listener)?, tls, limits);
             tokio::spawn(sample_figures(pages.clone()));
             tokio::spawn(console.clone().record_history());
             let stopped = async {
@@ -122,11 +136,9 @@ impl AdminServer {
                 let _ = stopped.await;
                 Ok(())
             };
-            futures_lite::future::or(
-                axum::serve(listener, routes(pages, console)).into_future(),
-                stopped,
-            )
-            .await
+            let service =
+                routes(pages, console, access).into_make_service_with_connect_info::<Peer>();
+            futures_lite::future::or(axum::serve(listener, service).into_future(), stopped).await
         };
         let thread = thread::Builder::new()
             .name("admin".to_owned())
@@ -166,8 +178,14 @@ impl Pages {
         readiness: Arc<Readiness>,
         cluster: ClusterWatch,
         config: BrokerConfig,
+        access: &Access,
     ) -> Self {
         let mut registry = Registry::default();
+        registry.register(
+            "corelog_admin_refusals",
+            "Requests to the admin listener that were refused for a failed login or a missing ACL",
+            access.refusals.clone(),
+        );
         let growth = Arc::default();
         registry.register_collector(Box::new(Figures {
             metrics: metrics.clone(),
@@ -203,7 +221,7 @@ impl Pages {
     }
 }
 
-fn routes(pages: Arc<Pages>, console: Arc<Console>) -> Router {
+fn routes(pages: Arc<Pages>, console: Arc<Console>, access: Arc<Access>) -> Router {
     Router::new()
         .route("/metrics", get(metrics))
         .route("/healthz", get(healthz))
@@ -211,6 +229,7 @@ fn routes(pages: Arc<Pages>, console: Arc<Console>) -> Router {
         .route("/can-stop", get(can_stop))
         .with_state(pages)
         .merge(console::routes(console))
+        .layer(middleware::from_fn_with_state(access, access::guard))
 }
 
 async fn metrics(State(pages): State<Arc<Pages>>) -> impl IntoResponse {
@@ -261,9 +280,13 @@ async fn readyz(State(pages): State<Arc<Pages>>) -> (StatusCode, String) {
     (status, format!("{phase}\n"))
 }
 
-async fn can_stop(State(pages): State<Arc<Pages>>, uri: Uri) -> impl IntoResponse {
+async fn can_stop(
+    State(pages): State<Arc<Pages>>,
+    Extension(viewer): Extension<Viewer>,
+    uri: Uri,
+) -> impl IntoResponse {
     let view = pages.cluster.view();
-    let (status, body) = can_stop::respond(view.as_deref(), &pages.config, uri.query());
+    let (status, body) = can_stop::respond(view.as_deref(), &pages.config, &viewer, uri.query());
     let headers = [
         (header::CONTENT_TYPE, "application/json"),
         (header::CACHE_CONTROL, "no-store"),

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use super::StartError;
-use crate::config::BrokerConfig;
+use crate::admin::AdminError;
+use crate::config::{ADMIN_TLS_NAME, BrokerConfig};
 use crate::controller::ClusterWatch;
 use crate::io::periodic_thread::PeriodicThread;
 use crate::io::tls::{ServerTls, handshake_threads};
@@ -40,6 +41,14 @@ pub(super) fn load(config: &BrokerConfig) -> Result<ClusterWatch, StartError> {
     if peers.is_some() || !listeners.is_empty() {
         handshake_threads::start();
     }
+    let admin = config.admin_security();
+    if let Some(settings) = admin
+        .map_err(|error| AdminError::Security(error.to_string()))?
+        .tls
+    {
+        let loaded = ServerTls::load(ADMIN_TLS_NAME, settings);
+        listeners.push(loaded.map_err(|error| failed(ADMIN_TLS_NAME, error))?);
+    }
     Ok(ClusterWatch::with_tls(listeners, peers.unwrap_or_default()))
 }
 
@@ -72,7 +81,7 @@ pub(super) fn reload(static_config: &BrokerConfig, cluster: &ClusterWatch) {
             .listener_tls(tls.name())
             .is_some_and(|other| std::sync::Arc::ptr_eq(other, tls));
         match config.tls_settings(tls.name()) {
-            Ok(settings) if is_for_clients => tls.follow(settings),
+            Ok(settings) if is_for_clients && tls.name() != ADMIN_TLS_NAME => tls.follow(settings),
             _ => tls.reload_if_changed(),
         }
     }

@@ -43,6 +43,7 @@ mod transaction_settings;
 mod values;
 
 pub use acl_settings::AuthorizerConfig;
+pub use admin_settings::{ADMIN_TLS_NAME, AdminSecurityConfig};
 pub use alter::{AlterOperation, AlterScope, Alteration, alter, check_topic_overrides};
 pub use broker::{BrokerConfig, GroupConfig, LogFormat};
 pub use broker_table::BROKER_SETTINGS;

@@ -2,7 +2,7 @@
 //!
 //! Owns: the console's routes, the last hour of this node's metrics, and the cached answers of other brokers.
 //! Must never know: partition state inside the shards. It reads metrics and the metadata image, and asks brokers as any Kafka client does.
-//! Runs on: the admin thread only to route and to wait. Pages are built on one low-priority thread (`worker.rs`), and brokers are asked on
+//! Runs on: the admin thread only to route and to wait. Pages are built on one low-priority thread (`../worker.rs`), and brokers are asked on
 //! short-lived low-priority threads (`cached.rs`).
 //! After a crash: nothing survives. The charts start empty.
 
@@ -14,7 +14,6 @@ mod query;
 mod routes;
 mod shard_cpu;
 mod survey;
-mod worker;
 
 use std::io;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -25,13 +24,13 @@ use tokio::time::MissedTickBehavior;
 
 use super::disk_growth::DiskGrowth;
 use super::readiness::Readiness;
+use super::worker::Worker;
 use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metrics::MetricsRegistry;
 use history::History;
 pub(super) use routes::routes;
 use survey::Surveys;
-use worker::Worker;
 
 /// What the console reads of its own node.
 pub(super) struct Node {
@@ -59,7 +58,7 @@ impl Console {
         Ok(Arc::new(Self {
             history: Mutex::default(),
             surveys: Surveys::new(&node.config),
-            worker: Worker::start()?,
+            worker: Worker::start("console")?,
             requests: Semaphore::new(connections_max.div_ceil(2)),
             node,
         }))

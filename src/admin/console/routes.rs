@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use axum::Router;
 use axum::extract::State;
 use axum::http::{StatusCode, Uri, header};
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 
 use super::pages::{
     Context, Page, PageError, brokers, group, groups, hot, moves, node, overview, partitions,
@@ -14,6 +14,8 @@ use super::pages::{
 };
 use super::query::Query;
 use super::{Console, html};
+use crate::admin::viewer::Viewer;
+use crate::authorizer::{Operation, Resource};
 
 /// No scripts, no inline styles, and nothing from another origin. The icon is a `data:` URL.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
@@ -32,7 +34,11 @@ pub(in crate::admin) fn routes(console: Arc<Console>) -> Router {
         .with_state(console)
 }
 
-async fn serve(State(console): State<Arc<Console>>, uri: Uri) -> Response {
+async fn serve(
+    State(console): State<Arc<Console>>,
+    Extension(viewer): Extension<Viewer>,
+    uri: Uri,
+) -> Response {
     let (format, path) = match uri.path() {
         "/api/overview" => (Format::Json, "/"),
         path if path.starts_with("/api/") => (Format::Json, &path["/api".len()..]),
@@ -42,6 +48,7 @@ async fn serve(State(console): State<Arc<Console>>, uri: Uri) -> Response {
         // Read here, because shards take the same lock, and a low-priority thread could hold it for long.
         view: console.node.cluster.view(),
         query: Query::parse(path, uri.query().unwrap_or_default()),
+        viewer,
         console,
     };
     let response = match context.console.requests.try_acquire() {
@@ -94,6 +101,7 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
         }
         ["topics", name, "hot"] => {
             let topic = context.topic(name)?;
+            context.require(Operation::Read, Resource::Topic(name))?;
             let skew = surveys.skew(context.view()?, name).await;
             build(&context, format, move |context| {
                 hot::build(context, &topic, &skew)
@@ -115,6 +123,7 @@ async fn dispatch(context: Context, format: Format) -> Result<Response, PageErro
             .await
         }
         ["group"] => {
+            context.require(Operation::Describe, Resource::Group(query.get("id")))?;
             let group = surveys.group(context.view()?, query.get("id")).await;
             build(&context, format, move |context| {
                 group::build(context, &group)

@@ -12,8 +12,9 @@ use rustc_hash::FxHashMap;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
+use crate::admin::own_client;
 use crate::client::connection::{ClientOptions, Connection};
-use crate::client::error::ClientError;
+use crate::config::BrokerConfig;
 use crate::metadata::MetadataImage;
 use crate::metrics::ShardSample;
 use crate::model::{NodeId, Offset, PartitionIndex, TopicPartition};
@@ -42,7 +43,7 @@ pub(super) fn local(samples: &[Arc<ShardSample>]) -> EndOffsets {
 
 /// Asks other brokers, with at most one lookup in flight for each.
 pub(super) struct Leaders {
-    listener_name: String,
+    config: Arc<BrokerConfig>,
     slots: Arc<Semaphore>,
     /// An entry can be upgraded until its lookup has ended, which may be after the deadline.
     in_flight: BTreeMap<NodeId, Weak<Lookup>>,
@@ -50,15 +51,16 @@ pub(super) struct Leaders {
 
 struct Lookup {
     address: String,
+    config: Arc<BrokerConfig>,
     image: Arc<MetadataImage>,
     /// Sorted.
     partitions: Vec<TopicPartition>,
 }
 
 impl Leaders {
-    pub(super) fn new(listener_name: &str) -> Self {
+    pub(super) fn new(config: &BrokerConfig) -> Self {
         Self {
-            listener_name: listener_name.to_owned(),
+            config: Arc::new(config.clone()),
             slots: Arc::new(Semaphore::new(LOOKUPS_MAX)),
             in_flight: BTreeMap::new(),
         }
@@ -89,6 +91,7 @@ impl Leaders {
             };
             let lookup = Arc::new(Lookup {
                 address,
+                config: self.config.clone(),
                 image: image.clone(),
                 partitions,
             });
@@ -109,7 +112,7 @@ impl Leaders {
         let listeners = &image.nodes().broker(broker)?.listeners;
         let named = listeners
             .iter()
-            .find(|(name, _)| name.eq_ignore_ascii_case(&self.listener_name));
+            .find(|(name, _)| name.eq_ignore_ascii_case(&self.config.inter_broker_listener));
         named.map(|(_, address)| address.to_string())
     }
 }
@@ -133,8 +136,11 @@ impl Lookup {
     }
 
     /// Leaves out the partitions for which the leader returns an error.
-    fn run(&self) -> Result<EndOffsets, ClientError> {
-        let response = Connection::open(&self.address, &CLIENT)?.call(&self.request())?;
+    fn run(&self) -> Result<EndOffsets, String> {
+        let security = own_client::security(&self.config)?;
+        let response = Connection::open_secured(&self.address, &CLIENT, &security)
+            .and_then(|mut connection| connection.call(&self.request()))
+            .map_err(|error| error.to_string())?;
         let mut ends = EndOffsets::default();
         for listed in &response.topics {
             let Some(topic) = self.image.topic(&listed.name) else {

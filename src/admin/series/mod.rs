@@ -60,7 +60,7 @@ impl Series {
             metrics: metrics.clone(),
             cluster: cluster.clone(),
             static_config: static_config.clone(),
-            leaders: Leaders::new(&static_config.inter_broker_listener),
+            leaders: Leaders::new(static_config),
             samples: metrics.shards().iter().map(|_| Arc::default()).collect(),
             finished_at: None,
         };

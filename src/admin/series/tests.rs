@@ -207,7 +207,7 @@ fn a_silent_leader_yields_no_offsets_and_this_broker_is_never_asked() {
     let ends = runtime.enable_time().build().unwrap().block_on(async {
         let deadline = Instant::now() + Duration::from_millis(20);
         let wanted = [id(1, 0), id(1, 1)].into();
-        let mut leaders = Leaders::new("plaintext");
+        let mut leaders = Leaders::new(&BrokerConfig::default());
         leaders.ask(&image, NodeId(1), wanted, deadline).await
     });
     assert!(ends.is_empty());

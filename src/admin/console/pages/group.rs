@@ -52,7 +52,7 @@ pub fn build(
 ) -> Result<GroupPage, PageError> {
     let details = match group.data() {
         None => None,
-        Some(Ok(detail)) => Some(Details::of(detail, &context.query)),
+        Some(Ok(detail)) => Some(Details::of(detail, context)),
         Some(Err(Failure::NotFound)) => {
             return Err(PageError::not_found("There is no such group."));
         }
@@ -70,7 +70,8 @@ pub fn build(
 }
 
 impl Details {
-    fn of(detail: &GroupDetail, query: &Query) -> Self {
+    fn of(detail: &GroupDetail, context: &Context) -> Self {
+        let query = &context.query;
         let (group, matches) = (&detail.lag, query.search());
         let mut members: Vec<_> = group.members.iter().collect();
         members.retain(|member| {
@@ -81,6 +82,7 @@ impl Details {
         });
         members.sort_by_key(|member| std::cmp::Reverse(member.lag));
         let partitions = group.partitions.iter().zip(&detail.lag_seconds);
+        let partitions = partitions.filter(|(row, _)| context.viewer.sees_topic(&row.topic));
         let partitions = partitions.filter(|(row, _)| {
             matches(&row.topic) || row.member_id.as_deref().is_some_and(&matches)
         });

@@ -25,14 +25,20 @@ pub struct Groups {
 
 pub fn build(context: &Context, groups: &Surveyed<Vec<GroupSummary>>) -> Groups {
     let (matches, topic) = (context.query.search(), context.query.get("topic"));
+    let viewer = &context.viewer;
     let selected = groups.data().into_iter().flatten().filter(|group| {
-        matches(&group.group) && (topic.is_empty() || group.topics.iter().any(|name| name == topic))
+        let has_topic =
+            || group.topics.iter().any(|name| name == topic) && viewer.sees_topic(topic);
+        matches(&group.group)
+            && (topic.is_empty() || has_topic())
+            && viewer.sees_group(&group.group)
     });
     Groups {
-        groups: context
-            .query
-            .page_of(selected.collect())
-            .map(GroupSummary::clone),
+        groups: context.query.page_of(selected.collect()).map(|group| {
+            let mut group = group.clone();
+            group.topics.retain(|name| viewer.sees_topic(name));
+            group
+        }),
         offline_partition_count: offline_partition_count(context).unwrap_or(0),
         survey: groups.coverage(),
     }

@@ -29,9 +29,11 @@ use super::html::parts;
 use super::query::Query;
 use super::survey::Coverage;
 use crate::admin::cluster_state::cluster_state;
+use crate::admin::viewer::Viewer;
+use crate::authorizer::{Operation, Resource};
 use crate::config::ConfigError;
 use crate::controller::ClusterView;
-use crate::health::ClusterState;
+use crate::health::{ClusterState, TopicState};
 use crate::metadata::Topic;
 use crate::model::NodeId;
 
@@ -63,6 +65,7 @@ pub(super) struct Context {
     /// `None` until the node has joined its cluster.
     pub(super) view: Option<Arc<ClusterView>>,
     pub(super) query: Query,
+    pub(super) viewer: Viewer,
 }
 
 #[derive(Debug, Serialize)]
@@ -79,8 +82,32 @@ impl Context {
     }
 
     pub(super) fn topic(&self, name: &str) -> Result<Arc<Topic>, PageError> {
+        self.require(Operation::Describe, Resource::Topic(name))?;
         let topic = self.view()?.image.topic(name).cloned();
         topic.ok_or_else(|| PageError::not_found("There is no such topic."))
+    }
+
+    /// The answer is the same whether or not the resource exists.
+    pub(super) fn require(
+        &self,
+        operation: Operation,
+        resource: Resource<'_>,
+    ) -> Result<(), PageError> {
+        if self.viewer.may(operation, resource) {
+            return Ok(());
+        }
+        let (kind, _) = resource.type_and_name();
+        Err(PageError {
+            status: StatusCode::FORBIDDEN,
+            error: format!("This page needs {operation:?} on the resource of type {kind:?}."),
+        })
+    }
+
+    /// The topics that the viewer may describe.
+    fn topic_states(&self) -> Result<Vec<TopicState>, PageError> {
+        let mut topics = self.cluster_state()?.topics;
+        topics.retain(|topic| self.viewer.sees_topic(&topic.name));
+        Ok(topics)
     }
 
     fn cluster_state(&self) -> Result<ClusterState, PageError> {

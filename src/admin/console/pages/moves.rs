@@ -43,12 +43,9 @@ pub fn has_moves(image: &MetadataImage) -> bool {
 
 pub fn build(context: &Context, logs: Option<&Surveyed<Logs>>) -> Result<Moves, PageError> {
     let (mut moves, matches) = (Vec::new(), context.query.search());
-    for topic in context
-        .view()?
-        .image
-        .topics()
-        .filter(|topic| matches(topic.name.as_str()))
-    {
+    for topic in context.view()?.image.topics().filter(|topic| {
+        matches(topic.name.as_str()) && context.viewer.sees_topic(topic.name.as_str())
+    }) {
         for (index, partition) in (0..).zip(topic.partitions.iter()) {
             if partition.is_reassigning() {
                 let name = TopicPartition::new(topic.name.as_str(), index);

@@ -35,7 +35,7 @@ pub struct Overview {
 pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Overview, PageError> {
     let (cluster, nodes) = match context.view.as_ref().zip(survey) {
         Some((view, survey)) => (
-            context.cluster_state()?,
+            context.viewer.hide_names(context.cluster_state()?),
             brokers::rows(context, view, survey),
         ),
         None => (ClusterState::default(), Vec::new()),

@@ -128,8 +128,8 @@ impl Volume {
 }
 
 pub fn build(context: &Context, logs: &Surveyed<Logs>) -> Result<Partitions, PageError> {
-    let (cluster, matches) = (context.cluster_state()?, context.query.search());
-    let topics = cluster.topics.iter().filter(|topic| matches(&topic.name));
+    let (topics, matches) = (context.topic_states()?, context.query.search());
+    let topics = topics.iter().filter(|topic| matches(&topic.name));
     Ok(Partitions {
         partitions: rows(topics, &context.query, logs.data()),
         survey: logs.coverage(),

@@ -13,6 +13,7 @@ use crate::admin::console::html::table::table;
 use crate::admin::console::html::units::{byte_rate, known, length, rate, size};
 use crate::admin::console::query::{Paged, Query, link};
 use crate::admin::console::survey::{Coverage, Logs, Surveyed};
+use crate::authorizer::{Operation, Resource};
 use crate::config::Source;
 use crate::metadata::Topic;
 
@@ -22,7 +23,7 @@ pub struct TopicPage {
     summary: TopicRow,
     id: String,
     partitions: Paged<PartitionRow>,
-    /// The topic's own configs first. The others have the values of this node.
+    /// The topic's own configs first. The others have the values of this node. Empty without DescribeConfigs on the topic.
     configs: Vec<ConfigRow>,
     survey: Coverage,
 }
@@ -44,6 +45,12 @@ pub fn build(
     let config = image.config_of(&context.console.node.config)?;
     let state = topic_state(topic, image.nodes(), &config)?;
     let mut configs = config.describe_topic(&topic.overrides, topic.replication_factor());
+    if !context.viewer.may(
+        Operation::DescribeConfigs,
+        Resource::Topic(topic.name.as_str()),
+    ) {
+        configs.clear();
+    }
     configs.sort_by_key(|entry| (entry.source != Source::Topic, entry.setting.name));
     let configs = configs.into_iter().map(|entry| ConfigRow {
         name: entry.setting.name,

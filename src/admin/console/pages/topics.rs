@@ -34,7 +34,7 @@ pub(super) struct TopicRow {
 }
 
 pub fn build(context: &Context, logs: &Surveyed<Logs>) -> Result<Topics, PageError> {
-    let (mut topics, matches) = (context.cluster_state()?.topics, context.query.search());
+    let (mut topics, matches) = (context.topic_states()?, context.query.search());
     topics.retain(|topic| matches(&topic.name));
     topics.sort_by_cached_key(|topic| (worst_state(topic), is_internal(&topic.name)));
     Volume::sort(&mut topics, &context.query, |topic| {

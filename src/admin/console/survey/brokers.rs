@@ -7,12 +7,15 @@ use std::time::{Duration, Instant};
 
 use super::SilentBroker;
 use crate::admin::console::lock;
+use crate::admin::own_client;
 use crate::client::cluster::Cluster;
 use crate::client::connection::ClientOptions;
 use crate::client::error::ClientError;
 use crate::client::metadata::{Broker, TopicPartition};
 use crate::client::offsets::OffsetAt;
+use crate::client::security::Security;
 use crate::client::wait::Wait;
+use crate::config::BrokerConfig;
 use crate::controller::ClusterView;
 use crate::metadata::{MetadataImage, Partition};
 use crate::model::{NodeId, Offset, PartitionIndex};
@@ -40,14 +43,16 @@ const OPTIONS: ClientOptions = ClientOptions {
 pub(super) struct Peers {
     view: Arc<ClusterView>,
     brokers: Vec<Broker>,
+    security: Result<Security, String>,
     /// A broker that has failed once is not asked again, so it costs one timeout at most.
     silent: Mutex<BTreeMap<NodeId, String>>,
     deadline: Instant,
 }
 
 impl Peers {
-    /// Uses a broker's first listener if it has none that is named `listener`.
-    pub(super) fn new(view: Arc<ClusterView>, listener: &str) -> Self {
+    /// Uses a broker's first listener if it has none with the name of this node's inter-broker listener.
+    pub(super) fn new(view: Arc<ClusterView>, config: &BrokerConfig) -> Self {
+        let listener = &config.inter_broker_listener;
         let serving = view
             .image
             .nodes()
@@ -64,6 +69,7 @@ impl Peers {
         });
         Self {
             brokers: brokers.collect(),
+            security: own_client::security(config),
             view,
             silent: Mutex::default(),
             deadline: Instant::now() + SURVEY_TIME_MAX,
@@ -93,8 +99,10 @@ impl Peers {
     }
 
     /// A client that starts at the first of `addresses` that answers.
-    fn connect(addresses: &[String]) -> Result<Cluster, ClientError> {
-        Cluster::connect_supervised(addresses, OPTIONS, Wait::new(TIMEOUT, |_| {}))
+    fn connect(&self, addresses: &[String]) -> Result<Cluster, String> {
+        let wait = Wait::new(TIMEOUT, |_| {});
+        Cluster::connect_secured(addresses, OPTIONS, self.security.clone()?, wait)
+            .map_err(|error| error.to_string())
     }
 
     /// A client for requests that find their own broker. It starts at this node if this node is serving.
@@ -105,7 +113,7 @@ impl Peers {
         }
         brokers.sort_by_key(|broker| broker.node != self.own_node());
         let addresses: Vec<_> = brokers.into_iter().map(|broker| broker.address).collect();
-        Self::connect(&addresses).map_err(|error| error.to_string())
+        self.connect(&addresses)
     }
 
     /// Runs `question` for each broker that `is_wanted`, and returns the answers by broker id.
@@ -123,8 +131,11 @@ impl Peers {
         let next = || lock(&waiting).pop();
         let work = || {
             while let Some(broker) = next() {
-                let answer = Self::connect(std::slice::from_ref(&broker.address))
-                    .and_then(|mut cluster| question(&mut cluster, broker));
+                let answer = self
+                    .connect(std::slice::from_ref(&broker.address))
+                    .and_then(|mut cluster| {
+                        question(&mut cluster, broker).map_err(|error| error.to_string())
+                    });
                 match answer {
                     Ok(answer) => drop(lock(&answers).insert(broker.node, answer)),
                     Err(error) => self.note_silent(broker.node, &error),
@@ -141,7 +152,7 @@ impl Peers {
         std::mem::take(&mut *lock(&answers))
     }
 
-    pub(super) fn note_silent(&self, broker: NodeId, error: &ClientError) {
+    pub(super) fn note_silent(&self, broker: NodeId, error: &impl ToString) {
         lock(&self.silent).insert(broker, error.to_string());
     }
 

@@ -39,8 +39,8 @@ const SKEW_SAMPLE_TIME: Duration = Duration::from_secs(2);
 const SKEW_REST: Duration = Duration::from_secs(3);
 
 pub(super) struct Surveys {
-    /// The name of the inter-broker listener.
-    listener: String,
+    /// The static config, which says how to reach the inter-broker listeners.
+    config: Arc<BrokerConfig>,
     nodes: Cached<Answers<Nodes>>,
     logs: Cached<Answers<Logs>>,
     groups: Cached<Answers<Vec<GroupSummary>>>,
@@ -94,7 +94,7 @@ impl<T> Surveyed<T> {
 impl Surveys {
     pub(super) fn new(config: &BrokerConfig) -> Self {
         Self {
-            listener: config.inter_broker_listener.clone(),
+            config: Arc::new(config.clone()),
             nodes: Cached::new(Duration::ZERO),
             logs: Cached::new(Duration::ZERO),
             groups: Cached::new(Duration::ZERO),
@@ -153,9 +153,9 @@ impl Surveys {
         view: &Arc<ClusterView>,
         work: impl FnOnce(&Peers, Option<&T>) -> T + Send + 'static,
     ) -> Surveyed<T> {
-        let (view, listener) = (view.clone(), self.listener.clone());
+        let (view, config) = (view.clone(), self.config.clone());
         let work = move |previous: Option<Arc<Answers<T>>>| {
-            let peers = Peers::new(view, &listener);
+            let peers = Peers::new(view, &config);
             let data = work(&peers, previous.as_ref().map(|answers| &answers.data));
             Answers {
                 data,

@@ -6,7 +6,7 @@ use super::brokers::Peers;
 use crate::client::configs::Resource;
 use crate::client::log_dirs::DiskSpace;
 use crate::config::HostPort;
-use crate::model::NodeId;
+use crate::model::{NodeId, SecurityProtocol};
 
 pub type Nodes = BTreeMap<NodeId, BrokerAnswer>;
 
@@ -23,17 +23,28 @@ pub(super) fn survey(peers: &Peers) -> Nodes {
         |cluster, broker| {
             let disk = cluster.disk_space(broker)?;
             let configs = cluster.describe_configs(&Resource::Broker(broker.node))?;
-            let admin = configs
-                .into_iter()
-                .find(|entry| entry.name == "admin.listener");
-            let console_url = admin.and_then(|entry| console_url(&entry.value?, &broker.address));
+            let value = |name| {
+                configs
+                    .iter()
+                    .find(|entry| entry.name == name)?
+                    .value
+                    .as_deref()
+            };
+            let protocol = value("admin.security.protocol").and_then(SecurityProtocol::parse);
+            let scheme = if protocol.is_some_and(SecurityProtocol::uses_tls) {
+                "https"
+            } else {
+                "http"
+            };
+            let console_url = value("admin.listener")
+                .and_then(|admin| console_url(scheme, admin, &broker.address));
             Ok(BrokerAnswer { disk, console_url })
         },
     )
 }
 
 /// `None` if the admin listener has no fixed port, or is on the loopback interface of another machine.
-fn console_url(admin_listener: &str, broker_address: &str) -> Option<String> {
+fn console_url(scheme: &str, admin_listener: &str, broker_address: &str) -> Option<String> {
     let mut admin = HostPort::parse(admin_listener).ok()?;
     let broker = HostPort::parse(broker_address).ok()?;
     if admin.port == 0 || (admin.is_loopback() && !broker.is_loopback()) {
@@ -42,7 +53,7 @@ fn console_url(admin_listener: &str, broker_address: &str) -> Option<String> {
     if admin.is_wildcard() {
         admin.host = broker.host;
     }
-    Some(format!("http://{admin}"))
+    Some(format!("{scheme}://{admin}"))
 }
 
 #[cfg(test)]
@@ -58,7 +69,7 @@ mod tests {
             ("127.0.0.1:9644", "b2:9092", None),
             ("b2:0", "b2:9092", None),
         ] {
-            assert_eq!(console_url(admin, broker).as_deref(), url);
+            assert_eq!(console_url("http", admin, broker).as_deref(), url);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The thread that builds pages, with a limit on the CPU time that HTTP clients can cause.
+//! A thread that builds pages or checks logins, with a limit on the CPU time that HTTP clients can cause.
 
 use std::io;
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -24,9 +24,9 @@ type Job = Box<dyn FnOnce() + Send>;
 pub(super) struct Worker(SyncSender<Job>);
 
 impl Worker {
-    pub(super) fn start() -> io::Result<Self> {
+    pub(super) fn start(name: &str) -> io::Result<Self> {
         let (sender, jobs) = sync_channel::<Job>(ADMIN_CONNECTIONS_MAX);
-        spawn_low_priority("console", move || {
+        spawn_low_priority(name, move || {
             for job in jobs {
                 let started = Instant::now();
                 job();

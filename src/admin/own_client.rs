@@ -1,0 +1,44 @@
+//! The TLS settings and the login with which the console and the lag metrics query brokers.
+
+use std::collections::BTreeMap;
+
+use crate::client::security::Security;
+use crate::config::{BrokerConfig, decode_text, parse_properties};
+use crate::model::SecurityProtocol;
+use crate::sasl::jaas;
+
+/// Blocks. It reads the files on each call, so that renewed certificates and passwords apply without a restart.
+pub(super) fn security(config: &BrokerConfig) -> Result<Security, String> {
+    let Some(path) = config.admin_client_config_file() else {
+        let properties = of_inter_broker_listener(config)?;
+        return Security::from_properties(&properties).map_err(|error| {
+            format!("cannot use the inter-broker listener's settings, so set admin.client.config: {error}")
+        });
+    };
+    let in_file = |reason: String| format!("admin.client.config={}: {reason}", path.display());
+    let bytes = std::fs::read(&path).map_err(|error| in_file(error.to_string()))?;
+    let entries = parse_properties(&decode_text(&bytes));
+    let entries = entries.map_err(|error| in_file(error.to_string()))?;
+    Security::from_properties(&entries.into_iter().collect())
+        .map_err(|error| in_file(error.to_string()))
+}
+
+fn of_inter_broker_listener(config: &BrokerConfig) -> Result<BTreeMap<String, String>, String> {
+    let mut properties = config.inter_broker_client_properties();
+    let protocol = SecurityProtocol::parse(&properties["security.protocol"]);
+    if !protocol.is_some_and(SecurityProtocol::uses_sasl) {
+        return Ok(properties);
+    }
+    let settings = config.sasl_settings(&config.inter_broker_listener);
+    for mechanism in settings.map_err(|error| error.to_string())?.mechanisms {
+        if let Some(text) = mechanism.own_jaas.or(mechanism.shared_jaas)
+            && jaas::parse_config(text.expose())
+                .is_ok_and(|module| module.option("username").is_some())
+        {
+            properties.insert("sasl.mechanism".into(), mechanism.name);
+            properties.insert("sasl.jaas.config".into(), text.expose().into());
+            return Ok(properties);
+        }
+    }
+    Err("the inter-broker listener needs a login, but its sasl.jaas.config has no username; set admin.client.config".into())
+}

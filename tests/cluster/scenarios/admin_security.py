@@ -39,7 +39,7 @@ def the_console_shows_only_what_the_acls_allow(binary, folder):
             return get(cluster, path, context, "ann:ann-secret")
 
         def allow(operation, *resource):
-            corelog("acl", "add", "--allow-principal", "User:ann", "--operation", operation, *resource)
+            corelog("acl", "add", "--allow", "--principal", "User:ann", "--operation", operation, *resource)
 
         for topic in ("shown", "private"):
             corelog("topic", "create", topic)

@@ -107,7 +107,7 @@ def a_listener_serves_valid_clients_and_names_the_cause_of_each_refusal(binary, 
         f"ssl.truststore.location={authority.pkcs12(PASSWORD)}",
         *(f"ssl.{name}.password={PASSWORD}" for name in ("keystore", "truststore", "key")),
         "ssl.client.auth=required",
-        "ssl.handshake.timeout.ms=2000",
+        "ssl.handshake.timeout.ms=4000",
         "ssl.principal.mapping.rules=RULE:^CN=(.*),O=Example$/$1/L",
         "listener.name.optional.ssl.client.auth=requested",
         f"listener.name.optional.ssl.keystore.location={folder / 'aes.pem'}",
@@ -146,7 +146,7 @@ def a_listener_serves_valid_clients_and_names_the_cause_of_each_refusal(binary, 
 
         with silent:
             assert silent.recv(1) == b""
-        node.await_failure("SSL", "timeout", "within 2000 ms")
+        node.await_failure("SSL", "timeout", "within 4000 ms")
         described = node.cli("config", "describe", "--broker", 1, "--all", "--json")
         key = next(entry for entry in json.loads(described) if entry["name"] == "listener.name.old.ssl.keystore.key")
         assert key["value"] is None and key["sensitive"]
@@ -236,6 +236,9 @@ def only_a_node_certificate_admits_a_node(binary, folder):
         newcomer.settings = plain + peer_tls(authority.issue("node-4"))
         with newcomer:
             newcomer.wait_until_ready()
+        newcomer.settings = plain + peer_tls(authority.issue("node-4", hosts=["other.example"]))
+        with newcomer:
+            until("a node refuses the host name", lambda: any("is for another host" in node.log() for node in nodes))
 
 
 CHECKS = [

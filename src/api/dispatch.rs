@@ -35,7 +35,7 @@ pub struct Dispatch {
     pub holds_bytes: bool,
 }
 
-/// The codec refused a body that the walk over its shape let through. The connection is closed.
+/// The codec refused a body that the walk over its shape let through, or the gate has no rule for it. The connection is closed.
 #[derive(Debug, thiserror::Error)]
 #[error("{key:?} version {version}: {reason}")]
 pub struct DecodeError {
@@ -98,10 +98,13 @@ pub fn dispatch(
         match gate::judge(context, &body)? {
             Verdict::Admitted => {}
             Verdict::Denied(reply) => return shared(Box::pin(std::future::ready(reply))),
-            Verdict::NoRule => unreachable!(
-                "{:?} is in the table of supported APIs but has no rule",
-                id.key
-            ),
+            Verdict::NoRule => {
+                return Err(DecodeError {
+                    key: id.key,
+                    version: id.version,
+                    reason: "the API has no authorization rule".into(),
+                });
+            }
         }
     }
     match id.key {

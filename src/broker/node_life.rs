@@ -16,7 +16,10 @@ use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life, S
 use crate::io::answer::{Answer, AnswerSender, answer};
 use crate::io::executor;
 use crate::io::mesh::{ForeignReceiver, ForeignSender};
-use crate::metadata::{Loss, MetadataImage, Partition, Petition, Registration, Wish};
+use crate::io::planted::Planted;
+use crate::metadata::{
+    Acl, Loss, MetadataImage, Partition, Petition, Registration, SecurityRecord, Wish,
+};
 use crate::metrics::MetricsRegistry;
 use crate::model::TopicPartition;
 use crate::model::limits::DRAIN_MS;
@@ -96,6 +99,11 @@ impl NodeLife {
         if !initial_users.is_empty() {
             let _late = executor::timeout(INITIAL_USERS_AWAITED, create_users()).await;
         }
+        if Planted::ServedBeforeAcls.is_here() && self.config.authorizer.is_enabled {
+            for lane in shards.iter().flat_map(|shards| shards.lanes.iter()) {
+                lane.send(Message::Start).await;
+            }
+        }
         if let Some(shards) = &shards
             && let Err(failure) = controller
                 .unless_failed(serve(controller, shards, self.boot_id))
@@ -172,7 +180,20 @@ async fn join(
             Ok(Err(_)) | Err(_) => controller.until(|it, now| it.has_joined(now)).await,
         }
     }
-    controller.find(|it, now| it.view(now)).await.image
+    // The image includes the registration, and so every ACL that was acknowledged before this start.
+    let image = controller.find(|it, now| it.view(now)).await.image;
+    if Planted::ServedBeforeAcls.is_here() {
+        let removals = image
+            .acls()
+            .iter()
+            .map(|acl| SecurityRecord::AclRemoved(Acl::clone(acl)).into());
+        return Arc::new(
+            image
+                .apply(&removals.collect::<Vec<_>>())
+                .expect("a removal always applies"),
+        );
+    }
+    image
 }
 
 /// Completes when the shards lead their partitions and have been told to take clients.

@@ -58,6 +58,10 @@ pub enum Planted {
     TwoClustersFormed,
     /// A broker that returns registers with the epoch that it had.
     BrokerEpochReused,
+    /// A starting broker accepts clients before its shards have the ACLs.
+    ServedBeforeAcls,
+    /// A snapshot lacks the ACLs, SCRAM credentials and quotas.
+    SnapshotWithoutSecurity,
     /// A record or config is written before the cluster level allows it.
     RecordBeforeLevel,
     /// The cluster level rises although a member is down.
@@ -135,7 +139,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 64] = [
+    pub const ALL: [Self; 66] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -163,6 +167,8 @@ impl Planted {
         Self::DeltaAppliedTwice,
         Self::TwoClustersFormed,
         Self::BrokerEpochReused,
+        Self::ServedBeforeAcls,
+        Self::SnapshotWithoutSecurity,
         Self::RecordBeforeLevel,
         Self::LevelRisesWithoutMember,
         Self::TruncateToHighWatermark,

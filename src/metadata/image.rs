@@ -17,6 +17,7 @@ use super::security::SecurityTables;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
 use crate::config::{BrokerConfig, ConfigError, Overrides};
+use crate::io::planted::Planted;
 use crate::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
 };
@@ -252,7 +253,9 @@ impl MetadataImage {
         records.push(MetadataRecord::ProducerIdsAllocated {
             next_producer_id: self.next_producer_id.0,
         });
-        records.extend(self.security.to_records());
+        if !Planted::SnapshotWithoutSecurity.is_here() {
+            records.extend(self.security.to_records());
+        }
         records
     }
 

@@ -110,6 +110,8 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::SnapshotSkipsEntry
         | Planted::DeltaAppliedTwice
         | Planted::TwoClustersFormed
+        | Planted::ServedBeforeAcls
+        | Planted::SnapshotWithoutSecurity
         | Planted::RecordBeforeLevel
         | Planted::LevelRisesWithoutMember
         | Planted::BrokerEpochReused => Kind::Cluster,
@@ -171,6 +173,8 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::DeltaAppliedTwice => (0, DISAGREEMENT),
         Planted::TwoClustersFormed => (3, &["a second cluster"]),
         Planted::BrokerEpochReused => (0, &["taken for the old broker"]),
+        Planted::ServedBeforeAcls => (0, &["before it has loaded its ACLs"]),
+        Planted::SnapshotWithoutSecurity => (0, DISAGREEMENT),
         Planted::RecordBeforeLevel => (1, &["written before its level: a record"]),
         Planted::LevelRisesWithoutMember => (1, &["the level rose too early"]),
         Planted::TruncateToHighWatermark => (1, LACK),

@@ -13,6 +13,7 @@ use rand::seq::SliceRandom;
 
 use super::client::ClusterClients;
 use super::creation;
+use super::security;
 use super::stage::{RECOVERS_WITHIN_MS, Stage};
 use super::upgrade::Upgrade;
 use crate::scenario::Report;
@@ -40,7 +41,10 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         seat_change: None,
         old_disk: None,
     };
-    let played = scenario.play(upgrade);
+    let mut played = scenario.play(upgrade);
+    if seed % 3 == 0 {
+        played = played.and_then(|()| security::check(&mut scenario.stage));
+    }
     scenario
         .stage
         .report(played, &scenario.clients.counts.borrow())

@@ -97,7 +97,9 @@ fn authorize(
             .authorize(operation, Resource::Topic(name))
             .map_err(|error| (error, DENIED))
     };
-    require(Operation::Describe)?;
+    if matches!(selector, TopicSelector::Name(_)) {
+        require(Operation::Describe)?;
+    }
     if image.topic(name).is_none() && !context.may_quietly(Operation::Delete, Resource::Topic(name))
     {
         return Err((

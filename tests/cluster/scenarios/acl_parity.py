@@ -14,6 +14,10 @@ ONLY_WHEN_NAMED = True
 
 RANGE = "127.0.0.2/31"
 DOUBTFUL_FIELDS = [{"ResourceName": ""}, {"Principal": "ann"}, {"Host": ""}, {"Host": "10.0.0.0/33"}, {"Host": "name"}, {"ResourceType": 4}]
+# Kafka's codes for allowed requests: it creates a topic after it has answered, and refuses to reset its default min.insync.replicas.
+UNRELATED_CODES = {"Metadata creating": 3, "AlterConfigs of brokers": 40}
+# Kafka's followers use this API. Corelog's do not, so ClusterAction grants no access to topics.
+INTENDED_DIFFERENCE = ("Cluster ClusterAction", "OffsetForLeaderEpoch")
 DENIALS = {29, 30, 31, 53}
 LISTINGS = {"Metadata of all": "Name", "DescribeTopicPartitions of all": "Name", "OffsetFetch of all": "Name"}
 LISTINGS |= {"ListGroups": "GroupId", "ListTransactions": "TransactionalId"}
@@ -57,9 +61,12 @@ def observe(bootstrap, versions):
     """Maps each request to what must be equal in its responses."""
     seen = {}
     with Admin(bootstrap) as admin, SchemaWire(bootstrap, CLIENT_HOST) as client:
+        kept = admin.create("kept")
         for number, rights in enumerate(grants("")):
             prefix = f"round{number}-"
             targets = [admin.create(f"{prefix}present"), Target(f"{prefix}absent")]
+            # Corelog drops a group with its last offset, and Kafka does so later.
+            admin.must("OffsetCommit", requests(kept)["OffsetCommit"][1] | {"GroupId": targets[0].name})
             if acls := grants(prefix)[rights]:
                 admin.grant(*acls)
             for target in targets:
@@ -68,8 +75,8 @@ def observe(bootstrap, versions):
                         response = client.ask(api_of(case), body, versions[api_of(case)])
                         listed = case in LISTINGS and f"{prefix}present" in values_of(response, LISTINGS[case])
                         operations = [] if error_codes(response) else values_of(response, "AuthorizedOperations")
-                        operations = [] if case in LISTINGS else operations
-                        seen[rights, target.name, case] = (error_codes(response), listed, operations)
+                        operations = [] if case in LISTINGS or case in UNRELATED_CODES else operations
+                        seen[rights, target.name, case] = (error_codes(response) - {UNRELATED_CODES.get(case)}, listed, operations)
             admin.revoke()
             admin.revoke(RANGE)
         for invalid in DOUBTFUL_FIELDS:
@@ -92,12 +99,13 @@ def the_same_requests_get_the_same_error_codes_from_corelog_and_kafka(binary, fo
             versions = {api: supported[-1] for api, supported in wire.versions.items()}
         ours = observe(broker.bootstrap, versions)
     kafka = ApacheKafka(CACHE / "kafka/libs", folder / "kafka", SETTINGS)
-    kafka.start()
     try:
+        kafka.start()
         theirs = observe(kafka.bootstrap, versions)
     finally:
         kafka.kill9()
-    differences = [f"{request}: Corelog {ours[request]}, Kafka {theirs[request]}" for request in ours if ours[request] != theirs[request]]
+    differing = [request for request in ours if ours[request] != theirs[request] and (request[0], request[2]) != INTENDED_DIFFERENCE]
+    differences = [f"{request}: Corelog {ours[request]}, Kafka {theirs[request]}" for request in differing]
     denied_count = sum(bool(codes & DENIALS) for codes, _, _ in theirs.values())
     print(f"{len(ours)} requests, of which Kafka denied {denied_count}; {len(differences)} differ")
     assert not differences, "\n".join(differences)

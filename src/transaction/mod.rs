@@ -15,6 +15,8 @@ mod producer_transaction;
 mod record;
 mod request;
 mod state;
+#[cfg(test)]
+mod tests;
 
 pub use answer::{
     DescribedTransaction, Limit, ListedTransaction, TransactionAnswer, TransactionError,

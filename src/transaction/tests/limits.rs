@@ -1,0 +1,103 @@
+//! The limits of a coordinator.
+
+use super::stage::*;
+use crate::model::TransactionFlow::Classic;
+use crate::model::TransactionOutcome::Commit;
+use crate::model::{TopicId, TopicPartition, TransactionalId};
+use crate::transaction::TransactionError::{self, InvalidId, InvalidTimeout};
+use crate::transaction::{InitRequest, Limit, Memory, TransactionRequest};
+
+fn init_of(id: &str) -> TransactionRequest {
+    TransactionRequest::Init(init_request(TransactionalId::new(id), None))
+}
+
+#[test]
+fn an_invalid_id_or_timeout_is_refused() {
+    let mut stage = Stage::new(&[]);
+    for id in [String::new(), "x".repeat(32_768)] {
+        assert_eq!(stage.ask(init_of(&id)), Err(InvalidId));
+    }
+    for timeout_ms in [-1, 0, 900_001] {
+        let request = InitRequest {
+            timeout_ms,
+            ..init_request(id(), None)
+        };
+        let reply = stage.ask(TransactionRequest::Init(request));
+        assert_eq!(reply, Err(InvalidTimeout));
+    }
+    assert!(stage.log.is_empty());
+    stage.ask(init_of(&"x".repeat(32_767))).unwrap();
+}
+
+#[test]
+fn a_transaction_at_its_limit_of_partitions_or_topics_can_still_commit() {
+    let (mut stage, first) = Stage::at_epoch(0, &[("transaction.max.partitions", "2")]);
+    let too_many = Err(TransactionError::Limit(Limit::Partitions));
+    for index in [0, 1, 1] {
+        stage.ask(add(first, index, Classic)).unwrap();
+    }
+    assert_eq!(stage.ask(add(first, 2, Classic)), too_many);
+    stage.ask(end(first, Commit, Classic)).unwrap();
+    assert_eq!(stage.complete().partitions.len(), 2);
+
+    let (mut stage, producer) = Stage::at_epoch(0, &[]);
+    let of_topic = |number| TopicPartition {
+        topic: TopicId(uuid::Uuid::from_u128(number)),
+        ..partition(0)
+    };
+    let add_topics = |count| TransactionRequest::Add {
+        id: id(),
+        producer,
+        partitions: (0..count).map(of_topic).collect(),
+        flow: Classic,
+    };
+    stage.ask(add_topics(2_000)).unwrap();
+    assert_eq!(stage.ask(add_topics(2_001)), too_many);
+}
+
+#[test]
+fn at_the_limit_of_open_transactions_another_begins_only_when_one_has_ended() {
+    let (mut stage, first) = Stage::at_epoch(0, &[("transaction.max.open.per.coordinator", "1")]);
+    stage.ask(init_of("other")).unwrap();
+    let other = TransactionRequest::Add {
+        id: TransactionalId::new("other"),
+        producer: producer(1, 0),
+        partitions: vec![partition(0)],
+        flow: Classic,
+    };
+    stage.ask(add(first, 0, Classic)).unwrap();
+    let refused = stage.ask(other.clone());
+    assert_eq!(refused, Err(TransactionError::Limit(Limit::Open)));
+    stage.ask(add(first, 1, Classic)).unwrap();
+    stage.ask(end(first, Commit, Classic)).unwrap();
+    stage.complete();
+    stage.ask(other).unwrap();
+}
+
+#[test]
+fn when_new_ids_have_filled_their_memory_the_existing_ones_continue() {
+    let (mut stage, first) = Stage::at_epoch(0, &[]);
+    stage.coordinator.set_memory(Memory {
+        used_by_others_bytes: 5_000,
+        bytes_max: 20_000,
+    });
+    let refused = (0..100).find_map(|number| stage.ask(init_of(&number.to_string())).err());
+    assert_eq!(refused, Some(TransactionError::Limit(Limit::Ids)));
+    assert!((9_000..=10_000).contains(&stage.coordinator.bytes()));
+    stage.ask(init_of("0")).unwrap();
+    stage.ask(add(first, 0, Classic)).unwrap();
+    let refused = (1..200).find_map(|index| stage.ask(add(first, index, Classic)).err());
+    assert_eq!(refused, Some(TransactionError::Limit(Limit::Open)));
+}
+
+#[test]
+fn expiry_reaches_more_ids_than_one_tick_checks() {
+    let mut stage = Stage::new(&[("transactional.id.expiration.ms", "1")]);
+    for number in 0..2_500 {
+        stage.send(init_of(&number.to_string()));
+    }
+    stage.commit_all();
+    stage.pass_ms(3_600_000);
+    assert_eq!(stage.coordinator.id_count(), 0);
+    assert_eq!(stage.coordinator.next_deadline(), None);
+}

@@ -41,7 +41,8 @@ async fn load_stores(context: &impl AdminContext, change: &ConfigChange) -> Resu
         .iter()
         .filter(|alteration| alteration.operation != AlterOperation::Delete);
     let listeners: BTreeSet<&str> = set
-        .filter_map(|alteration| Some(listener_override(&alteration.name)?.0))
+        .filter_map(|alteration| listener_override(&alteration.name))
+        .filter_map(|(listener, setting)| setting.name.starts_with("ssl.").then_some(listener))
         .collect();
     if listeners.is_empty() {
         return Ok(());

@@ -1,9 +1,10 @@
 //! `corelog user`: creates, alters, deletes and lists SCRAM users.
 
 use std::fs::File;
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, IsTerminal, Read};
 use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use clap::{Args, Subcommand};
 use serde::Serialize;
@@ -140,7 +141,7 @@ fn set_password(
     // Time at the prompt does not count against --timeout.
     cluster
         .wait()
-        .restart(user.cluster.timeout(), std::time::Duration::ZERO);
+        .restart(user.cluster.timeout(), Duration::ZERO);
     for mechanism in mechanisms {
         match cluster.set_scram_credential(&user.name, mechanism, &password, arguments.iterations) {
             Ok(()) => changes.done(&user.name, format!("{} password set", mechanism.name())),
@@ -154,8 +155,8 @@ fn read_password(file: Option<&Path>) -> io::Result<String> {
     let text = match file {
         Some(path) => io::read_to_string(File::open(path)?.take(PASSWORD_BYTES_MAX + 1))?,
         None if io::stdin().is_terminal() => {
-            let first = prompt("New password: ")?;
-            if prompt("Repeat it: ")? != first {
+            let first = terminal::read_hidden_line("New password: ")?;
+            if terminal::read_hidden_line("Repeat it: ")? != first {
                 return Err(io::Error::other("the two entries differ"));
             }
             first
@@ -171,11 +172,6 @@ fn read_password(file: Option<&Path>) -> io::Result<String> {
         return Err(io::Error::other(reason));
     }
     Ok(password.to_owned())
-}
-
-fn prompt(question: &str) -> io::Result<String> {
-    write!(io::stderr(), "{question}")?;
-    terminal::read_hidden_line()
 }
 
 fn list(cluster: &mut Cluster, as_json: bool) -> Result<Outcome, CliError> {

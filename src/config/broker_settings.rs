@@ -382,13 +382,13 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     Setting::int("max.connection.creation.rate", "2147483647")
         .at_least(0)
         .online()
-        .per_listener()
+        .online_per_listener()
         .doc("Maximum number of new client connections per second. Further connections wait. A \
              listener's limit applies in addition to the broker's."),
     Setting::int("max.connections", "10000")
         .at_least(1)
         .online()
-        .per_listener()
+        .online_per_listener()
         .doc("Maximum number of client connections. Further connections are closed immediately. \
              Kafka's default is 2147483647."),
     Setting::int("max.connections.per.ip", "2147483647")

@@ -86,7 +86,7 @@ pub enum Scope {
     Broker,
     /// `listener.name.LISTENER.`
     Listener,
-    /// The same, and with that prefix the config can be changed at run time for one broker.
+    /// The same, and with that prefix the config can be changed at run time.
     OnlineListener,
     /// `listener.name.LISTENER.` or `listener.name.LISTENER.MECHANISM.`
     Mechanism,

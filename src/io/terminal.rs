@@ -1,10 +1,10 @@
 //! Reads a password from the terminal on stdin without showing it.
 
-use std::io;
+use std::io::{self, Write};
 use std::mem::MaybeUninit;
 
-/// Returns the line with its line break. Fails if stdin is not a terminal.
-pub fn read_hidden_line() -> io::Result<String> {
+/// Writes `prompt` to stderr once typing is hidden. Returns the line with its line break. Fails if stdin is not a terminal.
+pub fn read_hidden_line(prompt: &str) -> io::Result<String> {
     let mut shown = MaybeUninit::<libc::termios>::uninit();
     // SAFETY: the pointer is valid for writing one `termios`.
     if unsafe { libc::tcgetattr(libc::STDIN_FILENO, shown.as_mut_ptr()) } != 0 {
@@ -16,7 +16,7 @@ pub fn read_hidden_line() -> io::Result<String> {
     hidden.c_lflag = hidden.c_lflag & !libc::ECHO | libc::ECHONL;
     set_mode(&hidden)?;
     let mut line = String::new();
-    let read = io::stdin().read_line(&mut line);
+    let read = write!(io::stderr(), "{prompt}").and_then(|()| io::stdin().read_line(&mut line));
     set_mode(&shown)?;
     read.map(|_| line)
 }

@@ -1,5 +1,7 @@
 //! Builds a listener's [`Authenticator`] from the broker's configs, or names what is wrong with them.
 
+use rustls::pki_types::CertificateDer;
+
 use super::authenticator::Authenticator;
 use super::jaas::{self, LoginModule};
 use super::jwt::ClaimRules;
@@ -10,8 +12,8 @@ use crate::config::{
     BrokerConfig, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings, decode_text,
 };
 use crate::io::download::Download;
-use crate::io::fs;
-use crate::model::Secret;
+use crate::io::{fs, tls};
+use crate::model::{Secret, TlsSettings};
 
 const SUPPORTED: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 
@@ -158,16 +160,11 @@ fn tokens(
 }
 
 /// As in Kafka, `ssl.truststore.*` options of the login module name the CAs of the issuer's HTTPS server.
-fn issuer_roots(
-    modules: &[LoginModule],
-) -> Result<Option<Vec<rustls::pki_types::CertificateDer<'static>>>, String> {
+fn issuer_roots(modules: &[LoginModule]) -> Result<Option<Vec<CertificateDer<'static>>>, String> {
     let option = |name: &str| Some(modules.first()?.option(name)?.to_owned());
     let in_module = |reason: String| format!("the options of OAuthBearerLoginModule: {reason}");
-    let tls = crate::model::TlsSettings::from_properties(option).map_err(in_module)?;
-    let roots = tls
-        .trust_store
-        .as_ref()
-        .map(crate::io::tls::trusted_certificates);
+    let settings = TlsSettings::from_properties(option).map_err(in_module)?;
+    let roots = settings.trust_store.as_ref().map(tls::trusted_certificates);
     roots
         .transpose()
         .map_err(|error| in_module(error.to_string()))

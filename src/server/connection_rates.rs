@@ -84,3 +84,43 @@ impl ConnectionRates {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::metadata::{ClusterId, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord};
+
+    #[test]
+    fn each_address_has_its_own_rate_from_its_quota_or_the_default() {
+        let quota = |name, rate| {
+            MetadataRecord::from(SecurityRecord::ClientQuotaSet {
+                entity: QuotaEntity::Ip(name),
+                key: IP_QUOTA_KEY.into(),
+                value: Some(QuotaValue::new(rate)),
+            })
+        };
+        let records = [
+            quota(QuotaName::Default, 2.0),
+            quota(QuotaName::Named("10.0.0.3".into()), 5.0),
+        ];
+        let image = MetadataImage::new(ClusterId::from_bits(1))
+            .apply(&records)
+            .unwrap();
+        let rates = ConnectionRates::default();
+        let admitted = |address: &str, now| {
+            let admit = || rates.admit(image.client_quotas(), address.parse().unwrap(), now);
+            (0..10).filter(|_| admit().is_ok()).count()
+        };
+        let addresses = ["10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2", "10.0.0.3"];
+        assert_eq!(
+            addresses.map(|address| admitted(address, Monotonic::ZERO)),
+            [2, 0, 2, 5]
+        );
+        assert_eq!(admitted("10.0.0.1", Monotonic::ZERO + FORGET_INTERVAL), 2);
+        assert_eq!(
+            rates.lock().addresses.len(),
+            1,
+            "idle addresses are forgotten"
+        );
+    }
+}

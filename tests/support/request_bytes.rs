@@ -174,6 +174,14 @@ pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), 
             through::<ListPartitionReassignmentsRequest>(version, body)
         }
         ApiKey::DescribeQuorum => through::<DescribeQuorumRequest>(version, body),
+        ApiKey::SaslHandshake => through::<SaslHandshakeRequest>(version, body),
+        ApiKey::SaslAuthenticate => through::<SaslAuthenticateRequest>(version, body),
+        ApiKey::DescribeUserScramCredentials => {
+            through::<DescribeUserScramCredentialsRequest>(version, body)
+        }
+        ApiKey::AlterUserScramCredentials => {
+            through::<AlterUserScramCredentialsRequest>(version, body)
+        }
         ApiKey::UpdateFeatures => through::<UpdateFeaturesRequest>(version, body),
         ApiKey::UnregisterBroker => through::<UnregisterBrokerRequest>(version, body),
         ApiKey::AddRaftVoter => through::<AddRaftVoterRequest>(version, body),

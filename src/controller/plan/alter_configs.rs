@@ -65,10 +65,11 @@ fn check_stores_are_local(config: &BrokerConfig, change: &ConfigChange) -> Resul
         return Ok(());
     }
     let alterations = change.settings.alterations();
-    let mut set = alterations
+    let mut overrides = alterations
         .iter()
-        .filter(|alteration| alteration.operation != AlterOperation::Delete);
-    match set.find_map(|alteration| listener_override(&alteration.name)) {
+        .filter(|alteration| alteration.operation != AlterOperation::Delete)
+        .filter_map(|alteration| listener_override(&alteration.name));
+    match overrides.find(|(_, setting)| setting.name.starts_with("ssl.")) {
         Some((listener, _)) => Err(ConfigError::Listener {
             listener: listener.chars().take(100).collect(),
             reason: "its configs can be set only for one broker, by a request to that broker"

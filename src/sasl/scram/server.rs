@@ -97,7 +97,7 @@ impl Challenged {
         if !self.is_known {
             return Err(LoginFailure::UnknownUser);
         }
-        // The password may have been changed or deleted since the challenge.
+        // The password may have been changed or deleted since the challenge. Both sides of this comparison are the server's own.
         if !is_proved || lookup(&self.user, mechanism).as_ref() != Some(&self.credential) {
             return Err(LoginFailure::WrongPassword(self.user));
         }

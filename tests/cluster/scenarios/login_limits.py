@@ -1,6 +1,7 @@
 """Connection limits, JAAS files, key sets over HTTPS and long sessions. These checks wait for timers, so they run only when named."""
 
 import contextlib
+import json
 import os
 import pty
 import select
@@ -11,7 +12,7 @@ import time
 from certificates import Authority
 from confluent_kafka import Producer
 from harness.group_wire import array, string
-from harness.local_cluster import until
+from harness.local_cluster import LocalCluster, run, until
 from harness.sasl_wire import OAUTHBEARER, PLAIN, PLAIN_USERS, SECRET, SHA_256, SaslBroker, SaslWire, bearer, plain, sasl_broker
 from harness.token_issuer import TokenIssuer
 
@@ -55,6 +56,10 @@ def connections_beyond_the_creation_rate_wait(binary, folder):
             started = time.monotonic()
             assert all(broker.accepts(PLAIN, "bob") for _ in range(30))
             assert time.monotonic() - started >= 1.9, "10 connections pass at once, and the other 20 at 10 a second"
+            run(binary, "config", "alter", "--broker", "1", "--set", f"{limit}=1000", "-b", broker.bootstrap)
+            time.sleep(1.2)
+            throttled_count = broker.count("connections_throttled")
+            assert all(broker.accepts(PLAIN, "bob") for _ in range(30)) and broker.count("connections_throttled") == throttled_count
 
 
 def an_address_over_its_rate_quota_is_disconnected(binary, folder):
@@ -156,7 +161,23 @@ def a_password_typed_at_the_prompt_is_not_shown(binary, folder):
         assert process.returncode == 0 and SECRET.encode() not in shown and broker.accepts(SHA_256, "typed")
 
 
+def three_nodes_create_the_initial_users_once(binary, folder):
+    (folder / "users").write_text(f"alice={SECRET}\nbob={SECRET}\n")
+    with LocalCluster(binary, folder / "cluster", 3, [f"sasl.scram.initial.users.file={folder / 'users'}"]) as cluster:
+
+        def users(node):
+            return {entry["user"] for entry in json.loads(run(binary, "user", "list", "--json", "-b", cluster.clients[node]))}
+
+        assert [users(node) for node in cluster.clients] == [{"alice", "bob"}] * 3
+        run(binary, "user", "delete", "alice", "-b", cluster.bootstrap)
+        (folder / "users").unlink()
+        cluster.script("kill", 1)
+        cluster.script("restart", 1)
+        until("every node has only bob", lambda: [users(node) for node in cluster.clients] == [{"bob"}] * 3)
+
+
 CHECKS = [
+    three_nodes_create_the_initial_users_once,
     idle_sockets_cannot_lock_out_a_client_that_logs_in,
     the_connection_limits_count_connections_that_have_not_logged_in,
     connections_beyond_the_creation_rate_wait,

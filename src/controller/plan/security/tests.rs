@@ -72,6 +72,23 @@ fn a_snapshot_holds_all_three_tables_and_debug_output_no_key() {
 }
 
 #[test]
+fn an_initial_user_is_created_only_in_a_cluster_that_never_had_a_user() {
+    let initial = ScramChange {
+        is_initial: true,
+        ..scram("ann", true)
+    };
+    let mut image = empty();
+    for (change, user_count) in [(initial.clone(), 1), (scram("ann", false), 0), (initial, 0)] {
+        let plan = alter_scram_credentials(&image, &[change]);
+        assert!(plan.results[0].is_ok());
+        if !plan.records.is_empty() {
+            image = image.apply(&plan.records).unwrap();
+        }
+        assert_eq!(image.scram_credentials().user_count(), user_count);
+    }
+}
+
+#[test]
 fn nothing_is_planned_below_the_security_level() {
     let level = NodeRecord::FeatureLevelFinalized(ClusterLevel::Reassignment.number());
     let image = empty().apply(&[level.into()]).unwrap();

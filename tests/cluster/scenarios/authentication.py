@@ -171,7 +171,8 @@ def a_session_ends_unless_the_same_user_logs_in_again(binary, folder):
     with sasl_broker(binary, folder, "connections.max.reauth.ms=1500") as broker, contextlib.ExitStack() as stack:
         renewed, expired, other_user, other_mechanism, wrong = wires = [stack.enter_context(broker.connect()) for _ in range(5)]
         assert [wire.start(PLAIN, plain("bob")).lifetime_ms for wire in wires] == [1500] * len(wires)
-        for wire, mechanism, message in [(other_user, PLAIN, plain("eve")), (other_mechanism, SHA_256, b""), (wrong, PLAIN, plain("bob", "x"))]:
+        attempts = [(other_user, PLAIN, plain("eve")), (other_mechanism, SHA_256, b""), (wrong, PLAIN, plain("bob", "x"))]
+        for wire, mechanism, message in attempts:
             assert wire.start(mechanism, message).error == SASL_AUTHENTICATION_FAILED and wire.is_closed()
         time.sleep(1.5)
         assert not expired.is_served()

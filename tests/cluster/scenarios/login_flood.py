@@ -4,7 +4,6 @@ and asserts no times."""
 import asyncio
 import contextlib
 import multiprocessing
-import os
 import statistics
 import struct
 import time
@@ -21,7 +20,6 @@ ROUND_COUNT, RUN_S, RECORD_INTERVAL_S, FLOOD_CONNECTION_COUNT = 5, 2.5, 0.002, 4
 
 def flood(address, duration_s):
     """Each connection guesses a SCRAM user's password through PLAIN, which costs the broker two password hashes."""
-    os.nice(19)
     host, port = address.split(":")
     requests = [(SASL_HANDSHAKE, string(PLAIN)), (SASL_AUTHENTICATE, blob(plain("alice", "wrong")))]
     frames = b"".join(blob(struct.pack(">hhih", key, 1, 0, -1) + body) for key, body in requests)

@@ -128,7 +128,8 @@ def keys_come_only_from_a_trusted_https_server_and_outlast_its_outage(binary, fo
 
 
 def librdkafka_reauthenticates_while_it_produces(binary, folder):
-    with TokenIssuer(folder) as issuer, sasl_broker(binary, folder, ENABLE_ALL, *issuer.settings, "connections.max.reauth.ms=2000") as broker:
+    settings = [ENABLE_ALL, "connections.max.reauth.ms=2000"]
+    with TokenIssuer(folder) as issuer, sasl_broker(binary, folder, *settings, *issuer.settings) as broker:
         errors = []
         configs = [librdkafka_config(broker, mechanism, token=issuer.token()) for mechanism in (PLAIN, SHA_256, OAUTHBEARER)]
         producers = [Producer(config | {"error_cb": errors.append}) for config in configs]

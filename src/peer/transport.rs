@@ -10,7 +10,9 @@ use super::stream::{SILENCE_MAX, StreamEnd};
 use crate::config::PeerTlsConfig;
 use crate::io::executor::timeout;
 use crate::io::net::Connection;
-use crate::io::tls::{CertificateFacts, FailureCause, ServerTls, TlsError, TlsFailure};
+use crate::io::tls::{
+    CertificateFacts, FailureCause, HandshakePriority, ServerTls, TlsError, TlsFailure,
+};
 
 /// The default is plaintext. Clones share the certificates.
 #[derive(Clone, Debug, Default)]
@@ -46,7 +48,12 @@ impl PeerTransport {
             if tls.config.accepts_plaintext && !connection.starts_with_tls().await {
                 return Ok(());
             }
-            tls.admit(connection.accept_tls(&tls.stores).await?.as_deref())
+            tls.admit(
+                connection
+                    .accept_tls(&tls.stores, HandshakePriority::Paced)
+                    .await?
+                    .as_deref(),
+            )
         };
         tls.conclude(from, handshake)
             .await

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::io::executor::timeout;
 use crate::io::net::Connection;
-use crate::io::tls::{ServerTls, TlsFailure};
+use crate::io::tls::{HandshakePriority, ServerTls, TlsFailure};
 use crate::model::Principal;
 use crate::server::pending_logins::PendingLogins;
 use crate::shard::runtime::Shard;
@@ -20,7 +20,7 @@ pub async fn run(
 ) -> Option<Principal> {
     let _place = pending.enter(connection.closer());
     let limit = Duration::from_millis(shard.config().tls_handshake_timeout_ms);
-    let presented = timeout(limit, connection.accept_tls(tls)).await;
+    let presented = timeout(limit, connection.accept_tls(tls, HandshakePriority::Low)).await;
     let presented = presented.unwrap_or_else(|_| Err(TlsFailure::timeout(limit)));
     match presented.and_then(|certificate| tls.principal(Some(certificate.as_slice()))) {
         Ok(principal) => {

@@ -10,7 +10,7 @@ use rustls::{ClientConfig, ClientConnection, ServerConnection};
 use super::Connection;
 use super::tls_session::{TlsSession, poll_feed, poll_flush};
 use crate::io::executor::{sleep, timeout};
-use crate::io::tls::{FailureCause, ServerTls, TlsFailure, handshake_threads};
+use crate::io::tls::{FailureCause, HandshakePriority, ServerTls, TlsFailure, handshake_threads};
 
 /// How long a failed handshake waits for the other side to close. Closing with unread bytes would reset the connection and lose the alert.
 const ALERT_WAIT: Duration = Duration::from_millis(200);
@@ -21,11 +21,15 @@ const PEEK_PAUSE: Duration = Duration::from_millis(2);
 type Presented = Option<CertificateDer<'static>>;
 
 impl Connection {
-    /// After this, both halves of the connection encrypt. The cryptography of the handshake runs on another thread.
-    pub async fn accept_tls(&self, server: &ServerTls) -> Result<Presented, TlsFailure> {
+    /// After this, both halves of the connection encrypt.
+    pub async fn accept_tls(
+        &self,
+        server: &ServerTls,
+        priority: HandshakePriority,
+    ) -> Result<Presented, TlsFailure> {
         let tls =
             ServerConnection::new(server.config()).map_err(|error| TlsFailure::from(&error))?;
-        self.handshake(tls.into()).await
+        self.handshake(tls.into(), priority).await
     }
 
     /// The client's side. With TLS 1.3, a server that refuses this side's certificate fails the first read instead.
@@ -41,7 +45,8 @@ impl Connection {
             )
         })?;
         let tls = ClientConnection::new(config, name).map_err(|error| TlsFailure::from(&error))?;
-        self.handshake(tls.into()).await
+        self.handshake(tls.into(), HandshakePriority::Immediate)
+            .await
     }
 
     /// Waits for the first bytes, without taking them, and tells whether they start a TLS handshake record.
@@ -57,7 +62,11 @@ impl Connection {
         matches!(start, [0x16, 3, 1..=3])
     }
 
-    async fn handshake(&self, tls: rustls::Connection) -> Result<Presented, TlsFailure> {
+    async fn handshake(
+        &self,
+        tls: rustls::Connection,
+        priority: HandshakePriority,
+    ) -> Result<Presented, TlsFailure> {
         let closed = || {
             TlsFailure::new(
                 FailureCause::Closed,
@@ -77,7 +86,7 @@ impl Connection {
                 Ok(_) => {}
             }
             let processed;
-            (tls, processed) = handshake_threads::process(tls).await;
+            (tls, processed) = handshake_threads::process(tls, priority).await;
             if let Err(error) = processed {
                 let _other_side_stays = timeout(ALERT_WAIT, self.send_alert(&mut tls)).await;
                 return Err(TlsFailure::from(&error));

@@ -1,4 +1,4 @@
-//! Runs the cryptography of TLS handshakes off the executors, on threads of low priority.
+//! Runs the cryptography of clients' TLS handshakes off the executors, on threads of low priority.
 //!
 //! An RSA signature takes longer than most requests, so a flood of handshakes on a shard would delay established clients. Each executor has
 //! one step in flight at a time. Its other handshakes wait in order, until their deadline.
@@ -6,9 +6,11 @@
 use std::rc::Rc;
 use std::sync::OnceLock;
 use std::thread;
+use std::time::{Duration, Instant};
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
+use crate::io::executor::sleep;
 use crate::io::mesh::{ForeignSender, foreign_lane};
 use crate::io::turns::Turns;
 
@@ -16,6 +18,20 @@ const CORES_PER_THREAD: usize = 4;
 
 /// Beside a saturated shard, a thread with this nice value gets a quarter of the core.
 const NICE: libc::c_int = 5;
+
+/// The pause after a step on the executor. Without this limit, a stall of the process during the step would be doubled.
+const PAUSE_MAX: Duration = Duration::from_millis(5);
+
+/// Where the steps of a handshake run. Handshakes between nodes avoid the threads, which starve on an overloaded machine.
+#[derive(Clone, Copy, Debug)]
+pub enum HandshakePriority {
+    /// On the handshake threads.
+    Low,
+    /// On the executor, one at a time and with at most half of its time.
+    Paced,
+    /// On the executor, at once. For connections that this node opens, whose number it controls.
+    Immediate,
+}
 
 type Processed = (Box<rustls::Connection>, Result<(), rustls::Error>);
 type Step = (Box<rustls::Connection>, ForeignSender<Processed>);
@@ -29,6 +45,8 @@ thread_local! {
 
 /// The threads inherit the caller's CPU affinity, so a thread that is not pinned should call this first. They end with the process.
 pub fn start() {
+    // The first use of the random generator collects entropy, which is too slow for an executor or a handshake's deadline.
+    aws_lc_rs::rand::fill(&mut [0]).expect("the system has a source of randomness");
     steps();
 }
 
@@ -51,11 +69,22 @@ fn steps() -> Option<&'static Sender<Step>> {
 }
 
 /// Lets rustls process the bytes that it has been given.
-pub(in crate::io) async fn process(tls: Box<rustls::Connection>) -> Processed {
+pub(in crate::io) async fn process(
+    tls: Box<rustls::Connection>,
+    priority: HandshakePriority,
+) -> Processed {
+    let threads = match priority {
+        HandshakePriority::Low => steps(),
+        HandshakePriority::Paced => None,
+        HandshakePriority::Immediate => return process_here(tls),
+    };
     let turns = TURNS.with(Rc::clone);
     let _turn = turns.take().await;
-    let Some(steps) = steps() else {
-        return process_here(tls);
+    let Some(steps) = threads else {
+        let started = Instant::now();
+        let processed = process_here(tls);
+        sleep(started.elapsed().min(PAUSE_MAX)).await;
+        return processed;
     };
     let (reply, mut processed) = foreign_lane(1);
     steps

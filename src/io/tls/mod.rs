@@ -22,6 +22,7 @@ mod tests;
 pub use configs::client_config;
 pub use error::{StoreProblem, TlsError};
 pub use failure::{FailureCause, TlsFailure, explain};
+pub use handshake_threads::HandshakePriority;
 pub use server::ServerTls;
 pub use stores::trusted_certificates;
 pub use subject::CertificateFacts;

@@ -46,7 +46,7 @@ impl Identity {
         let mut store = p12_keystore::KeyStore::new();
         store.add_entry(
             "own",
-            KeyStoreEntry::PrivateKeyChain(PrivateKeyChain::new(vec![1], key, chain)),
+            KeyStoreEntry::PrivateKeyChain(PrivateKeyChain::new("id", key, chain)),
         );
         let writer = store
             .writer(password)
@@ -186,7 +186,11 @@ async fn connected(
         .open();
     let near = Connection::connect(listener.local_addr()).await.unwrap();
     let far = listener.accept().await.unwrap().into_connection();
-    let (connected, accepted) = zip(near.connect_tls(client, host), far.accept_tls(server)).await;
+    let (connected, accepted) = zip(
+        near.connect_tls(client, host),
+        far.accept_tls(server, HandshakePriority::Low),
+    )
+    .await;
     connected.and(accepted).map(|_| (near, far))
 }
 
@@ -240,7 +244,10 @@ fn bytes_survive_any_sizes_of_reads_and_writes_a_low_water_mark_and_a_move_of_th
             ..Identity::named("a").settings()
         };
         let server = ServerTls::load("SSL", settings).unwrap();
-        let mut size = || 1 + (random.random_range(0..1usize << 19) >> random.random_range(0..19));
+        let mut size = || -> usize {
+            let bits: u32 = random.random_range(0..20);
+            random.random_range(1..=1usize << bits)
+        };
         let (mut parts, mut rest) = (Vec::new(), &sent[..]);
         while !rest.is_empty() {
             parts.push(IoSlice::new(

@@ -34,7 +34,7 @@ def a_running_cluster_turns_on_tls_between_nodes_by_rolling_restarts(binary, fol
                 node.cli("cluster", "health", "--wait")
             assert (nodes[0].metric("handshakes_total", listener="peer") > 0) == (step != "accept")
         assert sorted(re.findall(r"^\w+-\d$", nodes[0].cli("consume", "t", "-e"), re.M)) == sorted(written)
-        assert not any("TLS handshake failed" in node.log() for node in nodes)
+        assert not any("does not use TLS" in node.log() or "refused a peer" in node.log() for node in nodes)
 
 
 def the_printed_keytool_command_converts_jks_into_stores_that_load(binary, folder):

@@ -4,6 +4,8 @@ use std::fmt;
 
 use corelog::io::reached::Reached;
 
+use crate::options::Kind;
+
 /// What was injected and done, for the summary.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counts {
@@ -36,6 +38,8 @@ pub struct Counts {
     pub refused_starts: u64,
     pub read: u64,
     pub commits: u64,
+    pub transactions_committed: u64,
+    pub transactions_aborted: u64,
     pub admin: u64,
     pub virtual_seconds: u64,
     pub events: u64,
@@ -47,7 +51,7 @@ pub struct Counts {
 
 impl Counts {
     /// Work of which nothing succeeded. Many seeds without it have passed for no reason.
-    pub fn never_done(&self, is_cluster: bool) -> Option<&'static str> {
+    pub fn never_done(&self, kind: Kind) -> Option<&'static str> {
         let reached = |path: Reached| self.reached[path as usize];
         let work = [
             (
@@ -74,7 +78,19 @@ impl Counts {
             ("change of voters", self.voter_changes),
             ("swap of a disk", self.swapped_disks),
         ];
-        let work: &[_] = if is_cluster { &of_cluster } else { &work };
+        let of_transactions = [
+            ("commit of a transaction", self.transactions_committed),
+            ("abort of a transaction", self.transactions_aborted),
+            ("transactional offset commit", self.commits),
+            ("fetch", self.read),
+            ("truncation", self.truncations),
+            ("replay of the journal", reached(Reached::JournalReplayed)),
+        ];
+        let work: &[_] = match kind {
+            Kind::Single | Kind::Copies => &work,
+            Kind::Cluster => &of_cluster,
+            Kind::Transactions => &of_transactions,
+        };
         work.iter()
             .copied()
             .find(|(_, count)| *count == 0)
@@ -108,6 +124,8 @@ impl Counts {
         self.refused_starts += other.refused_starts;
         self.read += other.read;
         self.commits += other.commits;
+        self.transactions_committed += other.transactions_committed;
+        self.transactions_aborted += other.transactions_aborted;
         self.admin += other.admin;
         self.virtual_seconds += other.virtual_seconds;
         self.events += other.events;
@@ -126,7 +144,7 @@ impl fmt::Display for Counts {
              {} times no descriptors, {} clock jumps, {} resets, {} cut links, {} elections, {} truncations, {} swapped disks, \
              {} damaged journals, {} kills with write caching, {} changes of voters, {} partitions served without a controller majority; \
              {} values confirmed ({} idempotent), {} read, {} commits, {} assignments to members, {} admin steps, \
-             {} reassignments, {} cancellations; \
+             {} reassignments, {} cancellations, {} transactions committed, {} aborted; \
              {} virtual seconds, {} events, at most {} steps in a turn",
             self.lives,
             self.refused_starts,
@@ -155,6 +173,8 @@ impl fmt::Display for Counts {
             self.admin,
             self.reassignments,
             self.cancellations,
+            self.transactions_committed,
+            self.transactions_aborted,
             self.virtual_seconds,
             self.events,
             self.turn_steps_max,

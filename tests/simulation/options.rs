@@ -40,6 +40,9 @@ pub struct Options {
     /// Such clusters with replicated partitions under load
     #[arg(long, conflicts_with = "cluster")]
     pub copies: bool,
+    /// Such clusters with transactional producers and read_committed consumers
+    #[arg(long, conflicts_with_all = ["cluster", "copies"])]
+    pub transactions: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -74,16 +77,23 @@ pub enum Kind {
     Single,
     Cluster,
     Copies,
+    Transactions,
 }
 
 impl Kind {
-    pub const ALL: [Self; 3] = [Self::Single, Self::Cluster, Self::Copies];
+    pub const ALL: [Self; 4] = [
+        Self::Single,
+        Self::Cluster,
+        Self::Copies,
+        Self::Transactions,
+    ];
 
     pub fn flag(self) -> &'static str {
         match self {
             Self::Single => "",
             Self::Cluster => "--cluster ",
             Self::Copies => "--copies ",
+            Self::Transactions => "--transactions ",
         }
     }
 }
@@ -96,9 +106,10 @@ impl Options {
     }
 
     pub fn kind(&self) -> Kind {
-        match (self.cluster, self.copies) {
-            (true, _) => Kind::Cluster,
-            (_, true) => Kind::Copies,
+        match (self.cluster, self.copies, self.transactions) {
+            (true, _, _) => Kind::Cluster,
+            (_, true, _) => Kind::Copies,
+            (_, _, true) => Kind::Transactions,
             _ => Kind::Single,
         }
     }

@@ -95,6 +95,8 @@ const ELIGIBLE_AFTER_LOSS: &[&str] = &[
     "may have lost records is eligible",
     "a confirmed record is lost or changed",
 ];
+const ABORTED_READ: &[&str] = &["an aborted record is read"];
+const HANG: &[&str] = &["a transaction hangs", "every producer commits again"];
 const REFUSED_START: &[&str] = &["a start is refused"];
 
 const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
@@ -138,6 +140,14 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::StaleReplicaReused
         | Planted::RemovedReplicaNotRevoked
         | Planted::PowerLostStaysElectable => Kind::Copies,
+        Planted::AbortedRecordRead
+        | Planted::ReadBeyondLastStableOffset
+        | Planted::MarkerNotRetried
+        | Planted::EndTxnBeforePrepare
+        | Planted::AbortedOffsetsApplied
+        | Planted::VerificationIgnored
+        | Planted::MarkersNotResent
+        | Planted::TransactionTimeoutIgnored => Kind::Transactions,
         _ => Kind::Single,
     }
 }
@@ -160,7 +170,6 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::TombstoneTooEarly => (2, &["the tombstone"]),
         Planted::MetadataBehindHole => (2, REFUSED_START),
         Planted::DirectoryNameUnsynced => (103, &[") is gone"]),
-        Planted::AbortedOffsetsApplied => (0, &["the committed offset"]),
         Planted::CommitBeforeWrite => (0, &["the committed offset"]),
         Planted::TruncationKeepsProducers => (2, WRONG_PRODUCER),
         Planted::NameReusedEarly => (10, &["lost: value", "stop was not clean", "takes no value"]),
@@ -191,9 +200,6 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FollowerServesUncommitted => (0, &["shown above the high watermark"]),
         Planted::FollowerRejectsLaterOffset => (0, &["is out of range"]),
         Planted::TimedOutGroupWriteDropped => (3, &["a settled offset has changed"]),
-        Planted::MarkersNotResent => (0, &["hangs"]),
-        Planted::EndTxnBeforePrepare => (0, LOSS),
-        Planted::TransactionTimeoutIgnored => (0, &["hangs"]),
         Planted::JournalFreedEarly => (0, LOSS),
         Planted::DurableAcrossHole => (17, LACK),
         Planted::StaleLapReplayed => (0, LOSS),
@@ -207,5 +213,13 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::StaleReplicaReused => (0, &["files of a removed replica"]),
         Planted::RemovedReplicaNotRevoked => (0, &["valid journal entries overlap"]),
         Planted::PowerLostStaysElectable => (3, &["may have lost records is electable"]),
+        Planted::AbortedRecordRead => (0, ABORTED_READ),
+        Planted::ReadBeyondLastStableOffset => (0, ABORTED_READ),
+        Planted::MarkerNotRetried => (0, &["a transaction is visible in part"]),
+        Planted::EndTxnBeforePrepare => (0, &["an acknowledged commit is lost"]),
+        Planted::AbortedOffsetsApplied => (0, &["input offsets and output disagree"]),
+        Planted::VerificationIgnored => (0, HANG),
+        Planted::MarkersNotResent => (0, HANG),
+        Planted::TransactionTimeoutIgnored => (0, HANG),
     }
 }

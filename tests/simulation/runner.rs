@@ -14,6 +14,7 @@ use std::time::Instant;
 use corelog::io::planted::Planted;
 
 use crate::clients::Clients;
+use crate::copies::Workload;
 use crate::counts::Counts;
 use crate::options::{Kind, Options, PlantedFault};
 use crate::scenario::{self, Report};
@@ -75,7 +76,8 @@ fn play(
     clients: Clients,
 ) -> Report {
     match kind {
-        Kind::Copies => copies::run(seed, keeps_trace, planted),
+        Kind::Copies => copies::run(Workload::Plain, seed, keeps_trace, planted),
+        Kind::Transactions => copies::run(Workload::Transactions, seed, keeps_trace, planted),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
         Kind::Single => scenario::run(seed, keeps_trace, planted, clients),
     }
@@ -116,7 +118,7 @@ impl Tally {
         );
         let never_done = all
             .counts
-            .never_done(options.cluster)
+            .never_done(options.kind())
             .filter(|_| seed_count >= ALL_WORK_WITHIN);
         if let Some(what) = never_done {
             println!("FAILED: no {what} succeeded in any seed");
@@ -293,6 +295,7 @@ fn run_pinned(options: &Options) -> bool {
     let of = |kind| Options {
         cluster: kind == Kind::Cluster,
         copies: kind == Kind::Copies,
+        transactions: kind == Kind::Transactions,
         ..options.clone()
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))

@@ -50,13 +50,17 @@ pub async fn create_topics(load: Rc<Load>) {
             .with_replication_factor(factor)
             .with_configs(settings.into())
     });
-    let response = load
-        .any_broker()
-        .ask(
-            7,
-            &CreateTopicsRequest::default().with_topics(topics.into()),
-        )
-        .await;
+    create(&load, topics.into()).await;
+}
+
+/// With the default configs.
+pub async fn create_plain_topic(load: &Load, name: &str) {
+    create(load, vec![new_topic(name)]).await;
+}
+
+async fn create(load: &Load, topics: Vec<CreatableTopic>) {
+    let request = CreateTopicsRequest::default().with_topics(topics);
+    let response = load.any_broker().ask(7, &request).await;
     assert!(
         response.is_some_and(|it| it.topics.iter().all(|it| it.error_code == 0)),
         "a sound cluster makes topics"

@@ -23,6 +23,7 @@ use uuid::Uuid;
 use super::history::History;
 use super::journal::Journals;
 use super::mover::Moves;
+use super::transactions::ledger::Ledger;
 use crate::broker::PORT;
 use crate::counts::Counts;
 use crate::fetch_session::FetchSession;
@@ -85,6 +86,8 @@ pub struct Load {
     pub moves: Moves,
     /// The log start offset in the checkpoint of each topic's single replica, which the metadata does not know.
     pub own_starts: [Cell<Offset>; 3],
+    pub uses_transactions: Cell<bool>,
+    pub transactions: RefCell<Ledger>,
     pub is_over: Cell<bool>,
     pub counts: RefCell<Counts>,
 }
@@ -116,6 +119,8 @@ impl Load {
             journals: RefCell::default(),
             moves: Moves::default(),
             own_starts: Default::default(),
+            uses_transactions: Cell::new(false),
+            transactions: RefCell::default(),
             is_over: Cell::new(false),
             counts: RefCell::default(),
         }

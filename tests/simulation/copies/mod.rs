@@ -1,6 +1,6 @@
 //! Replicated partitions on three or five whole nodes, under load.
 //!
-//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`, `mover`), what they were told (`history`), and
+//! Owns: what happens to the nodes (`scenario`), the clients (`producer`, `consumer`, `group`, `offsets`, `admin`, `mover`, `transactions`), what they were told (`history`), and
 //! what the disks must hold by that (`disks`, `journal`,
 //! `disk_rules`, `move_rules`). Must never know: more of a node than its clients, its image and its files tell. Runs on: one
 //! thread for each seed. After a crash: the seed is all it takes.
@@ -18,5 +18,6 @@ mod mover;
 mod offsets;
 mod producer;
 mod scenario;
+mod transactions;
 
-pub use scenario::run;
+pub use scenario::{Workload, run};

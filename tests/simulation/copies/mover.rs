@@ -6,7 +6,7 @@ use std::rc::Rc;
 use corelog::io::planted::Planted;
 use corelog::io::random::up_to;
 use corelog::model::NodeId;
-use corelog::model::internal_topic::OFFSETS_TOPIC;
+use corelog::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC, is_internal};
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::alter_partition_reassignments_request::{
     ReassignablePartition, ReassignableTopic,
@@ -16,6 +16,7 @@ use kafka_protocol::messages::{
 };
 
 use super::load::{Load, Topic, think};
+use super::transactions::ledger::Log;
 use crate::admin::topic_name;
 
 /// What the scenario and the operator tell each other.
@@ -64,12 +65,14 @@ pub async fn step(load: Rc<Load>) {
     if load.moves.pause_count.get() > 0 {
         return;
     }
-    let name = match up_to(9) {
+    let name = match up_to(if load.uses_transactions.get() { 13 } else { 9 }) {
         0..4 => Topic::Kept.name(),
         4..6 => Topic::Deleting.name(),
         6 => Topic::Compacted.name(),
         7..9 => OFFSETS_TOPIC,
-        _ => "side",
+        9 => "side",
+        10 => Log::Output.name(),
+        _ => TRANSACTION_STATE_TOPIC,
     };
     let image = load.image();
     let is_reassigning = image
@@ -122,7 +125,7 @@ pub async fn reassign(load: &Load, name: &str, target: Option<Vec<NodeId>>) -> b
         None if cancels => load.counts.borrow_mut().cancellations += 1,
         None => load.counts.borrow_mut().reassignments += 1,
         Some(NoReassignmentInProgress | InvalidReplicaAssignment) if cancels => {}
-        Some(UnknownTopicOrPartition) if ["side", OFFSETS_TOPIC].contains(&name) => {}
+        Some(UnknownTopicOrPartition) if name == "side" || is_internal(name) => {}
         Some(RequestTimedOut | KafkaStorageError) => {}
         Some(_) => panic!("a reassignment of {name} is answered with {answer:?}"),
     }

@@ -36,6 +36,7 @@ mod losses;
 mod majority_loss;
 mod moves;
 mod self_healing;
+mod transactions;
 
 /// Small ones, so that things happen.
 const SETTINGS: [(&str, &str); 9] = [
@@ -60,6 +61,13 @@ const DISK_ERRORS: &[&str] = &["os error", "an earlier write failed"];
 const STRIKE_COUNT: i32 = 37;
 const HARMLESS_STRIKE_COUNT: i32 = 25;
 
+/// Which clients a seed runs.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Workload {
+    Plain,
+    Transactions,
+}
+
 struct Scenario {
     stage: Stage,
     load: Rc<Load>,
@@ -79,12 +87,14 @@ struct Scenario {
     move_steps: Vec<Running<()>>,
 }
 
-pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
+pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
+    let uses_transactions = workload == Workload::Transactions;
     let mut stage = Stage::new(seed, keeps_trace, planted, 3);
     let is_synced = stage.rng.random_bool(0.4);
     for machine in &mut stage.machines {
         SETTINGS
             .iter()
+            .chain(transactions::SETTINGS.iter().filter(|_| uses_transactions))
             .for_each(|(name, value)| machine.set(name, value));
         machine.set(
             "log.flush.interval.messages",
@@ -107,6 +117,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         crate::fetch_session::are_used(seed, planted),
     ));
     load.moves.are_used.set(uses_moves);
+    load.uses_transactions.set(uses_transactions);
     let mut scenario = Scenario {
         stage,
         load,
@@ -119,7 +130,11 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         may_count_as_full_until: BTreeMap::new(),
         move_steps: Vec::new(),
     };
-    let played = scenario.play(self_healing::is_used(seed, planted));
+    let uses_self_healing = self_healing::is_used(seed, planted);
+    let played = match workload {
+        Workload::Plain => scenario.play(uses_self_healing),
+        Workload::Transactions => scenario.play_transactions(uses_self_healing),
+    };
     scenario
         .stage
         .report(played, &scenario.load.counts.borrow())
@@ -161,14 +176,7 @@ impl Scenario {
                 self.without_moves(Self::cache_writes)?;
             }
             self.vary_moves(20)?;
-            self.strike()?;
-            self.stage.pause(2_500)?;
-            for at in 0..self.stage.machines.len() {
-                if self.stage.rng.random_bool(0.6) && self.broken != Some(at) {
-                    self.stage.start(at);
-                }
-            }
-            self.stage.pause(500)?;
+            self.strike_and_restart()?;
         }
         if self.stage.rng.random_bool(0.25) {
             self.without_moves(Self::check_disk_rules)?;
@@ -231,6 +239,18 @@ impl Scenario {
         self.stage.run_for(20)
     }
 
+    /// One strike, after which some of the nodes that are down start again.
+    fn strike_and_restart(&mut self) -> Option<()> {
+        self.strike()?;
+        self.stage.pause(2_500)?;
+        for at in 0..self.stage.machines.len() {
+            if self.stage.rng.random_bool(0.6) && self.broken != Some(at) {
+                self.stage.start(at);
+            }
+        }
+        self.stage.pause(500)
+    }
+
     fn strike(&mut self) -> Option<()> {
         if self.stage.rng.random_bool(0.06) {
             return self.without_moves(Self::lose_majority);
@@ -240,10 +260,12 @@ impl Scenario {
 
     fn strike_among(&mut self, kind_count: i32) -> Option<()> {
         self.begin_move()?;
+        let coordinator = self.aim_at_commit()?;
         let stage = &mut self.stage;
         let state = self.load.state(Topic::ALL[stage.rng.random_range(0..3)]);
         let (follower, added) = (state.isr.last().copied(), state.adding.first().copied());
         let aimed_at = [state.leader, state.leader, follower, added][stage.rng.random_range(0..4)];
+        let aimed_at = coordinator.or(aimed_at);
         let at = aimed_at.map_or(stage.rng.random_range(0..stage.machines.len()), |it| {
             it.0 as usize
         });
@@ -318,6 +340,10 @@ impl Scenario {
             24 => self.answer_late(at)?,
             25 => self.without_moves(Self::restart_in_turn)?,
             26 if self.is_synced => self.lose_all_power()?,
+            // Logs that lose different records cannot keep a transaction whole.
+            26 if self.load.uses_transactions.get() => {
+                (0..stage.machines.len()).for_each(|at| stage.kill(at));
+            }
             26 => self.without_moves(Self::lose_all_power)?,
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
             28 => self.without_moves(Self::damage_all_but_one)?,

@@ -18,6 +18,9 @@ impl Scenario {
         self.settle()?;
         let lost = self.take_voters_away()?;
         self.stage.run_for(LEASE_END_MS)?;
+        if self.load.uses_transactions.get() {
+            return self.stage.pause(2_500);
+        }
 
         let (load, image) = (self.load.clone(), self.load.image());
         let is_available = |name| {

@@ -1,0 +1,119 @@
+//! One seed of `--transactions`: transactional clients under the faults of the replicated scenario.
+
+use std::rc::Rc;
+
+use corelog::io::simulation::Running;
+use corelog::model::{NodeId, TransactionFlow};
+use rand::RngExt;
+
+use super::Scenario;
+use crate::copies::load::{Load, Topic};
+use crate::copies::producer::Producer;
+use crate::copies::transactions::ledger::Log;
+use crate::copies::transactions::reader::Reader;
+use crate::copies::transactions::source::{self, Instance};
+use crate::copies::transactions::{inspection, transformer};
+use crate::copies::{admin, mover};
+
+pub const SETTINGS: [(&str, &str); 2] = [
+    ("transaction.state.log.num.partitions", "2"),
+    (
+        "transaction.abort.timed.out.transaction.cleanup.interval.ms",
+        "500",
+    ),
+];
+
+/// How long a strike waits for an EndTxn request.
+const AIM_MS: u64 = 1_000;
+
+impl Scenario {
+    pub(super) fn play_transactions(&mut self, uses_self_healing: bool) -> Option<()> {
+        self.finish("topics are made", vec![self.spawn(create_topics)])?;
+        self.watch()?;
+        let mut clients = self.spawn_transactional_clients();
+        self.stage.run_for(1_000)?;
+        self.vary_moves(5)?;
+        if self.stage.rng.random_bool(0.15) {
+            self.outlast_group_writes()?;
+        }
+        for _ in 0..self.stage.rng.random_range(3..8) {
+            if self.stage.rng.random_bool(0.04) {
+                self.without_moves(Self::cache_writes)?;
+            }
+            self.vary_moves(30)?;
+            self.strike_and_restart()?;
+        }
+        self.load.moves.pause_count.set(1);
+        if uses_self_healing && self.stage.rng.random_bool(0.3) {
+            self.lose_broker_with_self_healing()?;
+        }
+        self.heal()?;
+        self.load.is_over.set(true);
+        clients.append(&mut self.move_steps);
+        self.finish("every producer commits again", clients)?;
+        // The second time from other replicas.
+        for _ in 0..2 {
+            self.finish("every log is read", vec![self.spawn(inspection::run)])?;
+            self.move_leaders();
+            self.heal()?;
+        }
+        Some(())
+    }
+
+    fn spawn_transactional_clients(&self) -> Vec<Running<()>> {
+        let mut clients = vec![
+            self.spawn(admin::run),
+            self.spawn(|load| Producer::new(load, Topic::Deleting).run_idempotent()),
+            self.spawn(source::run_short_lived),
+        ];
+        for instance in [Instance::Main, Instance::Rival] {
+            for (id, flow) in [
+                ("classic", TransactionFlow::Classic),
+                ("v2", TransactionFlow::V2),
+            ] {
+                clients.push(self.spawn(move |load| async move {
+                    let flow = match instance {
+                        Instance::Main => flow,
+                        Instance::Rival => source::any_flow(),
+                    };
+                    source::run(load, id, flow, instance).await;
+                }));
+            }
+            clients.push(self.spawn(move |load| transformer::run(load, instance)));
+        }
+        clients.extend(Log::ALL.map(|log| self.spawn(move |load| Reader::new(&load, log).run())));
+        if self.load.moves.are_used.get() {
+            clients.push(self.spawn(mover::run));
+        }
+        clients
+    }
+
+    /// With transactions, half of the strikes wait for an EndTxn request and hit its coordinator, or another node while the markers are on
+    /// their way. Returns the coordinator if the strike should hit it.
+    pub(super) fn aim_at_commit(&mut self) -> Option<Option<NodeId>> {
+        if !self.load.uses_transactions.get() || self.stage.rng.random_bool(0.5) {
+            return Some(None);
+        }
+        let load = self.load.clone();
+        let (end_count, began_at) = (load.transactions.borrow().end_count, load.now());
+        self.stage.expect("time passes", 2 * AIM_MS, |_| {
+            load.transactions.borrow().end_count > end_count
+                || (load.now() - began_at).as_millis() >= u128::from(AIM_MS)
+        })?;
+        self.stage.pause(20)?;
+        let coordinator = load.transactions.borrow().last_coordinator.map(NodeId);
+        Some(coordinator.filter(|_| self.stage.rng.random_bool(0.6)))
+    }
+}
+
+async fn create_topics(load: Rc<Load>) {
+    admin::create_topics(load.clone()).await;
+    admin::create_plain_topic(&load, Log::Output.name()).await;
+    // Compaction removes markers within a seed.
+    for (name, value) in [
+        ("delete.retention.ms", "2000"),
+        ("min.cleanable.dirty.ratio", "0.1"),
+    ] {
+        admin::insist_on_config(&load, Some(Topic::Compacted), name, value).await;
+    }
+}

@@ -37,5 +37,6 @@ def prepare(folder: pathlib.Path, node_count: int, bootstrap: str) -> list[str]:
         "sasl.enabled.mechanisms=SCRAM-SHA-256,SCRAM-SHA-512",
         f"sasl.scram.initial.users.file={users}",
         "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        f"admin.client.config={folder / 'client.properties'}",
         f"super.users=User:{USER}",
     ]

@@ -7,6 +7,8 @@ import tempfile
 
 from bench import CACHE
 from certificates import Authority, openssl
+from harness.broker import free_ports
+from harness.broker_group import BrokerGroup
 from harness.secured import AUTHORIZER, KEY_PASSWORD, SecuredBroker
 from test_runner import Outcome, TestRunner
 
@@ -20,11 +22,26 @@ TESTS = {
     "0135": ("SASL_PLAINTEXT", "SCRAM-SHA-256"),
     "0142": ("SASL_SSL", "SCRAM-SHA-512"),
 }
-SETTINGS = [AUTHORIZER, "allow.everyone.if.no.acl.found=true", "connections.max.reauth.ms=3000"]
+SETTINGS = [AUTHORIZER, "allow.everyone.if.no.acl.found=true", "connections.max.reauth.ms=5000", "broker.session.timeout.ms=10000"]
 # The other parts of 0126 test how the client obtains a token from other kinds of provider, which does not involve the broker.
 OIDC_PARTS = ["client_credentials", "OAUTHBEARER/OIDC failing"]
 # Test 0097 has this password built in.
 UNTRUSTED_KEY_PASSWORD = "use_strong_password_keystore_client2"
+
+
+class SecuredGroup(BrokerGroup):
+    """Three brokers, because 0126 and 0142 ask for replication factor 3. The tests bootstrap from `first`."""
+
+    def __init__(self, binary: str, folder: pathlib.Path, settings: list[str]) -> None:
+        peers = dict(enumerate((f"127.0.0.1:{port}" for port in free_ports(3)), 1))
+        voters = ",".join(f"{node}@{address}" for node, address in peers.items())
+        brokers: list[SecuredBroker] = []
+        for node, address in peers.items():
+            (folder / f"node-{node}").mkdir()
+            quorum = [f"node.id={node}", f"peer.listener={address}", f"controller.quorum.voters={voters}"]
+            brokers.append(SecuredBroker(binary, folder / f"node-{node}", [*settings, *quorum], brokers[0] if brokers else None))
+        self.first, self.members = brokers[0], [*brokers]
+        self.name, self.bootstrap = self.first.name, self.first.bootstrap
 
 
 class SecurityRunner:

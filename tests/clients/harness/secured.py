@@ -1,15 +1,18 @@
 """A broker with one listener for each security protocol and all SASL mechanisms, and the token issuer that it trusts."""
 
 import base64
+import contextlib
+import http.client
 import http.server
 import json
 import pathlib
+import ssl
 import subprocess
 import threading
 import time
 from collections.abc import Sequence
 
-from certificates import Authority, openssl
+from certificates import Authority, Identity, openssl
 
 from .broker import Corelog, free_ports
 
@@ -43,6 +46,7 @@ class TokenIssuer:
                 token = "not-a-token" if self.path == "/invalid" else issuer.token(-3600 if self.path == "/expired" else 3600)
                 body = json.dumps({"access_token": token, "expires_in": 3600} if is_valid else {"error": "invalid_client"}).encode()
                 self.send_response(200 if is_valid else 401)
+                self.send_header("Content-Type", "application/json")
                 self.send_header("Content-Length", str(len(body)))
                 self.end_headers()
                 self.wfile.write(body)
@@ -65,9 +69,12 @@ class TokenIssuer:
 class SecuredBroker(Corelog):
     """The SSL listener requires a client certificate. USER has the same password for PLAIN and SCRAM."""
 
-    def __init__(self, binary: str, folder: pathlib.Path, settings: Sequence[str] = ()) -> None:
-        self.folder, self.authority, self.issuer = folder, Authority(folder / "ca"), TokenIssuer(folder)
-        self.identity = self.authority.issue(USER, hosts=())
+    def __init__(self, binary: str, folder: pathlib.Path, settings: Sequence[str] = (), like: "SecuredBroker | None" = None) -> None:
+        """With `like`, it has the same CA and token issuer as that broker."""
+        self.folder = folder
+        self.authority: Authority = like.authority if like else Authority(folder / "ca")
+        self.issuer: TokenIssuer = like.issuer if like else TokenIssuer(folder)
+        self.identity: Identity = like.identity if like else self.authority.issue(USER, hosts=())
         users = self.write("users", f"{USER}={PASSWORD}")
         plain = f'org.apache.kafka.common.security.plain.PlainLoginModule required user_{USER}="{PASSWORD}";'
         security = [
@@ -96,6 +103,17 @@ class SecuredBroker(Corelog):
     def __exit__(self, *_: object) -> None:
         self.issuer.server.shutdown()
         self.kill9()
+
+    def is_ready(self) -> bool:
+        if "admin.security.protocol=SASL_SSL" not in self.settings:
+            return super().is_ready()
+        context = ssl.create_default_context(cafile=self.authority.certificate)
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", self.admin_port, timeout=2, context=context)) as connection:
+            try:
+                connection.request("GET", "/readyz")
+                return connection.getresponse().status == 200
+            except (OSError, http.client.HTTPException):
+                return False
 
     def write(self, name: str, text: str) -> pathlib.Path:
         path = self.folder / name

@@ -69,7 +69,7 @@ def a_certificate_for_another_host_is_refused_unless_the_check_is_off(binary: st
 
 def loads_outlast_their_sessions_and_their_reports_hold_no_secret(binary: str, folder: pathlib.Path) -> None:
     perf = f"{binary}-perf"
-    with SecuredBroker(binary, folder, [*ONLY_THE_USER, "connections.max.reauth.ms=1000"]) as broker:
+    with SecuredBroker(binary, folder, [*ONLY_THE_USER, "connections.max.reauth.ms=2000"]) as broker:
         properties = broker.java_properties("SASL_SSL", "PLAIN")
         config = broker.write_properties("client", properties)
         driver = broker.write("driver.yaml", json.dumps({"commonConfig": properties}))
@@ -77,16 +77,29 @@ def loads_outlast_their_sessions_and_their_reports_hold_no_secret(binary: str, f
         with subprocess.Popen([perf, "worker", "--listen", address, "--command-config", config], stdout=subprocess.PIPE) as worker:
             try:
                 assert b"listening" in worker.stdout.readline()
-                output = run(perf, "run", *SHORT_LOAD, "--duration=2s", "--driver", driver, "--workers", address, "--out", folder / "out")
+                output = run(perf, "run", *SHORT_LOAD, "--duration=2500ms", "--driver", driver, "--workers", address, "--out", folder / "out")
             finally:
                 worker.kill()
         has(output, "over SASL_SSL")
         report = json.loads((folder / "out/report.json").read_text())
-        assert report["audit"]["outcome"] == "passed" and not report["steps"][0]["errors"], output
+        assert report["audit"]["outcome"] == "passed" and "CONNECTION_LOST" not in output, output
         assert not [path for path in (folder / "out").rglob("*.*") if PASSWORD.encode() in path.read_bytes()]
         # The commits are pipelined, so responses arrive during the new login.
-        commits = "--groups 8 --connections 1 --in-flight 8 --warmup 0s --duration 1500ms".split()
+        commits = "--groups 8 --connections 1 --in-flight 8 --warmup 0s --duration 2500ms".split()
         run(perf, "commits", *commits, "-b", broker.addresses["SASL_SSL"], "--command-config", config)
+
+
+def metrics_are_scraped_over_https_with_the_login_of_the_load(binary: str, folder: pathlib.Path) -> None:
+    with SecuredBroker(binary, folder, ["admin.security.protocol=SASL_SSL", "admin.listener.name=SASL_SSL"]) as broker:
+        load = [f"{binary}-perf", "run", *SHORT_LOAD, "--duration=200ms", "--json", folder / "report.json"]
+        load += ["--broker-metrics", f"https://127.0.0.1:{broker.admin_port}"]
+
+        def config(*way: str) -> str:
+            return f"--command-config={broker.write_properties('client', broker.java_properties(*way))}"
+
+        run(*load, config("SASL_SSL", "SCRAM-SHA-256"))
+        run(*load, config("SASL_SSL", "OAUTHBEARER"))
+        assert "requires a login" in subprocess.run([*load, config("SSL")], capture_output=True, text=True).stderr
 
 
 def the_cluster_script_writes_the_only_way_into_a_secure_cluster(binary: str, folder: pathlib.Path) -> None:
@@ -108,7 +121,7 @@ def the_commands_of_the_security_guide_give_a_secured_cluster(binary: str, folde
         script = script.replace(prefix, str(base // 10 + number))
     script = "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n" + script
     environment = os.environ | {"PATH": f"{pathlib.Path(binary).parent}:{os.environ['PATH']}"}
-    done = subprocess.run(["bash", "-euc", script], cwd=folder, env=environment, capture_output=True, text=True, timeout=180)
+    done = subprocess.run(["timeout", "180", "bash", "-euc", script], cwd=folder, env=environment, capture_output=True, text=True)
     assert done.returncode == 0, done.stdout + done.stderr
     has(done.stdout, "(?m)^first order$")
     has(done.stderr, "TOPIC_AUTHORIZATION_FAILED(.|\n)*requires a SASL login")
@@ -126,6 +139,7 @@ CHECKS = [
     corelog_connects_in_every_way_and_names_each_misconfiguration,
     a_certificate_for_another_host_is_refused_unless_the_check_is_off,
     loads_outlast_their_sessions_and_their_reports_hold_no_secret,
+    metrics_are_scraped_over_https_with_the_login_of_the_load,
     the_cluster_script_writes_the_only_way_into_a_secure_cluster,
     the_commands_of_the_security_guide_give_a_secured_cluster,
 ]

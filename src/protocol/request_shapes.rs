@@ -499,14 +499,6 @@ const DESCRIBE_CLUSTER: &[Field] = &[
     field("IncludeFencedBrokers", BOOL).since(2),
 ];
 
-const DESCRIBE_PRODUCERS: &[Field] = &[array(
-    "Topics",
-    &Kind::Struct(&[
-        field("Name", Kind::String),
-        array("PartitionIndexes", &INT32),
-    ]),
-)];
-
 const LIST_CONFIG_RESOURCES: &[Field] = &[array("ResourceTypes", &INT8).since(1)];
 
 const DESCRIBE_TOPIC_PARTITIONS: &[Field] = &[
@@ -583,7 +575,7 @@ pub const REQUEST_SHAPES: &[RequestShape] = &[
     request(ApiKey::DescribeQuorum, 0, DESCRIBE_QUORUM),
     request(ApiKey::UpdateFeatures, 0, UPDATE_FEATURES),
     request(ApiKey::DescribeCluster, 0, DESCRIBE_CLUSTER),
-    request(ApiKey::DescribeProducers, 0, DESCRIBE_PRODUCERS),
+    request(ApiKey::DescribeProducers, 0, transactions::PRODUCERS),
     request(ApiKey::UnregisterBroker, 0, UNREGISTER_BROKER),
     request(ApiKey::DescribeTransactions, 0, transactions::DESCRIBE),
     request(ApiKey::ListTransactions, 0, transactions::LIST),

@@ -67,3 +67,11 @@ pub(super) const COMMIT_OFFSETS: &[Field] = &[
         ]),
     ),
 ];
+
+pub(super) const PRODUCERS: &[Field] = &[array(
+    "Topics",
+    &Kind::Struct(&[
+        field("Name", Kind::String),
+        array("PartitionIndexes", &INT32),
+    ]),
+)];

@@ -26,7 +26,7 @@ fn every_served_api_has_one_shape() {
     let shaped: Vec<ApiKey> = REQUEST_SHAPES.iter().map(|shape| shape.key).collect();
     assert_eq!(served, shaped);
     for shape in REQUEST_SHAPES {
-        for version in 0..20 {
+        for version in shape.key.valid_versions().min..20 {
             let is_flexible = shape.key.request_header_version(version) >= 2;
             assert_eq!(
                 version >= shape.flexible_since,

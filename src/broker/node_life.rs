@@ -103,6 +103,8 @@ impl NodeLife {
             for lane in shards.iter().flat_map(|shards| shards.lanes.iter()) {
                 lane.send(Message::Start).await;
             }
+            // As long as a slow disk could delay the next metadata update.
+            executor::sleep(Duration::from_secs(1)).await;
         }
         if let Some(shards) = &shards
             && let Err(failure) = controller

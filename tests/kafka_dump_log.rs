@@ -1,4 +1,4 @@
-//! Apache Kafka's own dump tool reads what we write: segments, offset indexes and time indexes.
+//! Apache Kafka's own dump tool reads what we write: segments, transaction markers and all three indexes.
 //!
 //! Needs `CORELOG_KAFKA_LIBS`, a directory with the jars of Kafka 4.4 (`scripts/test` installs them), and Java.
 
@@ -7,13 +7,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use corelog::model::{
-    FilePosition, LeaderEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+    CoordinatorEpoch, FilePosition, LeaderEpoch, LogMark, Marker, Offset, ProducerEpoch,
+    ProducerId, Sequence, TimestampMs, TransactionOutcome,
 };
 use corelog::record::encode::BatchBuilder;
-use corelog::record::{Codec, RecordBatchHeader};
+use corelog::record::{Attributes, Codec, RecordBatchHeader, marker};
 use corelog::storage::index::index_builder::{IndexBuilder, IndexLengths};
 use corelog::storage::index::index_files::IndexTail;
 use corelog::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog::storage::transactions::transaction_state::TransactionState;
 use rand::rngs::StdRng;
 use rand::{Rng, RngExt, SeedableRng};
 
@@ -206,6 +208,84 @@ fn kafkas_dump_tool_reads_segments_and_indexes_without_a_complaint() {
     assert_eq!(dump.count("passed sanity check"), 4);
 
     Dump::of(&indexes, &["--verify-index-only"]).assert_no_complaint(&[]);
+}
+
+#[test]
+fn kafkas_dump_tool_and_ours_read_markers_and_the_transaction_index() {
+    let dir = tempfile::tempdir().unwrap();
+    let (mut bytes, mut state, now) = (
+        Vec::new(),
+        TransactionState::default(),
+        TimestampMs(1_790_000_000_000),
+    );
+    let (abort, commit) = (
+        Some(TransactionOutcome::Abort),
+        Some(TransactionOutcome::Commit),
+    );
+    for (offset, (id, outcome)) in (0..).zip([(7, None), (8, None), (7, abort), (8, commit)]) {
+        let (producer_id, producer_epoch, offset) =
+            (ProducerId(id), ProducerEpoch(2), Offset(offset));
+        let mut batch = if let Some(outcome) = outcome {
+            let ending = Marker {
+                producer_id,
+                producer_epoch,
+                coordinator_epoch: CoordinatorEpoch(5),
+                outcome,
+            };
+            state.on_marker(&ending, offset, now);
+            marker::encode(&ending, now)
+        } else {
+            let builder = BatchBuilder::new()
+                .attributes(Attributes(0).with_transactional())
+                .producer(producer_id, producer_epoch, Sequence::FIRST);
+            builder.record(now, None, Some(b"value")).build()
+        };
+        corelog::record::header::stamp(
+            batch.first_chunk_mut().unwrap(),
+            offset,
+            LeaderEpoch::FIRST,
+        );
+        let start = LogMark {
+            segment: Offset::ZERO,
+            position: FilePosition(bytes.len() as u64),
+            offset,
+        };
+        state.on_batch(&RecordBatchHeader::parse(&batch).unwrap(), start, now);
+        bytes.extend(batch);
+    }
+    let [log, index] = [SegmentFileKind::Log, SegmentFileKind::TransactionIndex].map(|kind| {
+        dir.path()
+            .join(SegmentFileName::new(Offset::ZERO, kind).to_string())
+    });
+    fs::write(&log, bytes).unwrap();
+    let changes = state.aborted().plan_save([Offset::ZERO].into_iter());
+    changes.write(dir.path()).unwrap();
+
+    let dump = Dump::of(&[log.clone(), index.clone()], &["--deep-iteration"]);
+    dump.assert_no_complaint(&[]);
+    for line in [
+        "endTxnMarker: ABORT coordinatorEpoch: 5",
+        "endTxnMarker: COMMIT coordinatorEpoch: 5",
+        "version: 0 producerId: 7 firstOffset: 0 lastOffset: 2 lastStableOffset: 1",
+    ] {
+        assert_eq!(dump.count(line), 1, "{line:?} in {}", dump.stdout);
+    }
+
+    for (path, line) in [
+        (log, "marker ABORT coordinator-epoch 5"),
+        (
+            index,
+            "aborted offsets 0..2 producer 7 last-stable-offset 1",
+        ),
+    ] {
+        let ours = Command::new(env!("CARGO_BIN_EXE_corelog"))
+            .args(["log", "dump"])
+            .arg(path)
+            .output()
+            .unwrap();
+        let printed = String::from_utf8_lossy(&ours.stdout);
+        assert!(ours.status.success() && printed.contains(line), "{ours:?}");
+    }
 }
 
 #[test]

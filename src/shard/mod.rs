@@ -45,6 +45,8 @@ pub mod shared_high_watermarks;
 mod slots;
 #[cfg(test)]
 mod test_shard;
+#[cfg(test)]
+mod tests;
 mod topic_traffic;
 mod transaction_calls;
 mod transactions;

@@ -15,6 +15,7 @@ use super::recovery::scan::{BadBatch, ScanStart};
 use super::recovery::sealed_scan::scan_sealed;
 use super::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use super::segment::segment_walk::{Found, SegmentWalk};
+use super::transactions::index_check::{TransactionCheck, TransactionFault};
 use crate::io::file_error::FileError;
 
 /// What was looked at, and everything in it that is not as it should be.
@@ -82,6 +83,8 @@ pub enum Fault {
     LeaderEpochs(#[from] LeaderEpochsDamage),
     #[error("the producer snapshot is damaged: {0}")]
     Producers(#[from] SnapshotDamage),
+    #[error(transparent)]
+    Transaction(#[from] TransactionFault),
 }
 
 fn known_epoch(known: &Option<LeaderEpoch>) -> String {
@@ -90,7 +93,7 @@ fn known_epoch(known: &Option<LeaderEpoch>) -> String {
     })
 }
 
-/// Reads a whole partition, with the bytes that are only in the journal: every batch and its CRC, their order over all segments, leader epochs, both indexes
+/// Reads a whole partition, with the bytes that are only in the journal: every batch and its CRC, their order over all segments, leader epochs, the indexes
 /// of each segment, and the state files. With `records`, every record too.
 pub fn verify_partition(
     dir: &Path,
@@ -138,6 +141,7 @@ struct Verifier<'a> {
     leader_epoch: LeaderEpoch,
     /// Whether the gaps of the segment that is read are compaction's, once that was asked.
     is_cleaned: Option<bool>,
+    transactions: TransactionCheck,
     found: Verification,
 }
 
@@ -157,6 +161,7 @@ impl<'a> Verifier<'a> {
             epochs: None,
             leader_epoch: LeaderEpoch::UNKNOWN,
             is_cleaned: None,
+            transactions: TransactionCheck::default(),
             found: Verification::default(),
         };
         verifier.read_state()?;
@@ -179,11 +184,19 @@ impl<'a> Verifier<'a> {
             Some(Err(damage)) => self.report_state(LEADER_EPOCHS_FILE, damage.into()),
         }
         let snapshot = self.point.filter(|point| point.producer_count > 0);
-        if let Some(point) = snapshot
-            && let Err(damage) = producer_snapshot::read(self.dir, point.offset, 0)?
-        {
-            let name = SegmentFileName::new(point.offset, SegmentFileKind::Producers);
-            self.report_state(&name.to_string(), damage.into());
+        if let Some(point) = snapshot {
+            match producer_snapshot::read(self.dir, point.offset, 0)? {
+                Ok(state) => {
+                    self.transactions = TransactionCheck::new(
+                        state.transactions().aborted(),
+                        self.log_start..point.offset,
+                    );
+                }
+                Err(damage) => {
+                    let name = SegmentFileName::new(point.offset, SegmentFileKind::Producers);
+                    self.report_state(&name.to_string(), damage.into());
+                }
+            }
         }
         Ok(())
     }
@@ -225,6 +238,11 @@ impl<'a> Verifier<'a> {
                     if self.records {
                         self.records(&path, position, &header, walk.batch());
                     }
+                    if crc.is_none()
+                        && let Err(fault) = self.transactions.on_batch(&header, walk.batch())
+                    {
+                        self.report(path.clone(), position, header.base_offset, fault.into());
+                    }
                     indexes.on_batch(&header, position);
                     let size_bytes = header.size_bytes() as u64;
                     end = (position.plus(size_bytes), header.next_offset());
@@ -243,6 +261,10 @@ impl<'a> Verifier<'a> {
         }
         if let Some(next_segment) = next_segment.filter(|&next| next != end.1) {
             self.report(path.clone(), end.0, end.1, Fault::Gap { next_segment });
+        }
+        for (offset, fault) in self.transactions.unmatched(base_offset..end.1) {
+            let index = self.path(base_offset, SegmentFileKind::TransactionIndex);
+            self.report(index, FilePosition::ZERO, offset, fault.into());
         }
         self.found.problems.extend(indexes.finish());
         self.found.segment_count += 1;

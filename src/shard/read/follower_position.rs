@@ -8,7 +8,8 @@
 //! | Above the high watermark | The fetch waits, and then the offset is reported as not available |
 //!
 //! Only the leader knows where the log ends, so a follower never rejects an offset as too high. A follower that is out of sync or has no
-//! subscription sends the consumer to the leader in the last two cases, because the leader may have later records.
+//! subscription sends the consumer to the leader in the last two cases, because the leader may have later records. It does the same with a
+//! `read_committed` consumer that has reached its last stable offset.
 
 use crate::io::planted::Planted;
 use crate::metadata::LogEnd;
@@ -42,7 +43,8 @@ pub fn check(
     }
     let may_wait = item.client == ReadClient::Debugging
         || role.is_subscribed() && state.isr.contains(&context.me());
-    if offset < replica.log().start() || offset >= high_watermark && !may_wait {
+    let has_nothing = offset >= replica.visible_end(item.isolation).offset;
+    if offset < replica.log().start() || has_nothing && !may_wait {
         return Err(PartitionError::NotLeader);
     }
     if offset > high_watermark {

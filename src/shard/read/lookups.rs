@@ -96,15 +96,17 @@ impl Lookups {
         let found = match item.at {
             OffsetAt::Nowhere => None,
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
-            OffsetAt::Latest => Some(without_time(settled.map(|end| stable.unwrap_or(end))?)),
+            OffsetAt::Latest => Some(without_time(
+                settled.clone().map(|end| stable.unwrap_or(end))?,
+            )),
             OffsetAt::Timestamp(timestamp) => {
                 match self.first_at(partition, timestamp).await?.record {
-                    None => settled.map(|_| None)?,
+                    None => settled.clone().map(|_| None)?,
                     found => found,
                 }
             }
             OffsetAt::MaxTimestamp => {
-                settled?;
+                settled.clone()?;
                 self.newest(partition).await?
             }
         };
@@ -114,7 +116,11 @@ impl Lookups {
             let is_record = matches!(item.at, OffsetAt::Timestamp(_) | OffsetAt::MaxTimestamp);
             is_record && stable.is_some() && found.offset >= replica.last_stable_offset()
         };
-        let found = found.filter(|found| !is_hidden(found));
+        let found = match found {
+            // Like any answer that there is no such record, this needs the latest high watermark.
+            Some(found) if is_hidden(&found) => settled.map(|_| None)?,
+            found => found,
+        };
         Ok(found.map(|found| ListedOffset {
             timestamp: found.timestamp,
             offset: found.offset,

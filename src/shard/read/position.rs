@@ -49,7 +49,7 @@ pub fn check_position(
         return Err(PartitionError::OffsetOutOfRange { offset, start, end });
     }
     // Else a leader that is cut off would keep its consumers waiting, while its successor takes records.
-    if offset >= replica.high_watermark() && !context.is_unrivalled() {
+    if offset >= replica.visible_end(item.isolation).offset && !context.is_unrivalled() {
         partition.check_in_contact(context)?;
     }
     if !replica.can_answer_fetch(offset, context.clock().monotonic()) {

@@ -88,7 +88,7 @@ impl Cleaner {
     }
 
     /// Completes when no log needs cleaning.
-    async fn round(&self) {
+    pub async fn round(&self) {
         self.round_started.set(self.context.clock().monotonic());
         let mut has_cleaned = true;
         while std::mem::take(&mut has_cleaned) {

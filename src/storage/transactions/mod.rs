@@ -7,6 +7,7 @@
 //! append writes no other file. If the index files do not match the producer snapshot, recovery reads the whole log.
 
 pub mod aborted_index;
+pub mod index_check;
 pub mod index_file;
 pub(in crate::storage) mod marker_reader;
 pub(in crate::storage) mod stored_state;

@@ -72,7 +72,7 @@ def rdkafka_performance():
 
 def rdkafka_test_runner():
     """librdkafka's own tests, as one program, with the libraries that it loads beside it. Needs the headers of zlib, zstd
-    and OpenSSL."""
+    and OpenSSL, and for test 0098 those of RapidJSON."""
     folder = CACHE / "rdkafka" / f"test-runner-{RDKAFKA_SYS_VERSION}"
     if folder.exists():
         return folder / "test-runner"
@@ -87,7 +87,7 @@ def rdkafka_test_runner():
         run([*make, "-C", "tests", "test-runner"], cwd=source)
         kept = source / "kept"
         kept.mkdir()
-        for name in ["tests/test-runner", "src/librdkafka.so.1", "src-cpp/librdkafka++.so.1"]:
+        for name in ["tests/test-runner", "src/librdkafka.so.1", "src-cpp/librdkafka++.so.1", "tests/java/TransactionProducerCli.java"]:
             shutil.copy2(source / name, kept)
         kept.rename(folder)
     return folder / "test-runner"

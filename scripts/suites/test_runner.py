@@ -1,6 +1,7 @@
 """One test of librdkafka's suite, in a process and a directory of its own, and what came of it."""
 
 import os
+import pathlib
 import re
 import resource
 import signal
@@ -15,10 +16,10 @@ ARGUMENTS = ["-p1", "-L", "-E", "-V", BROKER_VERSION]
 # Fewer messages, and only those parts of a test that are marked as quick.
 QUICK = "-Q"
 # No part of these is marked as quick: with -Q they would pass without having done anything against the broker.
-WHOLE = set("0018 0019 0026 0045 0050 0061 0089 0102 0122 0127 0132 0137 0150".split())
-# Of these, some parts, by what their names have in common. 0061 and 0137: those without transactions, which are not served
-# yet. 0127: that which allows a read of 10 KB half a second, not 30 ms, which Kafka too exceeds on two busy cores.
-PARTS = {"0061": "without transactions", "0127": "backoff_ms = 500", "0137": "consume_batch_with_"}
+# 0098 and 0103 would run only a few of their parts.
+WHOLE = set("0018 0019 0026 0045 0050 0061 0089 0098 0102 0103 0122 0127 0129 0132 0137 0150".split())
+# Of 0127, only the part that allows a read of 10 KB half a second. The other part allows 30 ms, which Kafka too exceeds on two busy cores.
+PARTS = {"0127": "backoff_ms = 500"}
 
 # The programs out of Kafka's bin/ that tests start, with their classes in Kafka's jars.
 KAFKA_TOOLS = {"kafka-topics.sh": "org.apache.kafka.tools.TopicCommand", "kafka-acls.sh": "org.apache.kafka.tools.AclCommand"}
@@ -75,6 +76,7 @@ class TestRunner:
         self.whole = whole
         # More variables for the test, and a directory that it finds as ./fixtures.
         self.environment, self.fixtures = {}, None
+        self.kafka_libs = kafka_libs
         self.config = folder / "test.conf"
         self.config.write_text(f"bootstrap.servers={bootstrap}\n")
         self.kafka = folder / "kafka"
@@ -83,6 +85,16 @@ class TestRunner:
             script = self.kafka / "bin" / name
             script.write_text(f"#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -cp '{kafka_libs}/*' {main} \"$@\"\n")
             script.chmod(0o755)
+
+    def provide_java_producer(self, folder):
+        """The test runs `make java` and then java/run-class.sh in its directory."""
+        java, libs, source = folder / "java", f"{self.kafka_libs}/*", self.binary.with_name("TransactionProducerCli.java")
+        java.mkdir()
+        compile_once = f"java: java/{source.stem}.class\njava/{source.stem}.class:\n\tjavac -d java -cp '{libs}' '{source}'\n"
+        (folder / "Makefile").write_text(compile_once)
+        script = java / "run-class.sh"
+        script.write_text(f"#!/bin/sh\nexec java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -cp 'java:{libs}' \"$@\"\n")
+        script.chmod(0o755)
 
     def run(self, number, limit_s):
         """All parts of the test of this number. The suite has time limits too, mostly of 30 s; this one is for what hangs."""
@@ -98,6 +110,8 @@ class TestRunner:
         }
         if self.fixtures:
             os.symlink(self.fixtures, f"{folder}/fixtures")
+        if number == "0098":
+            self.provide_java_producer(pathlib.Path(folder))
         if number in PARTS:
             environment["SUBTESTS"] = PARTS[number]
         started = time.monotonic()

@@ -104,7 +104,7 @@ func (s *suite) run() {
 	check("topic settings are altered", s.alterTopic)
 	check("records are deleted up to an offset", s.deleteRecords)
 	check("log directories are described", s.logDirs)
-	check("transactions work or are refused for good", s.transactions)
+	check("a transactional producer gets its id", s.transactions)
 	check("topics are deleted", s.deleteTopics)
 }
 
@@ -286,17 +286,15 @@ func (s *suite) alterTopic(ctx context.Context) error {
 	})
 }
 
-// A broker that has none says so, in place of leaving the producer to ask for a coordinator until its time is over.
+// tests/cluster/scenarios/transaction_clients.py runs franz-go's own test of whole transactions.
 func (s *suite) transactions(ctx context.Context) error {
 	client, err := kgo.NewClient(kgo.SeedBrokers(s.bootstrap), kgo.TransactionalID(s.topic("tx")))
 	if err != nil {
 		return err
 	}
 	defer client.Close()
-	if _, _, err = client.ProducerID(ctx); err == nil {
-		return nil
-	}
-	return expectError(err, kerr.TransactionalIDAuthorizationFailed)
+	_, _, err = client.ProducerID(ctx)
+	return err
 }
 
 func (s *suite) deleteRecords(ctx context.Context) error {

@@ -35,7 +35,6 @@ import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.InvalidTopicException;
 import org.apache.kafka.common.errors.RecordTooLargeException;
 import org.apache.kafka.common.errors.TopicExistsException;
-import org.apache.kafka.common.errors.TransactionalIdAuthorizationException;
 import org.apache.kafka.common.header.Header;
 import org.apache.kafka.common.header.internals.RecordHeader;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
@@ -129,7 +128,7 @@ public final class RoundTrip {
         check("an offset out of range is reported", () -> outOfRange(topic("none")));
         check("the active producers of a partition are described", () -> describeProducers(topic("none")));
         check("records are deleted up to an offset", () -> deleteRecords(topic("snappy")));
-        check("transactions work or are refused for good", this::transactions);
+        check("a committed transaction is read and an aborted one is not", this::transactions);
         check("topics are deleted", this::deleteTopics);
         admin.close();
     }
@@ -155,8 +154,13 @@ public final class RoundTrip {
     }
 
     private KafkaConsumer<byte[], byte[]> consumer() {
+        return consumer("read_uncommitted");
+    }
+
+    private KafkaConsumer<byte[], byte[]> consumer(String isolation) {
         return new KafkaConsumer<>(
                 Map.of(
+                        "isolation.level", isolation,
                         "bootstrap.servers", bootstrap,
                         "key.deserializer", ByteArrayDeserializer.class,
                         "value.deserializer", ByteArrayDeserializer.class,
@@ -309,14 +313,23 @@ public final class RoundTrip {
         expect(states.get(0).lastSequence(), inPartition(1).size() - 1, "last sequence");
     }
 
-    /** A broker that has none says so, in place of leaving the producer to ask for a coordinator until its time is over. */
-    private void transactions() {
+    private void transactions() throws Exception {
+        TopicPartition place = new TopicPartition(topic("tx"), 0);
+        createTopic(place.topic());
         Map<String, Object> settings =
-                Map.of("transactional.id", topic("tx"), "max.block.ms", (int) TIMEOUT.toMillis());
+                Map.of("transactional.id", place.topic(), "max.block.ms", (int) TIMEOUT.toMillis());
         try (KafkaProducer<byte[], byte[]> producer = producer(settings)) {
             producer.initTransactions();
-        } catch (KafkaException error) {
-            expect(error.getClass(), TransactionalIdAuthorizationException.class, "error");
+            for (Runnable end : List.<Runnable>of(producer::abortTransaction, producer::commitTransaction)) {
+                producer.beginTransaction();
+                producer.send(new ProducerRecord<>(place.topic(), 0, null, new byte[1])).get();
+                end.run();
+            }
+        }
+        try (KafkaConsumer<byte[], byte[]> consumer = consumer("read_committed")) {
+            consumer.assign(List.of(place));
+            consumer.seek(place, 0);
+            expect(consumer.poll(TIMEOUT).iterator().next().offset(), 2L, "offset of the first record");
         }
     }
 

@@ -126,18 +126,28 @@ async function main() {
     expect(Number(offsets.find(o => o.partition === 2).low), 25, 'earliest')
     expectSame(await read(cluster, topic, 2, 25), inPartition(2).slice(25))
   })
-  await check('transactions work or are refused for good', async () => {
-    // A coordinator that is only not there yet would be asked for until the retries are over.
-    const producer = kafka.producer({ transactionalId: topicOf('tx'), idempotent: true, maxInFlightRequests: 1 })
+  await check('a committed transaction is read and an aborted one is not', async () => {
+    const topic = topicOf('tx')
+    await admin.createTopics({ topics: [{ topic, numPartitions: 1 }] })
+    const producer = kafka.producer({ transactionalId: topic, idempotent: true, maxInFlightRequests: 1 })
     await producer.connect()
     try {
-      const transaction = await producer.transaction()
-      await transaction.abort()
-    } catch (error) {
-      expect([error.name, error.retriable], ['KafkaJSGroupCoordinatorNotFound', false], 'error')
+      for (const end of ['abort', 'commit']) {
+        const transaction = await producer.transaction()
+        await transaction.send({ topic, messages: [{ value: end }] })
+        await transaction[end]()
+      }
     } finally {
       await producer.disconnect()
     }
+    await cluster.addTargetTopic(topic)
+    const broker = await cluster.findBroker({ nodeId: Object.keys(cluster.findLeaderForPartitions(topic, [0]))[0] })
+    const topics = [{ topic, partitions: [{ partition: 0, fetchOffset: '0', maxBytes: 100_000 }] }]
+    await eventually(async () => {
+      const { responses } = await broker.fetch({ maxWaitTime: 100, minBytes: 1, maxBytes: 100_000, isolationLevel: 1, topics })
+      const { messages } = new Batch(topic, '0', responses[0].partitions[0])
+      return messages.map(message => String(message.value)).join() === 'commit'
+    })
   })
   await check('topics are deleted', async () => {
     const topics = Object.keys(CODECS).map(topicOf)

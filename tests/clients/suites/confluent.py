@@ -63,7 +63,7 @@ def run(suite):
         suite.expect_all(read(suite, suite.topic("gzip")))
     with suite.check("records are deleted up to an offset"):
         delete_records(suite, admin)
-    with suite.check("transactions work or are refused for good"):
+    with suite.check("a transactional producer gets its id"):
         transactions(suite)
     with suite.check("topics are deleted"):
         names = [suite.topic(codec) for codec in CODECS] + [suite.topic("acks")]
@@ -222,14 +222,8 @@ def too_large(suite):
 
 
 def transactions(suite):
-    """A broker that has none says so, in place of leaving the producer to ask for a coordinator until its time is over."""
-    producer = Producer({"bootstrap.servers": suite.bootstrap, "transactional.id": suite.topic("tx")})
-    try:
-        producer.init_transactions(TIMEOUT_S)
-    except KafkaException as raised:
-        error = raised.args[0]
-        refused = KafkaError.TRANSACTIONAL_ID_AUTHORIZATION_FAILED
-        expect((error.code(), error.fatal(), error.retriable()), (refused, True, False), error.str())
+    """tests/cluster/scenarios/transactions.py runs whole transactions with this client."""
+    Producer({"bootstrap.servers": suite.bootstrap, "transactional.id": suite.topic("tx")}).init_transactions(TIMEOUT_S)
 
 
 def weaker_acks(suite, admin):

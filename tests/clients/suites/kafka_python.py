@@ -64,7 +64,7 @@ def run(suite):
         answer = admin.describe_configs([ConfigResource(ConfigResourceType.TOPIC, suite.topic("none"))], **ALL_SETTINGS)
         expect("segment.bytes" in str(answer), True, "segment.bytes is among the settings")
     if not IS_OLD:
-        with suite.check("transactions work or are refused for good"):
+        with suite.check("a committed transaction is read and an aborted one is not"):
             transactions(suite)
         with suite.check("records are deleted up to an offset"):
             place = TopicPartition(suite.topic("zstd"), 1)
@@ -117,25 +117,34 @@ def produce(suite, codec):
 
 
 def transactions(suite):
-    """A broker that has none says so, in place of leaving the producer to ask for a coordinator until its time is over."""
-    producer = KafkaProducer(
-        bootstrap_servers=suite.bootstrap, transactional_id=suite.topic("tx"), max_block_ms=TIMEOUT_S * 1000
-    )
+    place = TopicPartition(suite.topic("tx"), 0)
+    producer = KafkaProducer(bootstrap_servers=suite.bootstrap, transactional_id=place.topic, max_block_ms=TIMEOUT_S * 1000)
     try:
         producer.init_transactions()
-    except kafka.errors.TransactionalIdAuthorizationFailedError:
-        pass
+        for value, end in ((b"aborted", producer.abort_transaction), (b"committed", producer.commit_transaction)):
+            producer.begin_transaction()
+            producer.send(place.topic, value, partition=0).get(TIMEOUT_S)
+            end()
     finally:
         producer.close(TIMEOUT_S)
+    consumer = consumer_of(suite, isolation_level="read_committed")
+    try:
+        consumer.assign([place])
+        consumer.seek(place, 0)
+        first = eventually(lambda: consumer.poll(timeout_ms=200))[place][0]
+        expect((first.offset, first.value), (2, b"committed"), "the first record")
+    finally:
+        consumer.close()
 
 
-def consumer_of(suite):
+def consumer_of(suite, **more):
     return KafkaConsumer(
         bootstrap_servers=suite.bootstrap,
         group_id=None,
         enable_auto_commit=False,
         auto_offset_reset="none",
         fetch_max_wait_ms=20,
+        **more,
     )
 
 

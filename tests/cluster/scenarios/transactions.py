@@ -1,0 +1,158 @@
+"""Transactions on real brokers: isolation, transactional offsets through a failover, and the operator's commands."""
+
+import json
+import re
+import shutil
+
+from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from harness.command_line import CHECK_FAILED, REFUSED, CommandLine
+from harness.group_wire import NONE, OFFSET_FETCH, Wire, array, int16, int32, int64, string
+from harness.local_cluster import WAIT_S, LocalCluster, until
+from harness.replicated import states
+
+from .group_offsets import await_coordinator, committed
+
+TXN_OFFSET_COMMIT = 28
+INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, UNSTABLE_OFFSET_COMMIT = 47, 48, 88
+SETTINGS = [
+    "offsets.topic.num.partitions=1",
+    "transaction.state.log.num.partitions=1",
+    "auto.leader.rebalance.enable=false",
+    "broker.session.timeout.ms=10000",
+]
+
+
+class Writer:
+    """A transactional producer."""
+
+    def __init__(self, cluster, transactional_id):
+        common = {"bootstrap.servers": cluster.bootstrap, "log_level": 0}
+        self.producer = Producer({**common, "transactional.id": transactional_id, "transaction.timeout.ms": 600_000})
+        self.producer.init_transactions(WAIT_S)
+        consumer = Consumer({**common, "group.id": "g"})
+        self.group = consumer.consumer_group_metadata()
+        consumer.close()
+
+    def begin(self, value, offset=None, metadata=""):
+        """Writes the value to t-0, and commits the offset for group g."""
+        # Otherwise librdkafka finds a new topic only at its next scan.
+        self.producer.list_topics("t", WAIT_S)
+        self.producer.begin_transaction()
+        self.producer.produce("t", value, partition=0)
+        assert self.producer.flush(WAIT_S) == 0
+        if offset is not None:
+            self.producer.send_offsets_to_transaction([TopicPartition("t", 0, offset, metadata)], self.group, WAIT_S)
+
+    def commit(self):
+        self.producer.commit_transaction(WAIT_S)
+
+    def abort(self):
+        self.producer.abort_transaction(WAIT_S)
+
+
+def stable_offset(cluster, node):
+    """The error code and the offset of group g for t-0, from OffsetFetch version 7 with require_stable."""
+    with Wire(cluster.clients[node]) as wire:
+        answer = wire.ask(OFFSET_FETCH, 7, b"\0" + b"\2g" + b"\2\2t\2" + int32(0) + b"\0" + b"\1\0")
+    offset, metadata_length = answer.take(">xi4xiqiB")[2::2]
+    answer.bytes_(metadata_length - 1)
+    return answer.int16(), offset
+
+
+def commit_unannounced(cluster, node, described, epoch):
+    """The error code of a TxnOffsetCommit that no AddOffsetsToTxn precedes."""
+    topics = array([string("t") + array([int32(0) + int64(99) + string(None)])])
+    request = string(described["transactional_id"]) + string("g") + int64(described["producer_id"]) + int16(epoch) + topics
+    with Wire(cluster.clients[node]) as wire:
+        return int.from_bytes(wire.ask(TXN_OFFSET_COMMIT, 0, request).content[-2:])
+
+
+def await_values(corelog, values):
+    until(f"read_committed gives {values}", lambda: corelog.lines("consume t -e --isolation read_committed") == values)
+
+
+def open_age_seconds(cluster, node):
+    return max(map(float, re.findall(r"^corelog_oldest_open_transaction_age_seconds\S* (\S+)$", cluster.page(node, "/metrics"), re.M)))
+
+
+def records_and_offsets_follow_their_transaction_through_a_failover(binary, folder):
+    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+        corelog, coordinator = CommandLine(cluster), await_coordinator(cluster)
+        corelog.create_topic("t", "--partitions 1 --replication-factor 3")
+        writer = Writer(cluster, "writer")
+        writer.begin("committed", 1)
+        writer.commit()
+        writer.begin("aborted", 2)
+        writer.abort()
+        until("the aborted offset is dropped", lambda: stable_offset(cluster, coordinator) == (NONE, 1))
+        until("the abort is complete", lambda: corelog.json("transaction list --state completeabort"))
+        (idle,) = corelog.json("transaction describe writer")
+        assert commit_unannounced(cluster, coordinator, idle, idle["producer_epoch"]) == INVALID_TXN_STATE
+
+        writer.begin("open", 3)
+        assert corelog.lines("consume t -e") == ["committed", "aborted", "open"]
+        assert corelog.lines("consume t -e --isolation read_committed") == ["committed"]
+        assert stable_offset(cluster, coordinator) == (UNSTABLE_OFFSET_COMMIT, -1)
+        (listed,) = corelog.json("transaction list --older-than 0s")
+        assert (listed["state"], [name["topic"] for name in listed["partitions"]]) == ("Ongoing", ["__consumer_offsets", "t"])
+        assert corelog.json("transaction list --older-than 1h") == corelog.json("transaction list --hanging") == []
+        corelog.fails("transaction abort --topic t:0 --start-offset 4 --yes", REFUSED, "does not hang")
+        corelog.fails("transaction describe nobody", REFUSED, "TRANSACTIONAL_ID_NOT_FOUND")
+
+        cluster.script("kill", coordinator)
+        others = [node for node in cluster.clients if node != coordinator]
+        assert committed(cluster, others, "g", "t") == 1
+        cluster.script("restart", coordinator)
+        coordinator = states(cluster.clients[others[0]], "__consumer_offsets")[0].leader
+        assert stable_offset(cluster, coordinator) == (UNSTABLE_OFFSET_COMMIT, -1)
+        writer.commit()
+        until("the offset is committed", lambda: stable_offset(cluster, coordinator) == (NONE, 3))
+        await_values(corelog, ["committed", "open"])
+
+        writer.begin("stuck", 4)
+        assert not corelog.json("transaction abort writer")["applied"]
+        assert "writer: Ongoing, open for" in corelog.run("transaction describe writer").stdout
+        corelog.run("transaction abort writer --yes")
+        assert stable_offset(cluster, coordinator) == (NONE, 3)
+        assert corelog.lines("consume t -e --isolation read_committed") == ["committed", "open"]
+        assert commit_unannounced(cluster, coordinator, idle, idle["producer_epoch"]) == INVALID_PRODUCER_EPOCH
+        corelog.fails("transaction abort writer --yes", REFUSED, "only an Ongoing transaction")
+        try:
+            writer.commit()
+        except KafkaException as refused:
+            assert refused.args[0].fatal(), refused
+        else:
+            raise AssertionError("a fenced producer committed")
+
+
+def make_hanging(cluster):
+    """On a single broker: t-0 has an open transaction at offset 0 and then the plain record "after", and the coordinator's log is lost."""
+    corelog = CommandLine(cluster)
+    corelog.create_topic("t", "--partitions 1")
+    Writer(cluster, "lost").begin("hanging")
+    corelog.run("produce t", "after\n")
+    cluster.script("stop", 1)
+    shutil.rmtree(cluster.path(1, "data/__transaction_state-0"))
+    cluster.script("restart", 1)
+    corelog.run("cluster elect __transaction_state 0 --unclean", code=None)
+
+
+def a_hanging_transaction_is_found_and_aborted(binary, folder):
+    with LocalCluster(binary, folder, 1, SETTINGS) as cluster:
+        make_hanging(cluster)
+        corelog = CommandLine(cluster)
+        assert corelog.lines("consume t -e --isolation read_committed") == []
+        until("the metric shows it", lambda: open_age_seconds(cluster, 1) > 0)
+        assert json.loads(cluster.page(1, "/api/node"))["oldest_open_transaction_seconds"] > 0
+        (hanging,) = corelog.json("transaction list --hanging", code=CHECK_FAILED)
+        assert (hanging["topic"], hanging["partition"], hanging["start_offset"]) == ("t", 0, 0)
+
+        corelog.fails("transaction abort --topic t:0 --start-offset 1 --yes", REFUSED, "no open transaction")
+        assert "dry run" in corelog.run("transaction abort --topic t:0 --start-offset 0").stderr
+        corelog.run("transaction abort --topic t:0 --start-offset 0 --yes")
+        await_values(corelog, ["after"])
+        assert corelog.json("transaction list --hanging --topic t") == []
+        until("the metric is 0 again", lambda: open_age_seconds(cluster, 1) == 0)
+
+
+CHECKS = [records_and_offsets_follow_their_transaction_through_a_failover, a_hanging_transaction_is_found_and_aborted]

@@ -55,6 +55,8 @@ class SecurityRunner:
         runner = TestRunner(self.binary, folder, properties["bootstrap.servers"], self.kafka_libs, whole=True)
         if number == "0097":
             properties |= prepare_certificates(broker, runner)
+        # Three tests start JVMs, which takes longer than their time limits on a busy machine.
+        properties["test.timeout.multiplier"] = "5"
         runner.config.write_text("".join(f"{name}={value}\n" for name, value in properties.items()))
         outcome: Outcome
         if number != "0126":

@@ -77,7 +77,8 @@ def loads_outlast_their_sessions_and_their_reports_hold_no_secret(binary: str, f
         with subprocess.Popen([perf, "worker", "--listen", address, "--command-config", config], stdout=subprocess.PIPE) as worker:
             try:
                 assert b"listening" in worker.stdout.readline()
-                output = run(perf, "run", *SHORT_LOAD, "--duration=2500ms", "--driver", driver, "--workers", address, "--out", folder / "out")
+                flags = ["--duration=2500ms", "--driver", driver, "--workers", address, "--out", folder / "out"]
+                output = run(perf, "run", *SHORT_LOAD, *flags)
             finally:
                 worker.kill()
         has(output, "over SASL_SSL")

@@ -21,6 +21,8 @@ KILL_COUNT = 20
 PARTITION_COUNT = 3
 WORDS = [f"word-{number}" for number in range(50)]
 PROGRESS_WAIT_S = 400
+# The input pauses while this many words await their count, so that a slow machine does not fall behind for good.
+BACKLOG_WORDS_MAX = 64
 SETTINGS = [
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",
@@ -54,15 +56,18 @@ class Application:
 class Lines(threading.Thread):
     """Produces random lines until it is closed, and counts their words."""
 
-    def __init__(self, cluster):
+    def __init__(self, cluster, counts):
         super().__init__()
+        self.counts = counts
         self.producer = Producer({"bootstrap.servers": cluster.bootstrap, "enable.idempotence": True, "log_level": 0})
-        self.totals, self.errors, self.stopped = collections.Counter(), [], threading.Event()
+        self.totals, self.errors, self.stopped = collections.Counter(dict.fromkeys(WORDS, 0)), [], threading.Event()
         self.start()
 
     def run(self):
         words = random.Random(1)
         while not self.stopped.wait(0.05):
+            if self.totals.total() - self.counts.totals.total() >= BACKLOG_WORDS_MAX:
+                continue
             line = words.choices(WORDS, k=8)
             self.totals.update(line)
             partition = words.randrange(PARTITION_COUNT)
@@ -83,18 +88,22 @@ class Counts:
         config = {"group.id": "check", "isolation.level": "read_committed", "enable.auto.commit": False, "log_level": 0}
         self.consumer = Consumer({"bootstrap.servers": cluster.bootstrap, **config})
         self.consumer.assign([TopicPartition("counts", partition, 0) for partition in range(PARTITION_COUNT)])
-        self.totals, self.application = collections.Counter(), application
+        self.totals, self.application = collections.Counter(dict.fromkeys(WORDS, 0)), application
 
     def read_until(self, what, holds):
         deadline = time.monotonic() + PROGRESS_WAIT_S
         while not holds():
             is_alive = self.application.process.poll() is None and time.monotonic() < deadline
             assert is_alive, f"waiting for {what}:\n{self.application.log.read_text()[-6000:]}"
-            for message in self.consumer.consume(1000, 0.2):
+            for message in self.consumer.consume(1000, 0.05):
                 if not message.error():
                     word, count = message.key().decode(), int(message.value())
                     self.totals[word] += 1
                     assert count == self.totals[word], f"{word} has the count {count} in place of {self.totals[word]}"
+
+    def read_for(self, duration_s):
+        end = time.monotonic() + duration_s
+        self.read_until("a moment", lambda: time.monotonic() >= end)
 
     def catch_up(self, what, lines):
         target = lines.totals.total()
@@ -110,12 +119,12 @@ def a_word_count_is_exact_through_kills_of_brokers_and_of_the_application(binary
         for topic in ("lines", "counts"):
             corelog.create_topic(topic, f"--partitions {PARTITION_COUNT} --replication-factor 3")
         application = stack.enter_context(contextlib.closing(Application(cluster, folder)))
-        lines = stack.enter_context(contextlib.closing(Lines(cluster)))
         counts = stack.enter_context(contextlib.closing(Counts(cluster, application)))
+        lines = stack.enter_context(contextlib.closing(Lines(cluster, counts)))
         counts.catch_up("the first counts", lines)
 
         for kill in range(KILL_COUNT):
-            time.sleep(chance.uniform(0, 0.5))
+            counts.read_for(chance.uniform(0.2, 0.8))
             if kill % 4 == 3:
                 application.close()
                 application.start()

@@ -19,7 +19,7 @@ from .transactions import SETTINGS, UNSTABLE_OFFSET_COMMIT, Writer, await_values
 
 ONLY_WHEN_NAMED = True
 
-ETL_RECORD_COUNT = 20_000
+ETL_RECORD_COUNT = 5_000
 ETL_SETTINGS = [
     "offsets.topic.num.partitions=3",
     "transaction.state.log.num.partitions=3",

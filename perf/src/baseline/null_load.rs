@@ -113,6 +113,7 @@ fn order(load: NullLoad<'_>, broker: &BrokerAddress, how_long: Duration) -> Load
         schedule: Schedule::Closed { end_ns },
     };
     LoadOrder {
+        transactions: None,
         run: RunId(0),
         topics: (0..plan.topics).map(topic).collect(),
         producers: (0..plan.topics * plan.producers).map(producer).collect(),

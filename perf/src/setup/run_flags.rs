@@ -185,6 +185,15 @@ pub struct RunArgs {
     /// Use idempotent producers; needs --acks all [default: from the driver, or false]
     #[arg(help_heading = PRODUCERS, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", value_name = "true|false")]
     pub idempotence: Option<bool>,
+    /// Use transactions, and commit each after this many records. Consumers and the audit then use read_committed [default: from the driver]
+    #[arg(help_heading = PRODUCERS, long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
+    pub transaction_records: Option<u32>,
+    /// Use transactions, and commit each after this time, such as 100ms
+    #[arg(help_heading = PRODUCERS, long, value_name = "DURATION", value_parser = quantity::duration)]
+    pub transaction_duration: Option<Duration>,
+    /// Abort every N-th transaction of each producer, so that the audit can check that its records stay hidden
+    #[arg(help_heading = PRODUCERS, long, value_name = "N", value_parser = clap::value_parser!(u32).range(2..))]
+    pub abort_every: Option<u32>,
     /// Time limit for each read benchmark after the load; 0s skips them
     #[arg(help_heading = CONSUMERS, long, default_value = "3s", value_parser = quantity::duration)]
     pub read_duration: Duration,

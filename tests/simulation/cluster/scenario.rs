@@ -42,7 +42,7 @@ pub fn run(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
         old_disk: None,
     };
     let mut played = scenario.play(upgrade);
-    if seed % 3 == 0 {
+    if seed.is_multiple_of(3) {
         played = played.and_then(|()| security::check(&mut scenario.stage));
     }
     scenario

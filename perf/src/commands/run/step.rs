@@ -25,6 +25,7 @@ use crate::output::progress::Extent;
 use crate::probe::histogram::LatencyHistogram;
 use crate::results::outage::{in_all, outages};
 use crate::results::ramp::ramp;
+use crate::results::report::transactions::TransactionsReport;
 use crate::results::report::{
     CpuReport, GeneratorReport, Loop, NetworkReport, RawHistogram, StepReport, WorkerStepReport,
 };
@@ -177,6 +178,7 @@ impl Run<'_> {
             drain_until_ns: window.end_ns + DRAIN.as_nanos() as u64,
             acks: self.plan.acks,
             retry: self.plan.retry,
+            transactions: self.plan.transactions,
             linger: self.plan.linger,
             in_flight_max: self.plan.in_flight_max,
             message_bytes: self.plan.message_bytes,
@@ -211,8 +213,9 @@ impl Run<'_> {
         tails
     }
 
+    /// A transactional producer gets its identity from its coordinator instead.
     fn identities(&self) -> Result<Vec<ProducerIdentity>, ClientError> {
-        let identity = |_| match self.plan.idempotence {
+        let identity = |_| match self.plan.idempotence && self.plan.transactions.is_none() {
             true => self
                 .cluster
                 .init_producer_id()
@@ -284,6 +287,7 @@ impl Run<'_> {
             replay_errors,
             resent,
             unsent_records,
+            transactions,
             ledgers,
         } = harvest;
         let of_groups = self.plan.groups.map(|_| {
@@ -333,6 +337,10 @@ impl Run<'_> {
                 .summary()
                 .and_then(|_| self.crews.end_to_end_uncertainty_ms()),
             groups: of_groups.as_ref().map(|(report, _)| report.clone()),
+            transactions: self
+                .plan
+                .transactions
+                .map(|_| TransactionsReport::of(&transactions, seconds)),
             generator: advised(with_workers(generator, &workers), &cpu.machine),
             errors,
             consumer_errors,
@@ -374,6 +382,9 @@ impl Run<'_> {
         ];
         if let Some((_, [pause, commit])) = of_groups {
             by_name.extend([("rebalance-pause", pause), ("commit", commit)]);
+        }
+        if self.plan.transactions.is_some() {
+            by_name.push(("transaction-commit", transactions.commit_latency));
         }
         let histograms = StepHistograms {
             seconds,

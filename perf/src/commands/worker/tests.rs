@@ -51,6 +51,7 @@ fn order(leaders: &[&str]) -> LoadOrder {
         leaders: vec![BrokerAddress((*leader).to_owned()); 2],
     };
     LoadOrder {
+        transactions: None,
         run: RUN,
         topics: leaders.iter().enumerate().map(topic).collect(),
         producers: (0..leaders.len()).map(producer).collect(),

@@ -35,6 +35,7 @@ pub struct Batch<'a> {
     pub base_offset: i64,
     pub last_offset_delta: i32,
     pub record_count: i32,
+    pub producer_id: i64,
     attributes: i16,
     magic: i8,
     crc: u32,
@@ -48,8 +49,11 @@ impl<'a> Batch<'a> {
         header.take(8)?; // length, leader epoch
         let (magic, crc, attributes, last_offset_delta) =
             (header.i8()?, header.u32()?, header.i16()?, header.i32()?);
-        header.take(30)?; // timestamps, producer
+        header.take(16)?; // timestamps
+        let producer_id = header.i64()?;
+        header.take(6)?; // producer epoch, sequence
         Ok(Self {
+            producer_id,
             base_offset,
             last_offset_delta,
             record_count: header.i32()?,

@@ -23,6 +23,9 @@ use super::cluster::BrokerAddress;
 use super::connection::{Connection, Traffic};
 use super::error::{ClientError, ErrorCode};
 
+const KEY_TYPE_GROUP: i8 = 0;
+pub const KEY_TYPE_TRANSACTION: i8 = 1;
+
 /// The kind of all groups whose members share partitions.
 const PROTOCOL_TYPE: &str = "consumer";
 
@@ -81,9 +84,17 @@ pub fn find_coordinator(
     connection: &mut Connection,
     group: &str,
 ) -> Result<BrokerAddress, ClientError> {
+    find_coordinator_of(connection, KEY_TYPE_GROUP, group)
+}
+
+pub fn find_coordinator_of(
+    connection: &mut Connection,
+    key_type: i8,
+    key: &str,
+) -> Result<BrokerAddress, ClientError> {
     let request = FindCoordinatorRequest::default()
-        .with_key(text(group))
-        .with_key_type(0);
+        .with_key(text(key))
+        .with_key_type(key_type);
     let found = connection.call(&request, 0, 2)?;
     connection.refuse_error(
         ApiKey::FindCoordinator,

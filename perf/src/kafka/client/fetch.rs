@@ -25,6 +25,7 @@ pub struct FetchLimits {
     pub wait_ms_max: i32,
     /// How long a response may take. None: the default of the connection.
     pub request_timeout: Option<std::time::Duration>,
+    pub is_read_committed: bool,
 }
 
 /// Asks for `(partition, offset)` each, without a fetch session.
@@ -44,6 +45,7 @@ pub fn request(topic: &str, wanted: &[(i32, i64)], limits: &FetchLimits) -> Fetc
         .with_max_wait_ms(limits.wait_ms_max)
         .with_min_bytes(limits.response_bytes_min)
         .with_max_bytes(limits.response_bytes_max)
+        .with_isolation_level(limits.is_read_committed.into())
         .with_session_id(0)
         .with_session_epoch(-1)
         .with_topics(vec![topic])
@@ -55,6 +57,8 @@ pub struct FetchedPartition<'a> {
     pub partition: i32,
     pub error: ErrorCode,
     pub high_watermark: i64,
+    /// The aborted transactions, as on the wire.
+    pub aborted: &'a [u8],
     /// Record batches, the last possibly cut off.
     pub records: &'a [u8],
 }
@@ -81,10 +85,9 @@ pub fn partitions<'a>(
             let high_watermark = cursor.i64()?;
             cursor.i64()?; // last stable offset
             cursor.i64()?; // log start offset
-            for _aborted in 0..cursor.i32()?.max(0) {
-                cursor.take(16)?;
-            }
+            let aborted_count = cursor.i32()?.max(0) as usize;
             each(FetchedPartition {
+                aborted: cursor.take(aborted_count * 16)?,
                 partition,
                 error,
                 high_watermark,

@@ -62,12 +62,31 @@ impl<'a> Cursor<'a> {
 
     /// Kafka's zigzag varint of at most 64 bits.
     pub fn varint(&mut self) -> Result<i64, Truncated> {
+        let value = self.unsigned_varint()?;
+        Ok((value >> 1) as i64 ^ -((value & 1) as i64))
+    }
+
+    /// The length of an array or string of a flexible version; null reads as 0.
+    pub fn compact_length(&mut self) -> Result<usize, Truncated> {
+        Ok(self.unsigned_varint()?.saturating_sub(1) as usize)
+    }
+
+    pub fn skip_tagged_fields(&mut self) -> Result<(), Truncated> {
+        for _field in 0..self.unsigned_varint()? {
+            self.unsigned_varint()?;
+            let size_bytes = self.unsigned_varint()?;
+            self.take(size_bytes as usize)?;
+        }
+        Ok(())
+    }
+
+    fn unsigned_varint(&mut self) -> Result<u64, Truncated> {
         let mut value = 0u64;
         for shift in (0..64).step_by(7) {
             let [byte] = self.array()?;
             value |= u64::from(byte & 0x7f) << shift;
             if byte & 0x80 == 0 {
-                return Ok((value >> 1) as i64 ^ -((value & 1) as i64));
+                return Ok(value);
             }
         }
         Err(Truncated)

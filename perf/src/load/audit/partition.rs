@@ -68,6 +68,11 @@ impl<'a> PartitionAudit<'a> {
         self.anomaly(Anomaly::Corrupted, 1, Some(self.next_offset), detail);
     }
 
+    /// The offsets before `offset` hold markers and aborted records.
+    pub fn skip_to(&mut self, offset: i64) {
+        self.next_offset = offset;
+    }
+
     pub fn batch(&mut self, batch: &Batch) {
         if let Err(error) = batch.check() {
             self.anomaly(
@@ -161,7 +166,7 @@ impl<'a> PartitionAudit<'a> {
                     Anomaly::RefusedButPresent,
                     1,
                     Some(offset),
-                    format!("{name} was rejected by the broker"),
+                    format!("{name} was rejected by the broker, or its transaction was aborted"),
                 );
             }
             None => self.findings.records_unacked_but_present += 1,

@@ -5,6 +5,7 @@
 //! consumer and leader, and one for each member of a group.
 
 pub mod group;
+mod isolation;
 mod passes;
 mod reader;
 mod replay;
@@ -79,6 +80,7 @@ mod tests {
             ],
         });
         let limits = FetchLimits {
+            is_read_committed: false,
             response_bytes_max: 1,
             partition_bytes_max: 1,
             response_bytes_min: 1,

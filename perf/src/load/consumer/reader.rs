@@ -6,6 +6,7 @@ use std::ops::Range;
 
 use serde::{Deserialize, Serialize};
 
+use super::isolation::Hidden;
 use crate::kafka::client::batches::whole_batches;
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
 use crate::kafka::client::connection::{Connection, Traffic};
@@ -54,7 +55,8 @@ impl ReadPlan {
     }
 }
 
-/// The records of one partition in one answer: whole batches.
+/// Consecutive whole batches of one partition in one answer. Markers and aborted batches that `read_committed` hides are a part of their
+/// own, with offsets and without records.
 pub struct Fetched<'a> {
     pub partition: usize,
     /// From where the consumer stood to where it stands now; some may be gone.
@@ -177,6 +179,7 @@ impl Reader {
     ) -> Result<(), ClientError> {
         let mut refused = None;
         let mut unreadable = None;
+        let is_read_committed = self.plan.limits.is_read_committed;
         let positions = &mut self.plan.positions;
         let error = partitions(answer, correlation_id, |part| {
             let Some(place) = positions
@@ -190,19 +193,32 @@ impl Reader {
                 return;
             }
             let position = &mut positions[place];
-            let stood_at = position.next_offset;
-            let mut whole_bytes = 0;
+            let mut hidden = is_read_committed.then(|| Hidden::new(part.aborted));
+            let first_place = fetched.len();
+            let mut at = (part.records.as_ptr() as usize).wrapping_sub(answer.as_ptr() as usize);
             for batch in whole_batches(part.records) {
-                position.next_offset = batch.next_offset();
-                whole_bytes += batch.size_bytes();
+                let is_hidden = hidden
+                    .as_mut()
+                    .is_some_and(|hidden| hidden.includes(&batch));
+                let (start, offset) = (
+                    at,
+                    mem::replace(&mut position.next_offset, batch.next_offset()),
+                );
+                at += batch.size_bytes();
+                let shown_end = if is_hidden { start } else { at };
+                match fetched[first_place..].last_mut() {
+                    Some(last) if last.bytes.is_empty() == is_hidden => {
+                        last.offsets.end = position.next_offset;
+                        last.bytes.end += shown_end - start;
+                    }
+                    _ => fetched.push(Place {
+                        partition: position.partition,
+                        offsets: offset..position.next_offset,
+                        bytes: start..shown_end,
+                    }),
+                }
             }
-            if whole_bytes > 0 {
-                let start = part.records.as_ptr() as usize - answer.as_ptr() as usize;
-                fetched.push(Place {
-                    partition: position.partition,
-                    offsets: stood_at..position.next_offset,
-                    bytes: start..start + whole_bytes,
-                });
+            if fetched.len() > first_place {
                 // A broker fills its answer in the order asked: who was served goes to the back.
                 let served = positions.remove(place);
                 positions.push(served);

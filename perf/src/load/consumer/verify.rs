@@ -48,6 +48,9 @@ pub fn verify(
             let Some(audit) = audits.get_mut(&fetched.partition) else {
                 return;
             };
+            if fetched.records.is_empty() {
+                audit.skip_to(fetched.offsets.end);
+            }
             for batch in whole_batches(fetched.records) {
                 audit.batch(&batch);
                 Live::add(&live.consumed_records, batch.record_count.max(0) as u64);

@@ -14,6 +14,7 @@ use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::RetryPolicy;
+use crate::load::producer::transactions::TransactionPlan;
 use crate::load::record::{ProducerNumber, RunId};
 use crate::load::schedule::Schedule;
 
@@ -37,6 +38,7 @@ pub struct LoadOrder {
     pub drain_until_ns: u64,
     pub acks: Acks,
     pub retry: RetryPolicy,
+    pub transactions: Option<TransactionPlan>,
     pub linger: Duration,
     /// Requests under way from one producer to one broker.
     pub in_flight_max: usize,

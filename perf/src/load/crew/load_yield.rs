@@ -9,6 +9,7 @@ use crate::load::consumer::{PassesResult, TailResult};
 use crate::load::live::Totals;
 use crate::load::producer::ProducerResult;
 use crate::load::producer::ledger::Ledger;
+use crate::load::producer::transactions::TransactionYield;
 use crate::probe::histogram::LatencyHistogram;
 
 /// What all threads of one crew measured in one load step.
@@ -28,6 +29,7 @@ pub struct LoadYield {
     pub replay_errors: BTreeMap<String, u64>,
     pub resent: BTreeMap<String, u64>,
     pub unsent_records: u64,
+    pub transactions: TransactionYield,
     /// Too large to go with the rest.
     #[serde(skip)]
     pub ledgers: Vec<TopicLedger>,
@@ -104,6 +106,10 @@ impl LoadYield {
                 .iter()
                 .map(|producer| producer.unsent_records)
                 .sum(),
+            transactions: produced
+                .iter()
+                .map(|producer| &producer.transactions)
+                .fold(TransactionYield::new(), TransactionYield::merged_with),
             ledgers: topics
                 .iter()
                 .zip(produced)
@@ -131,6 +137,7 @@ impl LoadYield {
         self.replay_errors = sum([&self.replay_errors, &other.replay_errors].into_iter());
         self.resent = sum([&self.resent, &other.resent].into_iter());
         self.unsent_records += other.unsent_records;
+        self.transactions = self.transactions.merged_with(&other.transactions);
         self.ledgers.extend(other.ledgers);
         self
     }

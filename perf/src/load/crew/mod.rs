@@ -105,6 +105,7 @@ impl Crew {
                 drain_until_ns: order.drain_until_ns,
                 acks: order.acks,
                 retry: order.retry,
+                transactions: order.transactions,
                 linger: order.linger,
                 in_flight_max: order.in_flight_max,
                 message_bytes: order.message_bytes,

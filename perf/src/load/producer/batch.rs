@@ -38,6 +38,8 @@ pub const CRC_COVERS_FROM: usize = 21;
 
 pub const ATTRIBUTES_AT: usize = 21;
 
+const TRANSACTIONAL_BIT: i16 = 0x10;
+
 /// Who sends, as the broker knows it: both -1 without idempotence.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ProducerIdentity {
@@ -52,6 +54,9 @@ impl ProducerIdentity {
 /// The shape of all batches of one producer, with the parts of their checksums that never change.
 pub struct BatchTemplate {
     identity: ProducerIdentity,
+    attributes: i16,
+    /// By partition, the record that has the sequence 0 on the wire. Empty without transactions.
+    epoch_starts: Vec<u64>,
     /// A full batch, its first record's sequence and all times 0; a shorter one is a prefix.
     bytes: Vec<u8>,
     places: Vec<RecordPlace>,
@@ -146,6 +151,8 @@ impl BatchTemplate {
         }
         Self {
             identity,
+            attributes: 0,
+            epoch_starts: Vec::new(),
             bytes,
             places,
             shifts,
@@ -153,6 +160,17 @@ impl BatchTemplate {
             keys,
             key_to_stamp_bytes: KEY_BYTES + value_length.len(),
         }
+    }
+
+    /// From now on batches are transactional and have this identity. `sent_counts` has the records sent to each partition so far.
+    pub fn begin_epoch(
+        &mut self,
+        identity: ProducerIdentity,
+        sent_counts: impl Iterator<Item = u64>,
+    ) {
+        (self.identity, self.attributes) = (identity, TRANSACTIONAL_BIT);
+        self.epoch_starts.clear();
+        self.epoch_starts.extend(sent_counts);
     }
 
     pub fn record_count_max(&self) -> u32 {
@@ -179,15 +197,16 @@ impl BatchTemplate {
         let count = span.record_count as usize;
         let size_bytes = self.places[count - 1].end as usize;
         let built_ms = clock.unix_ns(span.intended_ns(schedule, 0)) / 1_000_000;
+        let epoch_start = self.epoch_starts.get(span.partition).unwrap_or(&0);
         let base_sequence = match self.identity {
             ProducerIdentity::NONE => -1,
-            _ => (span.first_sequence & i32::MAX as u64) as i32,
+            _ => ((span.first_sequence - epoch_start) & i32::MAX as u64) as i32,
         };
         slot[0..8].fill(0);
         slot[8..12].copy_from_slice(&(size_bytes as i32 - 12).to_be_bytes());
         slot[12..16].copy_from_slice(&(-1i32).to_be_bytes());
         slot[16] = 2;
-        slot[21..23].fill(0);
+        slot[21..23].copy_from_slice(&self.attributes.to_be_bytes());
         slot[23..27].copy_from_slice(&(count as i32 - 1).to_be_bytes());
         slot[27..35].copy_from_slice(&built_ms.to_be_bytes());
         slot[35..43].copy_from_slice(&built_ms.to_be_bytes());

@@ -2,8 +2,9 @@
 
 use super::batch::{
     ATTRIBUTES_AT, BATCH_HEADER_BYTES, BatchTemplate, CRC_AT, CRC_COVERS_FROM, LENGTH_AT,
-    LENGTH_COUNTS_FROM,
+    LENGTH_COUNTS_FROM, ProducerIdentity,
 };
+use super::ledger::Ledger;
 use super::span::BatchSpan;
 use crate::kafka::compression::Compression;
 use crate::kafka::compressor::Compressor;
@@ -28,6 +29,12 @@ impl BatchEncoder {
             compressor: Compressor::new(compression),
             plain,
         }
+    }
+
+    /// For a transactional producer, whose sequences start at 0 in each epoch.
+    pub fn begin_epoch(&mut self, identity: ProducerIdentity, ledger: &Ledger) {
+        let sent_counts = ledger.streams.iter().map(|stream| stream.sent_count);
+        self.template.begin_epoch(identity, sent_counts);
     }
 
     pub fn record_count_max(&self) -> u32 {
@@ -67,8 +74,7 @@ impl BatchEncoder {
             .expect("compressing into memory does not fail");
         let length = (slot.len() - LENGTH_COUNTS_FROM) as i32;
         slot[LENGTH_AT..LENGTH_AT + 4].copy_from_slice(&length.to_be_bytes());
-        slot[ATTRIBUTES_AT..ATTRIBUTES_AT + 2]
-            .copy_from_slice(&self.compressor.codec().in_attributes().to_be_bytes());
+        slot[ATTRIBUTES_AT + 1] |= self.compressor.codec().in_attributes() as u8;
         let crc = crc32c::crc32c(&slot[CRC_COVERS_FROM..]);
         slot[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
         slot.len()

@@ -17,6 +17,12 @@ use crate::kafka::client::wire::{Cursor, Truncated};
 pub const PRODUCE_VERSION_MIN: i16 = 3;
 pub const PRODUCE_VERSION_MAX: i16 = 8;
 
+/// The version that asks for transactions of version 2. It has the compact encodings.
+pub const PRODUCE_VERSION_V2: i16 = 12;
+
+/// The empty tagged fields of the last partition, of the topic and of the request.
+const FLEXIBLE_TRAILER: &[u8] = &[0; 3];
+
 /// One request's partitions at most: two slices each must fit one `writev`.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 500;
 
@@ -52,6 +58,7 @@ pub struct ProduceFrame {
     slots: Vec<Vec<u8>>,
     /// Where `heads` holds the number of partitions.
     partition_count_at: usize,
+    is_flexible: bool,
     sent_bytes: usize,
     total_bytes: usize,
 }
@@ -60,6 +67,7 @@ impl ProduceFrame {
     /// `timeout` is how long the broker may take to replicate the records.
     pub fn new(
         version: i16,
+        transactional_id: Option<&str>,
         acks: Acks,
         timeout: Duration,
         topic: &str,
@@ -70,15 +78,29 @@ impl ProduceFrame {
         heads.extend(version.to_be_bytes());
         heads.extend([0; 4]); // correlation id
         put_short_string(&mut heads, CLIENT_ID);
-        heads.extend((-1i16).to_be_bytes()); // no transaction
+        let is_flexible = version >= PRODUCE_VERSION_V2;
+        match transactional_id {
+            Some(id) if is_flexible => {
+                heads.push(0); // the header's tagged fields
+                put_compact_string(&mut heads, id);
+            }
+            Some(id) => put_short_string(&mut heads, id),
+            None if is_flexible => heads.extend([0, 0]),
+            None => heads.extend((-1i16).to_be_bytes()),
+        }
         heads.extend(acks.on_wire().to_be_bytes());
         heads.extend(
             i32::try_from(timeout.as_millis())
                 .unwrap_or(i32::MAX)
                 .to_be_bytes(),
         );
-        heads.extend(1i32.to_be_bytes());
-        put_short_string(&mut heads, topic);
+        if is_flexible {
+            put_compact_length(&mut heads, 1);
+            put_compact_string(&mut heads, topic);
+        } else {
+            heads.extend(1i32.to_be_bytes());
+            put_short_string(&mut heads, topic);
+        }
         let partition_count_at = heads.len();
         heads.extend([0; 4]);
         assert!(!slots.is_empty() && slots.len() <= PARTITIONS_PER_REQUEST_MAX);
@@ -87,6 +109,7 @@ impl ProduceFrame {
             parts: Vec::new(),
             slots,
             partition_count_at,
+            is_flexible,
             sent_bytes: 0,
             total_bytes: 0,
         }
@@ -123,8 +146,15 @@ impl ProduceFrame {
         } else {
             self.heads.len()
         };
+        if self.is_flexible && !self.parts.is_empty() {
+            self.heads.push(0); // the previous partition's tagged fields
+        }
         self.heads.extend(partition.to_be_bytes());
-        self.heads.extend((batch_bytes as i32).to_be_bytes());
+        if self.is_flexible {
+            put_compact_length(&mut self.heads, batch_bytes);
+        } else {
+            self.heads.extend((batch_bytes as i32).to_be_bytes());
+        }
         self.parts.push(Part {
             head: head_start..self.heads.len(),
             batch_bytes,
@@ -134,6 +164,7 @@ impl ProduceFrame {
     /// Completes the request; it can then be written.
     pub fn seal(&mut self, correlation_id: i32) {
         self.total_bytes = self.heads.len()
+            + self.trailer().len()
             + self
                 .parts
                 .iter()
@@ -142,16 +173,33 @@ impl ProduceFrame {
         self.heads[0..4].copy_from_slice(&(self.total_bytes as i32 - 4).to_be_bytes());
         self.heads[8..12].copy_from_slice(&correlation_id.to_be_bytes());
         let count_at = self.partition_count_at;
-        self.heads[count_at..count_at + 4]
-            .copy_from_slice(&(self.parts.len() as i32).to_be_bytes());
+        let count = if self.is_flexible {
+            // A varint that is padded to four bytes, because the count is not known when its place is reserved.
+            let value = self.parts.len() + 1;
+            [value as u8 | 0x80, (value >> 7) as u8 | 0x80, 0x80, 0]
+        } else {
+            (self.parts.len() as i32).to_be_bytes()
+        };
+        self.heads[count_at..count_at + 4].copy_from_slice(&count);
+    }
+
+    fn trailer(&self) -> &'static [u8] {
+        if self.is_flexible {
+            FLEXIBLE_TRAILER
+        } else {
+            &[]
+        }
     }
 
     /// Writes as much as the socket takes; true when all is written.
     pub fn write_to(&mut self, stream: &mut impl Write) -> io::Result<bool> {
-        let mut slices = Vec::with_capacity(self.parts.len() * 2);
+        let mut slices = Vec::with_capacity(self.parts.len() * 2 + 1);
         for (part, slot) in self.parts.iter().zip(&self.slots) {
             slices.push(IoSlice::new(&self.heads[part.head.clone()]));
             slices.push(IoSlice::new(&slot[..part.batch_bytes]));
+        }
+        if self.is_flexible {
+            slices.push(IoSlice::new(self.trailer()));
         }
         let mut rest = &mut slices[..];
         IoSlice::advance_slices(&mut rest, self.sent_bytes);
@@ -173,6 +221,20 @@ impl ProduceFrame {
 
 fn put_short_string(out: &mut Vec<u8>, text: &str) {
     out.extend((text.len() as i16).to_be_bytes());
+    out.extend(text.as_bytes());
+}
+
+fn put_compact_length(out: &mut Vec<u8>, length: usize) {
+    let mut rest = length + 1;
+    while rest >= 0x80 {
+        out.push(rest as u8 | 0x80);
+        rest >>= 7;
+    }
+    out.push(rest as u8);
+}
+
+fn put_compact_string(out: &mut Vec<u8>, text: &str) {
+    put_compact_length(out, text.len());
     out.extend(text.as_bytes());
 }
 
@@ -198,10 +260,33 @@ pub fn read_acks(
     version: i16,
     mut each: impl FnMut(PartitionAck),
 ) -> Result<(), Truncated> {
+    let is_flexible = version >= PRODUCE_VERSION_V2;
+    let count = |cursor: &mut Cursor<'_>| {
+        if is_flexible {
+            cursor.compact_length()
+        } else {
+            Ok(cursor.i32()?.max(0) as usize)
+        }
+    };
+    let skip_string = |cursor: &mut Cursor<'_>| {
+        if !is_flexible {
+            return cursor.short_bytes().map(drop);
+        }
+        let size_bytes = cursor.compact_length()?;
+        cursor.take(size_bytes).map(drop)
+    };
+    let skip_tags = |cursor: &mut Cursor<'_>| {
+        if is_flexible {
+            cursor.skip_tagged_fields()
+        } else {
+            Ok(())
+        }
+    };
     let mut cursor = Cursor::new(body);
-    for _topic in 0..cursor.i32()?.max(0) {
-        cursor.short_bytes()?;
-        for _partition in 0..cursor.i32()?.max(0) {
+    skip_tags(&mut cursor)?;
+    for _topic in 0..count(&mut cursor)? {
+        skip_string(&mut cursor)?;
+        for _partition in 0..count(&mut cursor)? {
             let partition = cursor.i32()?;
             let error = ErrorCode(cursor.i16()?);
             let base_offset = cursor.i64()?;
@@ -210,18 +295,21 @@ pub fn read_acks(
                 cursor.i64()?; // log start offset
             }
             if version >= 8 {
-                for _record_error in 0..cursor.i32()?.max(0) {
+                for _record_error in 0..count(&mut cursor)? {
                     cursor.i32()?;
-                    cursor.short_bytes()?;
+                    skip_string(&mut cursor)?;
+                    skip_tags(&mut cursor)?;
                 }
-                cursor.short_bytes()?; // error message
+                skip_string(&mut cursor)?; // error message
             }
+            skip_tags(&mut cursor)?;
             each(PartitionAck {
                 partition,
                 error,
                 base_offset: (base_offset >= 0).then_some(base_offset),
             });
         }
+        skip_tags(&mut cursor)?;
     }
     cursor.i32()?; // throttle time
     Ok(())
@@ -262,6 +350,7 @@ mod tests {
         for version in PRODUCE_VERSION_MIN..=PRODUCE_VERSION_MAX {
             let mut frame = ProduceFrame::new(
                 version,
+                None,
                 Acks::All,
                 Duration::from_secs(30),
                 "topic",

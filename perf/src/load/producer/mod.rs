@@ -21,6 +21,7 @@ mod routes;
 pub mod span;
 #[cfg(test)]
 mod tests;
+pub mod transactions;
 mod unkeyed;
 
 pub use plan::{ProducerPlan, ProducerResult, Window};
@@ -31,19 +32,23 @@ use std::sync::Arc;
 use rustix::event::{Timespec, poll};
 
 use self::accumulator::Accumulator;
-use self::batch::BatchTemplate;
+use self::batch::{BatchTemplate, ProducerIdentity};
 use self::encoder::BatchEncoder;
 use self::frame::{
-    Acks, PARTITIONS_PER_REQUEST_MAX, PRODUCE_VERSION_MAX, PRODUCE_VERSION_MIN, ProduceFrame,
+    Acks, PARTITIONS_PER_REQUEST_MAX, PRODUCE_VERSION_MAX, PRODUCE_VERSION_MIN, PRODUCE_VERSION_V2,
+    ProduceFrame,
 };
 use self::link::Link;
-use self::outcome::Outcomes;
+use self::outcome::{Fate, Outcomes};
 use self::path::Path;
 use self::retry::REQUEST_TIMEOUT_DEFAULT;
 use self::routes::Routes;
 use self::span::BatchSpan;
+use self::transactions::{TransactionYield, Transactions};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::client::error::ClientError;
+use crate::kafka::client::failure::Failure;
+use crate::kafka::client::transaction_coordinator::Flow;
 use crate::load::live::Live;
 use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
@@ -70,6 +75,7 @@ pub struct Producer {
     /// Where records have keys.
     accumulator: Option<Accumulator>,
     next_record: u64,
+    transactions: Option<Transactions>,
     outcomes: Outcomes,
     lag: LatencyHistogram,
     send_delay: LatencyHistogram,
@@ -108,7 +114,9 @@ impl Producer {
                 plan.linger,
             )
         });
+        let start = |transactions| Transactions::start(transactions, &plan, clock);
         let mut producer = Self {
+            transactions: plan.transactions.map(start).transpose()?,
             routes: Routes::new(&plan.topic.leaders, plan.number.0 as usize),
             outcomes: Outcomes::new(&plan, clock),
             accumulator,
@@ -123,6 +131,15 @@ impl Producer {
             clock,
             live,
         };
+        if let Some((id, epoch)) = producer
+            .transactions
+            .as_ref()
+            .map(|transactions| transactions.identity)
+        {
+            producer
+                .encoder
+                .begin_epoch(ProducerIdentity { id, epoch }, &producer.outcomes.ledger);
+        }
         for broker in 0..producer.routes.addresses().len() {
             let link = producer.open_link(broker)?;
             producer.paths.push(Path::Up {
@@ -134,10 +151,15 @@ impl Producer {
     }
 
     fn open_link(&self, broker: usize) -> Result<Box<Link>, ClientError> {
+        let transactions = self.transactions.as_ref();
+        let (version_min, version_max) = match transactions.map(|transactions| transactions.flow) {
+            Some(Flow::V2) => (PRODUCE_VERSION_V2, PRODUCE_VERSION_V2),
+            Some(Flow::Classic) | None => (PRODUCE_VERSION_MIN, PRODUCE_VERSION_MAX),
+        };
         Link::open(
             &self.routes.addresses()[broker].0,
-            PRODUCE_VERSION_MIN,
-            PRODUCE_VERSION_MAX,
+            version_min,
+            version_max,
             |version| {
                 let slot_count = (self.plan.request_bytes_max / self.encoder.batch_bytes_max())
                     .clamp(1, PARTITIONS_PER_REQUEST_MAX)
@@ -150,6 +172,7 @@ impl Producer {
                     .unwrap_or(REQUEST_TIMEOUT_DEFAULT);
                 ProduceFrame::new(
                     version,
+                    transactions.map(Transactions::id),
                     self.plan.acks,
                     timeout,
                     &self.plan.topic.name,
@@ -180,10 +203,10 @@ impl Producer {
             self.reconnect(now_ns);
             let next = if self.outcomes.has_resends() {
                 self.resend(now_ns)
-            } else if self.accumulator.is_some() {
-                self.send_keyed(now_ns)
+            } else if self.transactions.is_some() {
+                self.send_in_transaction(now_ns)
             } else {
-                self.send_due(now_ns)
+                self.send_new(now_ns)
             };
             if now_ns >= self.next_publish_ns {
                 self.outcomes.publish(&self.live);
@@ -197,6 +220,14 @@ impl Producer {
             self.exchange(next, now_ns);
         }
         self.finish()
+    }
+
+    fn send_new(&mut self, now_ns: u64) -> Next {
+        if self.accumulator.is_some() {
+            self.send_keyed(now_ns)
+        } else {
+            self.send_due(now_ns)
+        }
     }
 
     /// The load may be told to end before the schedule does; unanswered requests are waited for as long as ever.
@@ -234,6 +265,7 @@ impl Producer {
             &self.live.sent_bytes,
             sent_records * self.plan.message_bytes as u64,
         );
+        self.enter_transaction(&spans, now_ns);
         self.write_request(broker, spans);
     }
 
@@ -468,6 +500,8 @@ impl Producer {
                 self.outcomes.never_answered(link.abandon(), &self.live);
             }
         }
+        self.outcomes
+            .settle(Fate::Failed(Failure::NeverAnswered), &self.live);
         if !self.live.is_stopped() {
             self.outcomes.never_sent(self.next_record);
             for left in self.accumulator.iter().flat_map(Accumulator::left) {
@@ -475,6 +509,10 @@ impl Producer {
             }
         }
         self.outcomes.publish(&self.live);
-        self.outcomes.into_result(self.lag, self.send_delay)
+        let transactions = self
+            .transactions
+            .map_or_else(TransactionYield::new, |transactions| transactions.measured);
+        self.outcomes
+            .into_result(self.lag, self.send_delay, transactions)
     }
 }

@@ -9,6 +9,7 @@ use super::ledger::Ledger;
 use super::link::Answer;
 use super::retry::Retries;
 use super::span::BatchSpan;
+use super::transactions::TransactionYield;
 use super::{ProducerPlan, ProducerResult, RESEND_DELAY_NS};
 use crate::kafka::client::error::ErrorCode;
 use crate::kafka::client::failure::Failure;
@@ -16,6 +17,26 @@ use crate::load::live::Live;
 use crate::load::schedule::Schedule;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
+
+/// How a transaction has ended.
+#[derive(Clone, Copy)]
+pub enum Fate {
+    Committed,
+    /// On purpose.
+    Aborted,
+    /// The producer never asked to commit it, because a part of it failed.
+    Failed(Failure),
+    /// EndTxn failed, so the transaction may have ended either way.
+    Unknown(Failure),
+}
+
+/// The open transaction.
+#[derive(Default)]
+struct Pending {
+    /// The batches that their leaders have acknowledged, with their base offsets.
+    written: Vec<(BatchSpan, Option<i64>)>,
+    failure: Option<Failure>,
+}
 
 pub struct Outcomes {
     clock: Clock,
@@ -31,11 +52,13 @@ pub struct Outcomes {
     was_refused: bool,
     resent: BTreeMap<String, u64>,
     unsent_records: u64,
+    /// `None` without transactions.
+    pending: Option<Pending>,
 }
 
 impl Outcomes {
     pub fn new(plan: &ProducerPlan, clock: Clock) -> Self {
-        let is_idempotent = plan.identity != ProducerIdentity::NONE;
+        let is_idempotent = plan.identity != ProducerIdentity::NONE || plan.transactions.is_some();
         Self {
             clock,
             schedule: plan.schedule,
@@ -54,6 +77,7 @@ impl Outcomes {
             was_refused: false,
             resent: BTreeMap::new(),
             unsent_records: 0,
+            pending: plan.transactions.map(|_| Pending::default()),
         }
     }
 
@@ -74,11 +98,11 @@ impl Outcomes {
             self.was_refused |= ack.is_some_and(|it| !it.error.is_ok());
             match ack {
                 None => self.failed(&span, Failure::NoAnswerForPartition, None, live),
-                Some(ack) if ack.error.is_ok() => self.acked(&span, ack.base_offset, now_ns, live),
+                Some(ack) if ack.error.is_ok() => self.acked(span, ack.base_offset, now_ns, live),
                 Some(ack)
                     if ack.error == ErrorCode::DUPLICATE_SEQUENCE_NUMBER && self.is_idempotent =>
                 {
-                    self.acked(&span, None, now_ns, live)
+                    self.acked(span, None, now_ns, live)
                 }
                 Some(ack) if self.retries.covers(Failure::Code(ack.error)) => {
                     self.resend_later(span, Failure::Code(ack.error), now_ns, live)
@@ -93,9 +117,51 @@ impl Outcomes {
         }
     }
 
-    fn acked(&mut self, span: &BatchSpan, base_offset: Option<i64>, now_ns: u64, live: &Live) {
+    fn acked(&mut self, span: BatchSpan, base_offset: Option<i64>, now_ns: u64, live: &Live) {
+        match &mut self.pending {
+            Some(pending) => pending.written.push((span, base_offset)),
+            None => self.committed(&span, base_offset, now_ns, live),
+        }
+    }
+
+    fn committed(&mut self, span: &BatchSpan, base_offset: Option<i64>, now_ns: u64, live: &Live) {
         self.ledger.ack(span, base_offset);
         self.confirmed(span, now_ns, live);
+    }
+
+    pub fn fail_transaction(&mut self, failure: Failure) {
+        if let Some(pending) = &mut self.pending {
+            pending.failure.get_or_insert(failure);
+        }
+    }
+
+    pub fn has_failed_transaction(&self) -> bool {
+        self.pending
+            .as_ref()
+            .is_some_and(|pending| pending.failure.is_some())
+    }
+
+    pub fn take_transaction_failure(&mut self) -> Option<Failure> {
+        self.pending.as_mut()?.failure.take()
+    }
+
+    /// Gives all written batches of the open transaction the transaction's fate.
+    pub fn settle(&mut self, fate: Fate, live: &Live) {
+        let Some(pending) = self.pending.take() else {
+            return;
+        };
+        let now_ns = self.clock.now_ns();
+        for (span, base_offset) in &pending.written {
+            match fate {
+                Fate::Committed => self.committed(span, *base_offset, now_ns, live),
+                Fate::Aborted | Fate::Failed(_) => self.ledger.refuse(span),
+                Fate::Unknown(_) => {}
+            }
+            if let Fate::Failed(failure) | Fate::Unknown(failure) = fate {
+                self.failed(span, failure, Some("the transaction failed"), live);
+            }
+        }
+        self.pending = Some(Pending::default());
     }
 
     /// With acks=0 nothing better is known than that the socket has them.
@@ -166,6 +232,7 @@ impl Outcomes {
     }
 
     fn failed(&mut self, span: &BatchSpan, failure: Failure, detail: Option<&str>, live: &Live) {
+        self.fail_transaction(failure);
         let error = match detail {
             Some(detail) => format!("{failure}: {detail}"),
             None => failure.to_string(),
@@ -228,12 +295,14 @@ impl Outcomes {
         self,
         lag: LatencyHistogram,
         send_delay: LatencyHistogram,
+        transactions: TransactionYield,
     ) -> ProducerResult {
         ProducerResult {
             ledger: self.ledger,
             latency: self.latencies.into_histogram(),
             lag,
             send_delay,
+            transactions,
             errors: self.errors,
             resent: self.resent,
             unsent_records: self.unsent_records,

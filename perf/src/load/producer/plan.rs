@@ -10,6 +10,7 @@ use super::batch::ProducerIdentity;
 use super::frame::Acks;
 use super::ledger::Ledger;
 use super::retry::RetryPolicy;
+use super::transactions::{TransactionPlan, TransactionYield};
 use crate::kafka::client::cluster::Topic;
 use crate::kafka::compression::Compression;
 use crate::load::keys::Keys;
@@ -52,6 +53,7 @@ pub struct ProducerPlan {
     pub drain_until_ns: u64,
     pub acks: Acks,
     pub retry: RetryPolicy,
+    pub transactions: Option<TransactionPlan>,
     pub linger: Duration,
     /// Requests under way to one broker.
     pub in_flight_max: usize,
@@ -82,4 +84,5 @@ pub struct ProducerResult {
     pub resent: BTreeMap<String, u64>,
     /// Records of the window that were due but never got their turn: the broker did not keep up.
     pub unsent_records: u64,
+    pub transactions: TransactionYield,
 }

@@ -38,6 +38,7 @@ fn produce_with(
     let clock = Clock::start();
     let end_ns = SECONDS * 1_000_000_000;
     let mut plan = ProducerPlan {
+        transactions: None,
         run: RUN,
         number: ProducerNumber(0),
         identity: ProducerIdentity::NONE,

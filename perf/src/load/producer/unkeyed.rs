@@ -33,7 +33,7 @@ impl Producer {
 
     fn turn(&self, now_ns: u64) -> Turn {
         let is_ready = |broker: usize| self.paths[broker].is_ready(self.plan.in_flight_max);
-        match self.due(now_ns) {
+        match self.due(0, now_ns) {
             Due::Never => Turn::Not(Next::NothingToSend),
             Due::At(at_ns) => Turn::Not(Next::At(at_ns)),
             Due::Now { since_ns, .. } => match self.routes.next_broker(is_ready) {
@@ -43,10 +43,16 @@ impl Producer {
         }
     }
 
-    fn due(&self, now_ns: u64) -> Due {
+    /// `taken_count` records are already in the request that is being made.
+    fn due(&self, taken_count: u64, now_ns: u64) -> Due {
+        let transactions = self.transactions.as_ref();
+        let room = transactions.map_or(u32::MAX, |transactions| transactions.room(taken_count));
+        if room == 0 {
+            return Due::At(now_ns);
+        }
         self.plan.schedule.due(
             self.next_record,
-            self.encoder.record_count_max(),
+            self.encoder.record_count_max().min(room),
             self.plan.linger,
             now_ns,
         )
@@ -58,9 +64,9 @@ impl Producer {
             Path::Up { link, .. } => link.batches_per_request_max(),
             Path::Down { .. } => 0,
         };
-        let mut spans = Vec::new();
+        let (mut spans, first_record) = (Vec::new(), self.next_record);
         while spans.len() < batches_max.min(self.routes.led_count(broker))
-            && let Due::Now { record_count, .. } = self.due(now_ns)
+            && let Due::Now { record_count, .. } = self.due(self.next_record - first_record, now_ns)
         {
             let partition = self.routes.take_partition(broker);
             spans.push(BatchSpan {

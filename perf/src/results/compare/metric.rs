@@ -19,10 +19,12 @@ pub enum Metric {
     ClientCpu,
     /// Reading what is in memory, or from the start of the log.
     Fetch,
+    Commits,
+    CommitP99,
 }
 
 impl Metric {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 13] = [
         Self::Throughput,
         Self::P50,
         Self::P90,
@@ -34,6 +36,8 @@ impl Metric {
         Self::BrokerCpu,
         Self::ClientCpu,
         Self::Fetch,
+        Self::Commits,
+        Self::CommitP99,
     ];
 
     pub fn name(self) -> &'static str {
@@ -49,6 +53,8 @@ impl Metric {
             Self::BrokerCpu => "broker-cpu",
             Self::ClientCpu => "client-cpu",
             Self::Fetch => "fetch",
+            Self::Commits => "commits",
+            Self::CommitP99 => "commit-p99",
         }
     }
 
@@ -56,12 +62,13 @@ impl Metric {
         match self {
             Self::Throughput | Self::Fetch => "MB/s",
             Self::BrokerCpu | Self::ClientCpu => "CPU-s/GB",
+            Self::Commits => "1/s",
             _ => "ms",
         }
     }
 
     pub fn more_is_better(self) -> bool {
-        matches!(self, Self::Throughput | Self::Fetch)
+        matches!(self, Self::Throughput | Self::Fetch | Self::Commits)
     }
 
     /// By how much `value` is worse than `base`, as a share of it; negative if it is better.

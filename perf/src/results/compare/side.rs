@@ -148,6 +148,15 @@ impl Side {
         self.add(&stretch, Metric::Throughput, Some(step.acked_mb_per_s));
         self.add(&stretch, Metric::BrokerCpu, step.cpu.broker_cpu_s_per_gb);
         self.add(&stretch, Metric::ClientCpu, step.cpu.client_cpu_s_per_gb);
+        if let Some(transactions) = &step.transactions {
+            self.add(&stretch, Metric::Commits, Some(transactions.commits_per_s));
+            let latency = transactions.commit_latency.as_ref();
+            self.add(
+                &stretch,
+                Metric::CommitP99,
+                latency.map(|latency| latency.p99_ms),
+            );
+        }
         // A closed loop hides the waiting, so its latency is compared with nothing.
         let (Some(latency), Some(_open)) = (&step.publish_latency, step.offered_mb_per_s) else {
             return;
@@ -273,8 +282,15 @@ struct StoredStep {
     offered_mb_per_s: Option<f64>,
     publish_latency: Option<StoredLatency>,
     end_to_end_latency: Option<StoredLatency>,
+    transactions: Option<StoredTransactions>,
     generator: StoredGenerator,
     cpu: StoredCpu,
+}
+
+#[derive(Deserialize)]
+struct StoredTransactions {
+    commits_per_s: f64,
+    commit_latency: Option<StoredLatency>,
 }
 
 #[derive(Deserialize)]

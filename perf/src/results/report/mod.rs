@@ -15,6 +15,7 @@ mod search;
 mod settings;
 mod stored;
 mod summary;
+pub mod transactions;
 mod workers;
 mod workloads;
 
@@ -187,6 +188,8 @@ pub struct StepReport {
     /// Absent where consumers are in no groups.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub groups: Option<GroupsReport>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub transactions: Option<transactions::TransactionsReport>,
     pub generator: GeneratorReport,
     /// Records that failed, by Kafka's name of the error or what else happened, warm-up included.
     pub errors: BTreeMap<String, u64>,

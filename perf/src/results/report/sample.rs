@@ -151,6 +151,7 @@ fn step(rate: Rate, latency: &LatencyHistogram) -> StepReport {
         end_to_end_latency: None,
         end_to_end_uncertainty_ms: None,
         groups: None,
+        transactions: None,
         generator: GeneratorReport {
             lag: None,
             send_delay: None,

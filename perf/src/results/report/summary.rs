@@ -238,6 +238,7 @@ fn write_remarks(out: &mut String, step: &StepReport, columns: Columns) -> std::
         number(step.wire_mb_per_s)
     )?;
     groups::write_step(out, step)?;
+    super::transactions::write_step(out, step)?;
     workers::write_step(out, step)?;
     if let Some(reason) = step
         .generator

@@ -30,17 +30,14 @@ const KEYS: &[&str] = &[
     // Added by forks of the benchmark.
     "batchSize",
     "maxConcurrentTransactions",
+    "requestsPerTransaction",
     "skipCreateTopic",
     "sync",
     "useTransactions",
 ];
 
 /// Switches of forks that the load follows only when they are off, and what they ask for.
-const SWITCHES_OFF: [(&str, &str); 3] = [
-    (
-        "useTransactions",
-        "corelog-perf does not support transactions",
-    ),
+const SWITCHES_OFF: [(&str, &str); 2] = [
     ("sync", "corelog-perf does not support synchronous sends"),
     (
         "skipCreateTopic",
@@ -61,6 +58,8 @@ pub struct Driver {
     pub replication_factor: Option<u16>,
     /// Handed to the broker as they are: it knows which it has.
     pub topic_config: BTreeMap<String, String>,
+    /// The records in one transaction. `None`: no transactions.
+    pub transaction_records: Option<u32>,
     pub producer: ProducerConfig,
     pub consumer: ConsumerConfig,
     /// Properties that are accepted although the load does not apply them.
@@ -97,6 +96,7 @@ pub struct ConsumerConfig {
     pub fetch_bytes_min: Option<u64>,
     pub fetch_wait_ms_max: Option<u64>,
     pub request_timeout: Option<Duration>,
+    pub is_read_committed: Option<bool>,
     pub group: GroupConfig,
 }
 
@@ -160,7 +160,13 @@ impl Driver {
             &common,
             of_consumer,
         );
+        let transaction_records = transaction_records(&file)?;
+        if transaction_records.is_some() {
+            // Each producer needs an id of its own, and the load makes them.
+            producer.text("transactional.id")?;
+        }
         let mut driver = Self {
+            transaction_records,
             security: SecurityProperties(security),
             not_applied: BTreeSet::new(),
             name: file.text("name")?,
@@ -185,6 +191,7 @@ impl Driver {
                 fetch_bytes_min: consumer.whole("fetch.min.bytes")?,
                 fetch_wait_ms_max: consumer.whole("fetch.max.wait.ms")?,
                 request_timeout: consumer.milliseconds("request.timeout.ms")?,
+                is_read_committed: consumer.is_read_committed()?,
                 group: GroupConfig {
                     assignor: consumer.assignor()?,
                     session_timeout: consumer.milliseconds("session.timeout.ms")?,
@@ -203,8 +210,27 @@ impl Driver {
                 .not_applied
                 .insert("the number of retries".to_owned());
         }
-        if file.count("batchSize")?.is_some_and(|records| records > 1) {
-            driver.not_applied.insert("batchSize".to_owned());
+        let is_many = |key| Ok::<_, FileError>(file.count(key)?.is_some_and(|count| count > 1));
+        let uses_switch = file.switch("useTransactions")? == Some(true);
+        let has_transactions = transaction_records.is_some();
+        for (name, is_ignored) in [
+            ("batchSize", !uses_switch && is_many("batchSize")?),
+            (
+                "maxConcurrentTransactions",
+                has_transactions && is_many("maxConcurrentTransactions")?,
+            ),
+            (
+                "requestsPerTransaction",
+                !has_transactions && is_many("requestsPerTransaction")?,
+            ),
+            (
+                "isolation.level",
+                has_transactions && driver.consumer.is_read_committed == Some(false),
+            ),
+        ] {
+            driver
+                .not_applied
+                .extend(is_ignored.then(|| name.to_owned()));
         }
         Ok(driver)
     }
@@ -224,18 +250,26 @@ fn check_class(file: &SettingsFile) -> Result<(), FileError> {
         return Ok(());
     };
     let lowercase = class.to_lowercase();
-    let reason = if !lowercase.contains("kafka") && !lowercase.contains("redpanda") {
-        "corelog-perf supports only the Kafka protocol"
-    } else if lowercase.contains(".tx.") {
-        "corelog-perf does not support transactions"
-    } else {
+    if lowercase.contains("kafka") || lowercase.contains("redpanda") {
         return Ok(());
+    }
+    let reason = format!("is {class}; corelog-perf supports only the Kafka protocol");
+    Err(not_supported(file, "driverClass", reason))
+}
+
+/// Redpanda's fork has a driver class for transactions, and other forks have a switch. Both count the calls of `send`.
+fn transaction_records(file: &SettingsFile) -> Result<Option<u32>, FileError> {
+    let key = if file
+        .text("driverClass")?
+        .is_some_and(|class| class.contains(".tx."))
+    {
+        "requestsPerTransaction"
+    } else if file.switch("useTransactions")? == Some(true) {
+        "batchSize"
+    } else {
+        return Ok(None);
     };
-    Err(not_supported(
-        file,
-        "driverClass",
-        format!("is {class}; {reason}"),
-    ))
+    Ok(Some(file.count(key)?.unwrap_or(1).max(1)))
 }
 
 fn not_supported(file: &SettingsFile, key: &str, reason: String) -> FileError {
@@ -318,8 +352,6 @@ consumerConfig: |
         for text in [
             "producerConfig: 'transactional.id=a'",
             "consumerConfig: 'group.instance.id=a'",
-            "useTransactions: true",
-            "driverClass: a.redpanda.tx.RedpandaBenchmarkDriver\nrequestsPerTransaction: 2",
             "consumerConfig: 'group.protocol=consumer'",
             "producerConfig: 'security.protocol=SSL'",
         ] {
@@ -327,6 +359,24 @@ consumerConfig: |
                 matches!(driver(text), Err(FileError::NotSupported { .. })),
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn both_forms_of_transactional_drivers_give_the_size_of_a_transaction() {
+        for (text, records) in [
+            ("useTransactions: false\nbatchSize: 9", None),
+            ("useTransactions: true", Some(1)),
+            (
+                "useTransactions: true\nbatchSize: 9\nproducerConfig: 'transactional.id=a'",
+                Some(9),
+            ),
+            (
+                "driverClass: a.redpanda.tx.RedpandaBenchmarkDriver\nrequestsPerTransaction: 2",
+                Some(2),
+            ),
+        ] {
+            assert_eq!(driver(text).unwrap().transaction_records, records, "{text}");
         }
     }
 

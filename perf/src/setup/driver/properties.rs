@@ -108,6 +108,18 @@ impl<'a> Properties<'a> {
         })
     }
 
+    pub fn is_read_committed(&mut self) -> Result<Option<bool>, FileError> {
+        self.take(
+            "isolation.level",
+            "read_committed or read_uncommitted",
+            |value| match value.to_lowercase().as_str() {
+                "read_committed" => Some(true),
+                "read_uncommitted" => Some(false),
+                _ => None,
+            },
+        )
+    }
+
     pub fn compression(&mut self) -> Result<Option<Compression>, FileError> {
         self.take("compression.type", Compression::NAMES, Compression::named)
     }

@@ -58,6 +58,9 @@ impl LoadPlan {
                 got: self.message_bytes as u64,
             });
         }
+        if self.transactions.is_some() && !self.idempotence {
+            return Err(PlanError::TransactionsNeedIdempotence);
+        }
         if self.idempotence && self.acks != Acks::All {
             return Err(PlanError::IdempotenceNeedsAcksAll);
         }

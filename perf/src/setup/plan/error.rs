@@ -37,6 +37,8 @@ pub enum PlanError {
     IdempotenceInFlight { got: usize },
     #[error("idempotence needs retries, but the driver sets retries=0")]
     IdempotenceNeedsRetries,
+    #[error("transactions need idempotence, which is turned off")]
+    TransactionsNeedIdempotence,
     #[error("--rate {percent}% needs 'max' before it, as in --rate max,{percent}%")]
     PercentWithoutMax { percent: f64 },
     #[error("--rate search cannot be combined with other rates")]

@@ -16,6 +16,7 @@ use crate::load::keys::{KEY_COUNT_DEFAULT, KEY_COUNT_MAX, KeyDistributor, ZIPF_E
 use crate::load::payload::Payload;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::{Retries, RetryPolicy};
+use crate::load::producer::transactions::TransactionPlan;
 use crate::setup::driver::{ConsumerConfig, Driver};
 use crate::setup::offer::Offer;
 use crate::setup::run_flags::{AcksArg, RunArgs};
@@ -90,11 +91,17 @@ impl RunArgs {
             (None, Some(driver)) => driver as usize,
             (None, None) => IN_FLIGHT_DEFAULT,
         };
+        let transactions = self.transaction_plan(driver.transaction_records)?;
+        let default_acks = if transactions.is_some() {
+            Acks::All
+        } else {
+            defaults.acks
+        };
         let acks = match self.acks {
             Some(AcksArg::None) => Acks::None,
             Some(AcksArg::Leader) => Acks::Leader,
             Some(AcksArg::All) => Acks::All,
-            None => driver.producer.acks.unwrap_or(defaults.acks),
+            None => driver.producer.acks.unwrap_or(default_acks),
         };
         let retry = RetryPolicy {
             retries: match driver.producer.retries {
@@ -171,15 +178,39 @@ impl RunArgs {
             idempotence: self
                 .idempotence
                 .or(driver.producer.idempotence)
-                .unwrap_or(defaults.idempotence && allows_idempotence),
+                .unwrap_or(transactions.is_some() || (defaults.idempotence && allows_idempotence)),
+            transactions,
             retry,
             compression: self
                 .compression
                 .or(driver.producer.compression)
                 .unwrap_or(Compression::None),
             workers: self.workers.iter().map(|it| it.trim().to_owned()).collect(),
-            fetch: self.fetch_limits(&driver.consumer)?,
+            fetch: self.fetch_limits(&driver.consumer, transactions.is_some())?,
         })
+    }
+
+    fn transaction_plan(
+        &self,
+        driver_records: Option<u32>,
+    ) -> Result<Option<TransactionPlan>, PlanError> {
+        let records_max = self
+            .transaction_records
+            .or(driver_records.filter(|_| self.transaction_duration.is_none()));
+        if records_max.is_none() && self.transaction_duration.is_none() {
+            return match self.abort_every {
+                Some(_) => Err(PlanError::WithoutEffect {
+                    flag: "abort-every",
+                    reason: "without --transaction-records or --transaction-duration",
+                }),
+                None => Ok(None),
+            };
+        }
+        Ok(Some(TransactionPlan {
+            records_max,
+            duration_max: self.transaction_duration,
+            abort_every: self.abort_every,
+        }))
     }
 
     fn payload(&self, of_workload: Payload) -> Result<Payload, PlanError> {
@@ -296,7 +327,11 @@ impl RunArgs {
         Ok(plan)
     }
 
-    fn fetch_limits(&self, driver: &ConsumerConfig) -> Result<FetchLimits, PlanError> {
+    fn fetch_limits(
+        &self,
+        driver: &ConsumerConfig,
+        has_transactions: bool,
+    ) -> Result<FetchLimits, PlanError> {
         let defaults = self.client_defaults();
         let flag = self.fetch_bytes.map(|size| size.0);
         let fetch_bytes = flag
@@ -315,6 +350,7 @@ impl RunArgs {
             response_bytes_min: within("fetch.min.bytes", bytes_min, FETCH_BYTES_MAX)? as i32,
             wait_ms_max: within("fetch.max.wait.ms", wait_ms, FETCH_WAIT_MS_MAX)? as i32,
             request_timeout: self.request_timeout(driver.request_timeout)?,
+            is_read_committed: has_transactions || driver.is_read_committed == Some(true),
         })
     }
 }

@@ -26,6 +26,7 @@ use crate::load::keys::KeyPlan;
 use crate::load::payload::Payload;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::{Retries, RetryPolicy};
+use crate::load::producer::transactions::TransactionPlan;
 use crate::setup::driver::RETRIES_UNLIMITED;
 use crate::setup::offer::Offer;
 use crate::setup::workload::Backlog;
@@ -73,6 +74,7 @@ pub struct LoadPlan {
     pub linger: Duration,
     pub in_flight_max: usize,
     pub idempotence: bool,
+    pub transactions: Option<TransactionPlan>,
     pub retry: RetryPolicy,
     pub compression: Compression,
     /// None: this process puts the load on.
@@ -100,6 +102,21 @@ impl LoadPlan {
             ("enable.idempotence", self.idempotence.to_string()),
             ("compression.type", self.compression.name().to_owned()),
         ]);
+        if let Some(plan) = self.transactions {
+            let limits = [
+                ("transaction.records", plan.records_max.map(u128::from)),
+                (
+                    "transaction.duration.ms",
+                    plan.duration_max.map(|time| time.as_millis()),
+                ),
+                ("transaction.abort.every", plan.abort_every.map(u128::from)),
+            ];
+            settings.extend(
+                limits
+                    .into_iter()
+                    .filter_map(|(name, limit)| Some((name.to_owned(), limit?.to_string()))),
+            );
+        }
         // Only a driver file sets these.
         if let Some(timeout) = self.retry.request_timeout {
             let retries = if self.retry.retries == Retries::Never {
@@ -132,6 +149,9 @@ impl LoadPlan {
                 "request.timeout.ms",
                 timeout.as_millis().to_string(),
             )]));
+        }
+        if fetch.is_read_committed {
+            settings.extend(named([("isolation.level", "read_committed".to_owned())]));
         }
         if let Some(group) = &self.groups {
             settings.extend(groups::consumer_config(group));

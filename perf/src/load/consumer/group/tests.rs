@@ -62,6 +62,7 @@ fn members(coordinator: &FakeCoordinator, count: u32, settings: GroupSettings) -
         starts: vec![0; PARTITIONS],
         bootstrap: address.clone(),
         limits: FetchLimits {
+            is_read_committed: false,
             response_bytes_max: 1 << 20,
             partition_bytes_max: 1 << 20,
             response_bytes_min: 1,

@@ -1,0 +1,143 @@
+//! A transactional producer's requests to its coordinator.
+
+use bytes::Bytes;
+use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use kafka_protocol::messages::{
+    AddPartitionsToTxnRequest, ApiKey, ApiVersionsRequest, EndTxnRequest, InitProducerIdRequest,
+    ResponseHeader, TopicName, TransactionalId,
+};
+use kafka_protocol::protocol::{Decodable, Request, StrBytes};
+
+use super::cluster::BrokerAddress;
+use super::connection::{CLIENT_ID, Connection};
+use super::coordinator::{KEY_TYPE_TRANSACTION, find_coordinator_of};
+use super::error::ClientError;
+
+/// The default of `transaction.timeout.ms`.
+const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flow {
+    /// The producer adds each partition before it writes to it.
+    Classic,
+    /// KIP-890: the leaders add the partitions, and each transaction has a new producer epoch.
+    V2,
+}
+
+/// A producer id and its epoch.
+pub type Identity = (i64, i16);
+
+pub struct TransactionCoordinator {
+    connection: Connection,
+    id: TransactionalId,
+}
+
+impl TransactionCoordinator {
+    /// Asks the brokers in turn.
+    pub fn find(brokers: &[BrokerAddress], id: &str) -> Result<Self, ClientError> {
+        let ask = |broker: &BrokerAddress| {
+            find_coordinator_of(&mut Connection::open(&broker.0)?, KEY_TYPE_TRANSACTION, id)
+        };
+        let (first, others) = brokers.split_first().expect("a topic has a broker");
+        let found = others
+            .iter()
+            .fold(ask(first), |found, other| found.or_else(|_| ask(other)))?;
+        Ok(Self {
+            connection: Connection::open(&found.0)?,
+            id: TransactionalId(StrBytes::from_string(id.to_owned())),
+        })
+    }
+
+    /// As the Java client chooses: by the cluster's finalized `transaction.version`.
+    pub fn flow(&mut self) -> Result<Flow, ClientError> {
+        let (versions, address) = (self.connection.versions(), self.connection.address());
+        if versions.choose(address, ApiKey::EndTxn, 5, 5).is_err() {
+            return Ok(Flow::Classic);
+        }
+        let request = ApiVersionsRequest::default()
+            .with_client_software_name(StrBytes::from_static_str(CLIENT_ID))
+            .with_client_software_version(StrBytes::from_static_str(env!("CARGO_PKG_VERSION")));
+        let features = self
+            .call(ApiKey::ApiVersions, &request, 3)?
+            .finalized_features;
+        let is_v2 = features.iter().any(|feature| {
+            feature.name.as_str() == "transaction.version" && feature.max_version_level >= 2
+        });
+        Ok(if is_v2 { Flow::V2 } else { Flow::Classic })
+    }
+
+    /// Aborts a transaction that is open, and starts a new epoch.
+    pub fn init(&mut self) -> Result<Identity, ClientError> {
+        let request = InitProducerIdRequest::default()
+            .with_transactional_id(Some(self.id.clone()))
+            .with_transaction_timeout_ms(TRANSACTION_TIMEOUT_MS);
+        let response = self.connection.call(&request, 0, 1)?;
+        self.connection
+            .refuse_error(ApiKey::InitProducerId, response.error_code, None)?;
+        Ok((response.producer_id.0, response.producer_epoch))
+    }
+
+    pub fn add_partitions(
+        &mut self,
+        (producer_id, epoch): Identity,
+        topic: &str,
+        partitions: &[i32],
+    ) -> Result<(), ClientError> {
+        let topic = AddPartitionsToTxnTopic::default()
+            .with_name(TopicName(StrBytes::from_string(topic.to_owned())))
+            .with_partitions(partitions.to_vec());
+        let request = AddPartitionsToTxnRequest::default()
+            .with_v3_and_below_transactional_id(self.id.clone())
+            .with_v3_and_below_producer_id(producer_id.into())
+            .with_v3_and_below_producer_epoch(epoch)
+            .with_v3_and_below_topics(vec![topic]);
+        let topics = self
+            .call(ApiKey::AddPartitionsToTxn, &request, 1)?
+            .results_by_topic_v3_and_below;
+        let results = topics.iter().flat_map(|topic| &topic.results_by_partition);
+        let code = results
+            .map(|result| result.partition_error_code)
+            .find(|code| *code != 0)
+            .unwrap_or(0);
+        self.connection
+            .refuse_error(ApiKey::AddPartitionsToTxn, code, None)
+    }
+
+    /// Returns the identity for the next transaction.
+    pub fn end(
+        &mut self,
+        identity: Identity,
+        flow: Flow,
+        commits: bool,
+    ) -> Result<Identity, ClientError> {
+        let request = EndTxnRequest::default()
+            .with_transactional_id(self.id.clone())
+            .with_producer_id(identity.0.into())
+            .with_producer_epoch(identity.1)
+            .with_committed(commits);
+        let version = if flow == Flow::V2 { 5 } else { 1 };
+        let response = self.call(ApiKey::EndTxn, &request, version)?;
+        self.connection
+            .refuse_error(ApiKey::EndTxn, response.error_code, None)?;
+        Ok(match flow {
+            Flow::Classic => identity,
+            Flow::V2 => (response.producer_id.0, response.producer_epoch),
+        })
+    }
+
+    /// For the requests and versions that the product's client does not send.
+    fn call<R: Request>(
+        &mut self,
+        key: ApiKey,
+        request: &R,
+        version: i16,
+    ) -> Result<R::Response, ClientError> {
+        self.connection.send(request, version)?;
+        let mut frame = Vec::new();
+        let size_bytes = self.connection.receive(&mut frame)?;
+        let mut frame = Bytes::from(frame).slice(..size_bytes);
+        ResponseHeader::decode(&mut frame, key.response_header_version(version))
+            .and_then(|_| R::Response::decode(&mut frame, version))
+            .map_err(|error| self.connection.protocol(format!("{key:?}: {error}")))
+    }
+}

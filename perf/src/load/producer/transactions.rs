@@ -1,0 +1,296 @@
+//! How a producer groups its records into transactions.
+//!
+//! As in the Java client, a producer has one transaction at a time. When it is full, the producer waits for all its acks, and then ends
+//! it. A record counts as acked when its transaction has committed, and as refused when its transaction has aborted.
+
+use std::collections::BTreeSet;
+use std::thread::sleep;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::batch::ProducerIdentity;
+use super::outcome::Fate;
+use super::span::BatchSpan;
+use super::{Next, Path, Producer, ProducerPlan};
+use crate::kafka::client::cluster::BrokerAddress;
+use crate::kafka::client::error::{ClientError, ErrorCode};
+use crate::kafka::client::failure::Failure;
+use crate::kafka::client::transaction_coordinator::{Flow, Identity, TransactionCoordinator};
+use crate::probe::clock::Clock;
+use crate::probe::histogram::LatencyHistogram;
+
+/// How long a new producer waits for its coordinator, whose topic may not exist yet.
+const START_TIMEOUT_NS: u64 = 60_000_000_000;
+
+/// The pause before a request is repeated while the previous transaction completes. It is short so that the broker sets the pace.
+const CONCURRENT_DELAY: Duration = Duration::from_millis(1);
+
+const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// A transaction ends at the first of its limits. It has at least one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TransactionPlan {
+    pub records_max: Option<u32>,
+    pub duration_max: Option<Duration>,
+    /// Every n-th transaction is aborted on purpose.
+    pub abort_every: Option<u32>,
+}
+
+/// The transactions that ended within the measured window.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct TransactionYield {
+    pub aborts: u64,
+    /// From the first EndTxn request to the response that confirms the commit.
+    pub commit_latency: LatencyHistogram,
+}
+
+impl TransactionYield {
+    pub fn new() -> Self {
+        Self {
+            aborts: 0,
+            commit_latency: LatencyHistogram::new(),
+        }
+    }
+
+    pub fn merged_with(mut self, other: &Self) -> Self {
+        self.aborts += other.aborts;
+        self.commit_latency.merge(&other.commit_latency);
+        self
+    }
+}
+
+pub(super) struct Transactions {
+    plan: TransactionPlan,
+    contact: Contact,
+    pub(super) flow: Flow,
+    pub(super) identity: Identity,
+    open: Option<Open>,
+    ended_count: u64,
+    /// The coordinator has not given this producer a new epoch, so it sends nothing more.
+    is_lost: bool,
+    pub(super) measured: TransactionYield,
+}
+
+struct Open {
+    begun_ns: u64,
+    record_count: u64,
+    /// Only in the classic flow.
+    added: BTreeSet<i32>,
+}
+
+/// The connection to the coordinator, which is found again after an error.
+struct Contact {
+    id: String,
+    brokers: Vec<BrokerAddress>,
+    coordinator: Option<TransactionCoordinator>,
+    clock: Clock,
+}
+
+impl Contact {
+    /// Repeats `request` until it has a final result or `deadline_ns` has passed.
+    fn ask<T>(
+        &mut self,
+        deadline_ns: u64,
+        request: impl Fn(&mut TransactionCoordinator) -> Result<T, ClientError>,
+    ) -> Result<T, ClientError> {
+        loop {
+            let found = self
+                .coordinator
+                .take()
+                .map_or_else(|| TransactionCoordinator::find(&self.brokers, &self.id), Ok);
+            let error = match found.and_then(|found| request(self.coordinator.insert(found))) {
+                Ok(answer) => return Ok(answer),
+                Err(error) => error,
+            };
+            let is_concurrent = error.code() == Some(ErrorCode::CONCURRENT_TRANSACTIONS);
+            if !is_concurrent {
+                self.coordinator = None;
+            }
+            let may_pass = error
+                .code()
+                .map_or(error.is_outage(), ErrorCode::is_retriable);
+            if !(is_concurrent || may_pass) || self.clock.now_ns() >= deadline_ns {
+                return Err(error);
+            }
+            sleep(if is_concurrent {
+                CONCURRENT_DELAY
+            } else {
+                RETRY_DELAY
+            });
+        }
+    }
+}
+
+impl Transactions {
+    pub(super) fn start(
+        plan: TransactionPlan,
+        producer: &ProducerPlan,
+        clock: Clock,
+    ) -> Result<Self, ClientError> {
+        let mut contact = Contact {
+            id: format!("corelog-perf-{:08x}-{}", producer.run.0, producer.number.0),
+            brokers: producer.topic.brokers.clone(),
+            coordinator: None,
+            clock,
+        };
+        let deadline_ns = clock.now_ns() + START_TIMEOUT_NS;
+        Ok(Self {
+            plan,
+            identity: contact.ask(deadline_ns, TransactionCoordinator::init)?,
+            flow: contact.ask(deadline_ns, TransactionCoordinator::flow)?,
+            contact,
+            open: None,
+            ended_count: 0,
+            is_lost: false,
+            measured: TransactionYield::new(),
+        })
+    }
+
+    pub(super) fn id(&self) -> &str {
+        &self.contact.id
+    }
+
+    /// How many more records the current transaction takes, beyond `taken_count` that are about to be sent.
+    pub(super) fn room(&self, taken_count: u64) -> u32 {
+        let record_count = taken_count + self.open.as_ref().map_or(0, |open| open.record_count);
+        let room = |max| u64::from(max).saturating_sub(record_count) as u32;
+        self.plan.records_max.map_or(u32::MAX, room)
+    }
+
+    fn ends_at_ns(&self) -> Option<u64> {
+        Some(self.open.as_ref()?.begun_ns + self.plan.duration_max?.as_nanos() as u64)
+    }
+}
+
+impl Producer {
+    /// Sends new records while the transaction has room for them, and ends it otherwise.
+    pub(super) fn send_in_transaction(&mut self, now_ns: u64) -> Next {
+        let transactions = self
+            .transactions
+            .as_ref()
+            .expect("the plan has transactions");
+        if transactions.is_lost {
+            return Next::NothingToSend;
+        }
+        let is_due = transactions
+            .ends_at_ns()
+            .is_some_and(|at_ns| at_ns <= now_ns);
+        if !is_due && transactions.room(0) > 0 && !self.outcomes.has_failed_transaction() {
+            let next = self.send_new(now_ns);
+            let transactions = self
+                .transactions
+                .as_ref()
+                .expect("the plan has transactions");
+            match (next, transactions.ends_at_ns()) {
+                _ if transactions.room(0) == 0 => {}
+                (Next::NothingToSend, _) if transactions.open.is_some() => {}
+                (Next::At(at_ns), Some(ends_at_ns)) => return Next::At(at_ns.min(ends_at_ns)),
+                (next, _) => return next,
+            }
+        }
+        if !self.paths.iter().all(Path::is_idle) {
+            return Next::WhenSocketStirs;
+        }
+        if !self.outcomes.has_resends() {
+            self.end_transaction();
+        }
+        Next::At(now_ns)
+    }
+
+    /// Counts the batches into the transaction, which begins if none is open.
+    pub(super) fn enter_transaction(&mut self, spans: &[BatchSpan], now_ns: u64) {
+        let Some(transactions) = &mut self.transactions else {
+            return;
+        };
+        let open = transactions.open.get_or_insert_with(|| Open {
+            begun_ns: now_ns,
+            record_count: 0,
+            added: BTreeSet::new(),
+        });
+        open.record_count += spans
+            .iter()
+            .map(|span| u64::from(span.record_count))
+            .sum::<u64>();
+        if transactions.flow == Flow::V2 {
+            return;
+        }
+        let partitions = spans.iter().map(|span| span.partition as i32);
+        let new: Vec<_> = partitions
+            .filter(|index| open.added.insert(*index))
+            .collect();
+        if !new.is_empty() {
+            let (identity, topic) = (transactions.identity, &self.plan.topic.name);
+            let add = |coordinator: &mut TransactionCoordinator| {
+                coordinator.add_partitions(identity, topic, &new)
+            };
+            if let Err(error) = transactions.contact.ask(self.plan.drain_until_ns, add) {
+                self.outcomes.fail_transaction(Failure::from(&error));
+            }
+        }
+    }
+
+    fn end_transaction(&mut self) {
+        let transactions = self
+            .transactions
+            .as_mut()
+            .expect("the plan has transactions");
+        transactions.open = None;
+        transactions.ended_count += 1;
+        let (identity, flow, deadline_ns) = (
+            transactions.identity,
+            transactions.flow,
+            self.plan.drain_until_ns,
+        );
+        let is_aborted = |every: u32| transactions.ended_count.is_multiple_of(every.into());
+        let commits = !transactions.plan.abort_every.is_some_and(is_aborted);
+        let started_ns = self.clock.now_ns();
+        let ended = match self.outcomes.take_transaction_failure() {
+            Some(failure) => Err(Fate::Failed(failure)),
+            None => {
+                let end = |coordinator: &mut TransactionCoordinator| {
+                    coordinator.end(identity, flow, commits)
+                };
+                let ended = transactions.contact.ask(deadline_ns, end);
+                ended.map_err(|error| Fate::Unknown(Failure::from(&error)))
+            }
+        };
+        let ended_ns = self.clock.now_ns();
+        let fate = match ended {
+            Ok(_) if commits => Fate::Committed,
+            Ok(_) => Fate::Aborted,
+            Err(fate) => fate,
+        };
+        if self.plan.window.contains(ended_ns) {
+            match fate {
+                Fate::Committed => transactions
+                    .measured
+                    .commit_latency
+                    .record_ns(ended_ns - started_ns),
+                Fate::Aborted | Fate::Failed(_) => transactions.measured.aborts += 1,
+                Fate::Unknown(_) => {}
+            }
+        }
+        self.outcomes.settle(fate, &self.live);
+        // After a failure the sequences may have gaps, which only a new epoch repairs.
+        match ended.or_else(|_| {
+            transactions
+                .contact
+                .ask(deadline_ns, TransactionCoordinator::init)
+        }) {
+            Ok(next) if next == identity => {}
+            Ok(next @ (id, epoch)) => {
+                transactions.identity = next;
+                self.encoder
+                    .begin_epoch(ProducerIdentity { id, epoch }, &self.outcomes.ledger);
+            }
+            Err(_) => transactions.is_lost = true,
+        }
+        // The wait for the coordinator is no lag of the generator.
+        for path in &mut self.paths {
+            if let Path::Up { free_since_ns, .. } = path {
+                *free_since_ns = self.clock.now_ns();
+            }
+        }
+    }
+}

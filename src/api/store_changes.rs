@@ -48,13 +48,15 @@ async fn load_stores(context: &impl AdminContext, change: &ConfigChange) -> Resu
         return Ok(());
     }
     let before = image.broker_settings(Some(config.node_id));
-    let Ok(changed) = change
+    let Ok(after) = change
         .settings
         .applied_to(AlterScope::Broker, &before, &config)
-        .and_then(|after| config.with_online(&image.broker_settings(None), &after))
     else {
         return Ok(());
     };
+    let changed = config
+        .with_online(&image.broker_settings(None), &after)
+        .map_err(|error| error.to_string())?;
     for name in listeners {
         let mut all = config.listeners.iter();
         if !all.any(|listener| {

@@ -80,8 +80,13 @@ pub(super) fn reload(static_config: &BrokerConfig, cluster: &ClusterWatch) {
         let is_for_clients = cluster
             .listener_tls(tls.name())
             .is_some_and(|other| std::sync::Arc::ptr_eq(other, tls));
-        match config.tls_settings(tls.name()) {
-            Ok(settings) if is_for_clients && tls.name() != ADMIN_TLS_NAME => tls.follow(settings),
+        let settings = if tls.name() == ADMIN_TLS_NAME {
+            config.admin_security().ok().and_then(|admin| admin.tls)
+        } else {
+            config.tls_settings(tls.name()).ok()
+        };
+        match settings {
+            Some(settings) if is_for_clients => tls.follow(settings),
             _ => tls.reload_if_changed(),
         }
     }

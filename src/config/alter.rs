@@ -1,5 +1,7 @@
 //! Validates and applies changes to dynamic configs.
 
+use std::collections::BTreeSet;
+
 use super::broker::BrokerConfig;
 use super::broker_table::{BROKER_SETTINGS, broker_setting};
 use super::check::parse_list;
@@ -10,6 +12,10 @@ use super::overrides::Overrides;
 use super::setting::{Scope, Setting, ValueType};
 use super::topic::check_topic_value;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
+
+/// A client chooses the listener's name in an override, so only these limits bound a broker's dynamic configs.
+const LISTENER_OVERRIDES_MAX: usize = 64;
+const LISTENER_NAME_BYTES_MAX: usize = 255;
 
 /// What IncrementalAlterConfigs does with one setting, with Kafka's wire numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,16 +64,14 @@ pub fn alter(
     broker: &BrokerConfig,
 ) -> Result<Overrides, ConfigError> {
     let mut result = current.clone();
-    for (index, alteration) in alterations.iter().enumerate() {
+    let mut seen = BTreeSet::new();
+    for alteration in alterations {
         let Alteration {
             name,
             operation,
             value,
         } = alteration;
-        if alterations[..index]
-            .iter()
-            .any(|earlier| earlier.name == *name)
-        {
+        if !seen.insert(name) {
             return Err(ConfigError::Twice(name.clone()));
         }
         let setting = scope.setting(name)?;
@@ -92,8 +96,29 @@ pub fn alter(
             check_some_client_is_admitted(per_ip_max, &broker.connections_per_ip_overrides)?;
         }
         result.set(name, &value);
+        if let Some((listener, _)) = listener_override(name) {
+            check_listener_overrides(listener, &result)
+                .map_err(|reason| ConfigError::invalid(name, &value, reason))?;
+        }
     }
     Ok(result)
+}
+
+fn check_listener_overrides(listener: &str, overrides: &Overrides) -> Result<(), String> {
+    if listener.len() > LISTENER_NAME_BYTES_MAX {
+        return Err(format!(
+            "a listener's name has at most {LISTENER_NAME_BYTES_MAX} bytes"
+        ));
+    }
+    let of_listeners = overrides
+        .iter()
+        .filter_map(|(name, _)| listener_override(name));
+    if of_listeners.count() > LISTENER_OVERRIDES_MAX {
+        return Err(format!(
+            "at most {LISTENER_OVERRIDES_MAX} dynamic configs may have a listener's prefix"
+        ));
+    }
+    Ok(())
 }
 
 /// `name` is the name of `setting`, with or without a listener's prefix.
@@ -190,6 +215,23 @@ mod tests {
             &[change],
             &BrokerConfig::default(),
         )
+    }
+
+    #[test]
+    fn the_overrides_of_listeners_are_bounded_in_number_and_length() {
+        let set = |listener: String| {
+            let name = format!("listener.name.{listener}.max.connections");
+            alteration(&name, AlterOperation::Set, Some("5"))
+        };
+        let config = BrokerConfig::default();
+        let all: Vec<_> = (0..LISTENER_OVERRIDES_MAX)
+            .map(|index| set(index.to_string()))
+            .collect();
+        let full = alter(AlterScope::Broker, &Overrides::default(), &all, &config).unwrap();
+        assert!(alter(AlterScope::Broker, &full, &all, &config).is_ok());
+        assert!(alter(AlterScope::Broker, &full, &[set("more".into())], &config).is_err());
+        let long = set("x".repeat(LISTENER_NAME_BYTES_MAX + 1));
+        assert!(altered(AlterScope::Broker, &[], long).is_err());
     }
 
     #[test]

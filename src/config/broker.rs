@@ -206,7 +206,12 @@ impl BrokerConfig {
                 .unwrap_or_else(|| text("security.inter.broker.protocol")),
             host_name: layers.host_name,
         };
-        let peer_tls = peer_tls(&values, &listener_configs)?;
+        // The peer listener ignores dynamic configs, because a node needs it to get them.
+        let static_layers = Layers {
+            file: layers.file.clone(),
+            ..Layers::default()
+        };
+        let peer_tls = peer_tls(&Values::new(&static_layers), &listener_configs)?;
         let roles = values.parsed("process.roles", ProcessRoles::parse)?;
         let listeners = if roles.is_broker() {
             listener_configs.for_clients()?

@@ -158,7 +158,8 @@ def certificates_are_replaced_without_a_restart_and_a_bad_one_changes_nothing(bi
     first, second, third = (authority.issue(name) for name in ("first", "second", "third"))
     store.write_text(first.keystore.read_text())
     node, context = Node(binary, folder), client_context(authority)
-    node.settings.append(f"ssl.keystore.location={store}")
+    node.settings += [f"ssl.keystore.location={store}", f"ssl.truststore.location={authority.certificate}"]
+    node.settings.append("inter.broker.listener.name=SSL")
     port, location = node.ports["SSL"], "listener.name.ssl.ssl.keystore.location"
 
     def alter(change, code=0):
@@ -177,6 +178,8 @@ def certificates_are_replaced_without_a_restart_and_a_bad_one_changes_nothing(bi
 
             assert "cannot read it" in alter(f"{location}={folder / 'missing'}", code=1)
             assert "has expired" in alter(f"{location}={authority.issue('old', expired=True).keystore}", code=1)
+            # The peer listener reads the same listener's configs.
+            assert "PEM or PKCS12" in alter("listener.name.ssl.ssl.keystore.type=P12", code=1)
             refusal = alter(f"listener.name.ssl.ssl.keystore.password={PASSWORD}", code=1)
             assert "properties file" in refusal and PASSWORD not in refusal
             alter(f"{location}={third.keystore}")

@@ -6,9 +6,9 @@ import shutil
 
 from certificates import Authority
 from harness.broker import BrokerError
-from harness.local_cluster import run
+from harness.local_cluster import run, until
 
-from scenarios.tls import PASSWORD, Node, client_context, peer_tls, served_name, three_nodes, write_to_all_replicas
+from scenarios.tls import PASSWORD, Node, TlsWire, client_context, peer_tls, served_name, three_nodes, write_to_all_replicas
 
 ONLY_WHEN_NAMED = True
 
@@ -55,7 +55,24 @@ def the_printed_keytool_command_converts_jks_into_stores_that_load(binary, folde
         assert served_name(node.ports["SSL"], client_context(authority, authority.issue("alice"))) == "node"
 
 
+def the_admin_listener_follows_a_new_store_of_its_listener(binary, folder):
+    authority, node = Authority(folder / "ca"), Node(binary, folder)
+    context = client_context(authority)
+    node.settings += [f"ssl.keystore.location={authority.issue('first').keystore}"]
+    node.settings += ["admin.security.protocol=SSL", "admin.listener.name=SSL"]
+    with node:
+        node.wait_until_ready()
+        node.cli("config", "alter", "--broker", 1, "--set", f"listener.name.ssl.ssl.keystore.location={authority.issue('second').keystore}")
+
+        def admin_name():
+            with TlsWire(node.admin_port, context) as wire:
+                return wire.socket.getpeercert()["subject"][-1][0][1]
+
+        until("the admin listener has the new certificate", lambda: admin_name() == "second")
+
+
 CHECKS = [
+    the_admin_listener_follows_a_new_store_of_its_listener,
     a_running_cluster_turns_on_tls_between_nodes_by_rolling_restarts,
     the_printed_keytool_command_converts_jks_into_stores_that_load,
 ]

@@ -51,6 +51,7 @@ pub fn reply_size(key: ApiKey) -> ReplySize {
         ApiKey::Metadata
         | ApiKey::DeleteAcls
         | ApiKey::DescribeAcls
+        | ApiKey::DescribeClientQuotas
         | ApiKey::DescribeConfigs
         | ApiKey::DescribeLogDirs
         | ApiKey::DescribeProducers

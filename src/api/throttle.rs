@@ -22,8 +22,8 @@ use crate::shard::runtime::Shard;
 /// With a larger debt the connection is closed, and the request has no effect.
 const HOLD_MAX: Duration = Duration::from_secs(30);
 
-/// The pause before such a connection is closed, so that its client does not reconnect in a tight loop.
-const CLOSE_DELAY: Duration = Duration::from_secs(1);
+/// One fetch response for each connection of a budget costs at most this time together, so that no consumer pauses until it times out.
+const FETCH_ROUND_MAX: Duration = Duration::from_secs(10);
 
 /// How often a muted connection checks whether its quota has changed or the broker is stopping.
 const RECHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -55,6 +55,25 @@ struct Limit {
     is_used: bool,
 }
 
+impl Limit {
+    /// Returns whether the limit was in use before.
+    fn mark_used(&mut self) -> bool {
+        let was_used = std::mem::replace(&mut self.is_used, true);
+        if !was_used {
+            self.budget.add_connection();
+        }
+        was_used
+    }
+}
+
+impl Drop for Limit {
+    fn drop(&mut self) {
+        if self.is_used {
+            self.budget.remove_connection();
+        }
+    }
+}
+
 impl Throttle {
     pub fn new(budgets: Budgets) -> Self {
         Self {
@@ -69,23 +88,29 @@ impl Throttle {
     }
 
     /// Completes when the connection may dispatch `request`, and charges it if it is a produce request.
+    ///
+    /// A waiting request holds memory that all clients share. If the shard `is_crowded`, only a fetch waits. Other requests run at once, and
+    /// the connection pays for them before its next read.
     pub async fn admit(
         &self,
         shard: &Shard,
         user: &Principal,
         request: &Request,
+        is_crowded: bool,
     ) -> Result<(), QuotaExhausted> {
-        self.unmuted(shard, user).await;
+        let may_wait = !is_crowded || request.key == ApiKey::Fetch;
+        if may_wait {
+            self.unmuted(shard, user).await;
+        }
         let (direction, size_bytes) = match request.key {
             ApiKey::Produce => (Direction::Produce, request.body.len()),
             ApiKey::Fetch => (Direction::Fetch, 0),
             _ => return Ok(()),
         };
         self.look_up(shard, user, &request.client_id);
-        let Some((budget, is_used)) = self.with_limit(direction, |limit| {
-            let is_used = std::mem::replace(&mut limit.is_used, true);
-            (limit.budget.clone(), is_used)
-        }) else {
+        let Some((budget, is_used)) =
+            self.with_limit(direction, |limit| (limit.budget.clone(), limit.mark_used()))
+        else {
             return Ok(());
         };
         let now = shard.clock().monotonic();
@@ -95,14 +120,15 @@ impl Throttle {
             budget.debt(now)
         };
         if earlier_debt > HOLD_MAX {
-            executor::sleep(CLOSE_DELAY).await;
             let debt = earlier_debt;
             return Err(QuotaExhausted { direction, debt });
         }
         // Charged before the wait, so that connections that arrive together are spread out.
         let debt = budget.charge(size_bytes, now);
         self.mute(now, earlier_debt);
-        self.unmuted(shard, user).await;
+        if may_wait {
+            self.unmuted(shard, user).await;
+        }
         // A limit that has changed during the wait is unused again.
         let is_unchanged = self.with_limit(direction, |limit| limit.is_used) == Some(true);
         if direction == Direction::Produce && is_unchanged && !debt.is_zero() {
@@ -116,7 +142,8 @@ impl Throttle {
     /// a fetch is charged only when its size is known.
     pub fn fetch_bytes_max(&self, shard: &Shard) -> Option<usize> {
         self.with_limit(Direction::Fetch, |limit| {
-            (limit.rate.bytes_per_second * windows(shard).first.as_secs_f64()) as usize
+            let share = FETCH_ROUND_MAX / limit.budget.connection_count().max(1);
+            (limit.rate.bytes_per_second * share.min(windows(shard).first).as_secs_f64()) as usize
         })
     }
 
@@ -165,7 +192,8 @@ impl Throttle {
 
     fn mute(&self, from: Monotonic, time: Duration) {
         if !time.is_zero() {
-            self.muted_until.set(Some(from + time));
+            let until = self.muted_until.get().max(Some(from + time));
+            self.muted_until.set(until);
         }
     }
 

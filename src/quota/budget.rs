@@ -1,5 +1,6 @@
 //! A token bucket of bytes that may go into debt.
 
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -16,7 +17,11 @@ pub struct Windows {
 
 /// A request is never refused for its size. It is charged in full, and the client pauses until the debt is paid.
 #[derive(Debug)]
-pub struct Budget(Mutex<Balance>);
+pub struct Budget {
+    balance: Mutex<Balance>,
+    /// The open connections that have used this budget.
+    connection_count: AtomicU32,
+}
 
 #[derive(Debug)]
 struct Balance {
@@ -33,12 +38,34 @@ impl Budget {
             bytes_per_second > 0.0,
             "the API accepts only positive rates"
         );
-        Self(Mutex::new(Balance {
+        let balance = Mutex::new(Balance {
             bytes: bytes_per_second * windows.first.as_secs_f64(),
             at: now,
             bytes_per_second,
             windows,
-        }))
+        });
+        Self {
+            balance,
+            connection_count: AtomicU32::new(0),
+        }
+    }
+
+    pub fn add_connection(&self) {
+        self.connection_count.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn remove_connection(&self) {
+        self.connection_count.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    pub fn connection_count(&self) -> u32 {
+        self.connection_count.load(Ordering::Relaxed)
+    }
+
+    /// Whether the budget has at least the credit of a new one.
+    pub(super) fn has_recovered(&self, now: Monotonic) -> bool {
+        let balance = self.at(now);
+        balance.bytes >= balance.bytes_per_second * balance.windows.first.as_secs_f64()
     }
 
     /// A debt remains, and is paid at the new rate.
@@ -59,7 +86,7 @@ impl Budget {
     }
 
     fn at(&self, now: Monotonic) -> MutexGuard<'_, Balance> {
-        let mut balance = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut balance = self.balance.lock().unwrap_or_else(PoisonError::into_inner);
         let earned_bytes = balance.bytes_per_second * now.since(balance.at).as_secs_f64();
         let bytes_max = balance.bytes_per_second * balance.windows.saved_max.as_secs_f64();
         balance.bytes = bytes_max.min(balance.bytes + earned_bytes);

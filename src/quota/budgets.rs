@@ -11,7 +11,7 @@ use crate::io::clock::Monotonic;
 /// At this limit, further clients with the same rate share one budget until others expire.
 const BUDGETS_MAX: usize = 20_000;
 
-/// The minimum time between two searches for budgets that are neither in use nor in debt.
+/// The minimum time between two searches for budgets that can be dropped.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Clones share the same table.
@@ -32,7 +32,7 @@ enum Key {
 }
 
 impl Budgets {
-    /// A budget outlives its connections while it is in debt, so a client gains nothing by reconnecting.
+    /// A budget outlives its connections until it has the credit of a new budget, so a client gains nothing by reconnecting.
     pub fn of(&self, rate: &Rate, windows: Windows, now: Monotonic) -> Arc<Budget> {
         let mut table = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let mut key = Key::Own(rate.sharers.clone());
@@ -54,7 +54,7 @@ impl Table {
         if now.since(self.swept_at) >= SWEEP_INTERVAL {
             self.swept_at = now;
             self.budgets
-                .retain(|_, budget| Arc::strong_count(budget) > 1 || !budget.debt(now).is_zero());
+                .retain(|_, budget| Arc::strong_count(budget) > 1 || !budget.has_recovered(now));
         }
     }
 }
@@ -84,6 +84,15 @@ mod tests {
         budget(&budgets, 2, 5);
         let debt = budget(&budgets, 1, 5).debt(second(5));
         assert_eq!(debt, Duration::from_secs(5));
+    }
+
+    #[test]
+    fn a_spent_budget_is_not_replaced_by_a_new_one() {
+        let budgets = Budgets::default();
+        budget(&budgets, 1, 0).charge(600, second(0));
+        budget(&budgets, 2, 5);
+        let debt = budget(&budgets, 1, 5).charge(100, second(5));
+        assert_eq!(debt, Duration::from_secs(1));
     }
 
     #[test]

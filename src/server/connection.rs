@@ -31,6 +31,9 @@ use crate::shard::send_turns::{PIECE_BYTES, SendTurns};
 /// How long replies may still be sent on a connection whose client sends nothing more. What is then not answered never is.
 const REPLIES_AFTER_END_MS: u64 = 30_000;
 
+/// The pause before a connection whose quota is used up is closed, so that its client does not reconnect in a tight loop.
+const QUOTA_CLOSE_DELAY: Duration = Duration::from_secs(1);
+
 /// Why a connection ended.
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionEnd {
@@ -112,6 +115,9 @@ pub async fn serve(
     let (received, sent) = match first.await {
         First::Sent(sent) => (Ok(()), Ok(sent)),
         First::Received(received) => {
+            if matches!(received, Err(ConnectionEnd::Quota(_))) {
+                executor::sleep(QUOTA_CLOSE_DELAY).await;
+            }
             order.close();
             // A request may wait for other clients, longer than is of use to one that has gone.
             let limit = Duration::from_millis(REPLIES_AFTER_END_MS);
@@ -179,9 +185,11 @@ async fn receive(
                 Err(error) => return Err(error.into()),
             };
             if let Ok(request) = &request {
-                let admitted = context
-                    .throttle
-                    .admit(&context.shard, &context.principal, request);
+                let is_crowded = admission.quota.is_shard_crowded();
+                let admitted =
+                    context
+                        .throttle
+                        .admit(&context.shard, &context.principal, request, is_crowded);
                 presence
                     .without_haste(context.shard.clock(), admitted)
                     .await?;

@@ -18,6 +18,9 @@ const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;
 /// Requests of all connections of a shard that were dispatched and not yet answered. At the limit a connection has one under way.
 const REQUESTS_IN_FLIGHT_PER_SHARD_MAX: usize = 64 * 1024;
 
+/// A shard is crowded when more than one in this many of its bytes for requests are in use.
+const CROWDED_DIVISOR: usize = 4;
+
 /// The quota that all connections of a shard share.
 #[derive(Clone)]
 pub struct ShardQuota {
@@ -139,6 +142,11 @@ impl ConnectionQuota {
         let shard_is_full = self.shard.used_requests() >= REQUESTS_IN_FLIGHT_PER_SHARD_MAX;
         let lacks = own_is_full || shard_is_full && self.used.requests.get() > 0;
         lacks.then(|| future::or(self.used.released.wait(), self.shard.used.released.wait()))
+    }
+
+    /// Whether requests that wait for a client quota would keep memory from other clients.
+    pub fn is_shard_crowded(&self) -> bool {
+        self.shard.used_bytes() > self.shard.bytes_max / CROWDED_DIVISOR
     }
 
     /// Takes `bytes` for what is being received, or was and is not dispatched.

@@ -47,6 +47,8 @@ def quotas_hold_across_connections_and_restarts(binary, folder):
             assert partition.produce(1, RECORDS)[0] == 0
         within_quota(400 * len(request[2]), started, 4 * len(request[2]))
 
+        # The client id's fetch budget has saved up since its first connection, so the user gets a new one.
+        quota("set", "--user", "ANONYMOUS", "--consumer-byte-rate", RATE)
         started = time.monotonic()
         with Wire(address) as wire:
             for _ in range(3):

@@ -255,7 +255,8 @@ impl Credentials {
             .then(|| STANDARD.decode(value.trim()))?
             .ok()?;
         let (user, password) = str::from_utf8(&pair).ok()?.split_once(':')?;
-        Some(Self::Password {
+        // As on a SASL listener, a JAAS user with an empty password cannot log in.
+        (!password.is_empty()).then(|| Self::Password {
             user: user.to_owned(),
             password: password.to_owned(),
         })
@@ -292,7 +293,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn a_basic_header_is_split_at_the_first_colon(user in "[^:]*", password: String) {
+        fn a_basic_header_is_split_at_the_first_colon(user in "[^:]*", password in ".+") {
             let header = format!("basic {}", STANDARD.encode(format!("{user}:{password}")));
             assert!(Credentials::parse(header.as_bytes()) == Some(Credentials::Password { user, password }));
         }

@@ -9,7 +9,7 @@ from certificates import Authority
 from harness.local_cluster import LocalCluster, run, until
 
 AUTHORIZER = "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer"
-USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_root="root:secret" user_ann="ann-secret";'
+USERS = 'org.apache.kafka.common.security.plain.PlainLoginModule required user_root="root:secret" user_ann="ann-secret" user_unset="";'
 
 
 def get(cluster, path, context, login=None):
@@ -48,6 +48,7 @@ def the_console_shows_only_what_the_acls_allow(binary, folder):
             assert get(cluster, path, context)[0] == 401, path
             assert get(cluster, path, context, "ann:wrong")[0] == 401, path
             assert ann(path)[0] == 403, path
+        assert get(cluster, "/", context, "unset:")[0] == 401
         status, verdict = get(cluster, "/can-stop", context)
         assert status == 503 and "(hidden)" in verdict and "private" not in verdict, verdict
         assert "private" in get(cluster, "/can-stop", context, "root:root:secret")[1]

@@ -89,8 +89,8 @@ impl Throttle {
 
     /// Completes when the connection may dispatch `request`, and charges it if it is a produce request.
     ///
-    /// A waiting request holds memory that all clients share. If the shard `is_crowded`, only a fetch waits. Other requests run at once, and
-    /// the connection pays for them before its next read.
+    /// A waiting request holds memory that all clients share. If the shard `is_crowded`, only a fetch waits. Other requests run at
+    /// once, and the connection pays for them before its next read.
     pub async fn admit(
         &self,
         shard: &Shard,

@@ -29,7 +29,7 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (
         Only(&[], NO_CLASSES),
         "alter.config.policy.class.name client.quota.callback.class create.topic.policy.class.name
-         group.streams.topology.description.plugin.class ssl.engine.factory.class",
+         group.streams.topology.description.plugin.class",
     ),
     (
         Only(&["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"], NO_CLASSES),
@@ -55,7 +55,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     (Only(&["false"], "remote storage is not supported"), "remote.log.storage.system.enable"),
     (Only(&["false"], "share groups are not supported"), "errors.deadletterqueue.auto.create.topics.enable group.share.enable"),
     (Only(&["false"], "two-phase commit is not supported"), "transaction.two.phase.commit.enable"),
-    (Only(&["true"], "a leader always verifies that its partition is in the transaction"), "transaction.partition.verification.enable"),
     (Only(&["-1"], "the memory for requests is derived from the memory limit of the process"), "queued.max.request.bytes"),
     (Only(&[LONG_MAX], "set default quotas with corelog quota or kafka-configs"), "quota.consumer.default quota.producer.default"),
     (Only(&["-1"], "an offset commit always waits for all in-sync replicas"), "offsets.commit.required.acks"),
@@ -165,7 +164,8 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
     // Transactions:
     (
         NoEffect,
-        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.state.log.load.buffer.size",
+        "add.partitions.to.txn.retry.backoff.max.ms add.partitions.to.txn.retry.backoff.ms transaction.partition.verification.enable
+         transaction.state.log.load.buffer.size",
     ),
     // Consumer groups of KIP-848, share groups and streams groups:
     (

@@ -21,15 +21,17 @@ use super::properties::{decode, properties_entries};
 use super::setting::{Setting, ValueType};
 use super::suggestion::is_misspelling;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
+use super::values::Values;
 use crate::model::SecurityProtocol;
 
 /// A larger properties file is refused.
 const FILE_BYTES_MAX: u64 = 4 * 1024 * 1024;
 
 /// Configs for which Kafka reads an empty value as unset.
-const UNSET_IF_EMPTY: [&str; 7] = [
+const UNSET_IF_EMPTY: [&str; 8] = [
     "advertised.listeners",
     "advertised.peer.listener",
+    "allow.everyone.if.no.acl.found",
     "broker.rack",
     "inter.broker.listener.name",
     "listener.security.protocol.map",
@@ -326,6 +328,7 @@ impl Given {
         match made {
             Ok(config) if self.problems.is_empty() => {
                 self.warn_of_listeners(&config);
+                self.warn_of_stray_overrides(&config);
                 Ok(Loaded {
                     config,
                     without_effect: self.without_effect,
@@ -406,6 +409,35 @@ impl Given {
             self.refuse(entry, rule.into());
         } else {
             self.warnings.push(format!("{}: {rule}", entry.name));
+        }
+    }
+
+    /// A misspelt listener name would otherwise turn off a check such as `ssl.client.auth` without a trace.
+    fn warn_of_stray_overrides(&mut self, config: &BrokerConfig) {
+        let values = Values::new(config.layers());
+        let lists = [
+            "listeners",
+            "controller.listener.names",
+            "inter.broker.listener.name",
+            "security.inter.broker.protocol",
+            "admin.listener.name",
+        ];
+        let lists = lists.map(|name| values.text(name).unwrap_or_default());
+        let entries = lists.iter().flat_map(|list| parse_list(list));
+        let listeners = entries.filter_map(|entry| entry.split("://").next());
+        let listeners: Vec<_> = listeners.chain(["peer"]).collect();
+        let is_stray = |name: &&str| {
+            listener_override(name).is_some_and(|(listener, _)| {
+                !(listeners.iter()).any(|known| known.eq_ignore_ascii_case(listener))
+            })
+        };
+        let names = self.settings.iter().map(|(name, _)| name);
+        let stray: Vec<_> = names.filter(is_stray).collect();
+        if !stray.is_empty() {
+            self.warnings.push(format!(
+                "ignoring configs for listeners that this node does not have: {}",
+                stray.join(", ")
+            ));
         }
     }
 

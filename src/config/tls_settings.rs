@@ -40,6 +40,10 @@ pub(super) const TLS_SETTINGS: &[Setting] = &[
     Setting::string("ssl.endpoint.identification.algorithm", "https").per_listener().doc(
         "With https, a node requires another node's certificate to name the host that it connects to. An empty value turns that off.",
     ),
+    Setting::string("ssl.engine.factory.class", "")
+        .low()
+        .per_listener()
+        .doc("Must be empty for a listener that uses TLS, because Java classes cannot be loaded."),
     Setting::long("ssl.handshake.timeout.ms", "10000")
         .at_least(1)
         .ms()
@@ -97,6 +101,12 @@ fn read_with(
         listener: values.listener_name().to_owned(),
         reason,
     };
+    if get("ssl.engine.factory.class").is_some_and(|class| !class.is_empty()) {
+        return Err(refused(
+            "ssl.engine.factory.class is not supported, because Java classes cannot be loaded"
+                .into(),
+        ));
+    }
     let settings = TlsSettings::from_properties(get).map_err(refused)?;
     if settings.key_store.is_none() {
         return Err(refused(

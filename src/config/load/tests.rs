@@ -277,3 +277,40 @@ fn auto_join_is_refused_where_the_node_would_not_become_a_voter() {
     let refused = of_servers("localhost:9094").unwrap_err().to_string();
     assert!(refused.contains("cluster voter add"), "{refused}");
 }
+
+#[test]
+fn configs_that_had_no_effect_on_a_plaintext_broker_still_load() {
+    for set in [
+        "allow.everyone.if.no.acl.found=",
+        "listener.name.plaintext.ssl.engine.factory.class=com.example.Factory",
+        "ssl.engine.factory.class=com.example.Factory",
+        "transaction.partition.verification.enable=false",
+    ] {
+        assert!(of_set(set).is_ok(), "{set}");
+    }
+    let with_tls =
+        "listeners=SSL://localhost:1\nssl.keystore.location=k\nssl.engine.factory.class=a.B\n";
+    let refused = of_file(with_tls).unwrap_err().to_string();
+    assert!(refused.contains("Java classes"), "{refused}");
+}
+
+#[test]
+fn an_override_for_an_unknown_listener_is_reported() {
+    let warnings = |listener: &str| {
+        let set = format!("listener.name.{listener}.ssl.client.auth=required");
+        of_set(&set).unwrap().warnings
+    };
+    assert!(warnings("plaintxt")[0].contains("listener.name.plaintxt.ssl.client.auth"));
+    for known in ["plaintext", "admin", "peer"] {
+        assert!(warnings(known).is_empty(), "{known}");
+    }
+}
+
+#[test]
+fn no_dynamic_store_config_keeps_a_node_from_starting() {
+    let text = "listeners=SSL://localhost:1\nsecurity.inter.broker.protocol=SSL\nssl.keystore.location=k\nssl.truststore.location=t\n";
+    let config = of_file(text).unwrap().config;
+    let node = Overrides::from_iter([("listener.name.ssl.ssl.keystore.type", "P12")]);
+    let changed = config.with_online(&Overrides::default(), &node).unwrap();
+    assert_eq!(changed.peer_tls, config.peer_tls);
+}

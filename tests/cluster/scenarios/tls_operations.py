@@ -61,7 +61,7 @@ def the_admin_listener_follows_a_new_store_of_its_listener(binary, folder):
     node.settings += [f"ssl.keystore.location={authority.issue('first').keystore}"]
     node.settings += ["admin.security.protocol=SSL", "admin.listener.name=SSL"]
     with node:
-        node.wait_until_ready()
+        node.await_log("ready: Kafka clients")
         node.cli("config", "alter", "--broker", 1, "--set", f"listener.name.ssl.ssl.keystore.location={authority.issue('second').keystore}")
 
         def admin_name():

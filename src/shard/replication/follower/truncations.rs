@@ -72,22 +72,31 @@ impl Truncations {
                     divergence::cut_at(log.epochs(), log.start()..log.end().offset, common)
                         .map_or(Left::NothingAt(Offset::ZERO), Left::Below)
                 }
-                Cut::Refill(from) if from > log.start() => Left::Below(from),
-                Cut::Refill(_) => Left::NothingAt(Offset::ZERO),
+                Cut::Refill(verified_from) => {
+                    let damage = partition.health.damage();
+                    let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
+                    match verified_from.max(damaged_from.unwrap_or(verified_from)) {
+                        from if from > log.start() => Left::Below(from),
+                        _ => Left::NothingAt(Offset::ZERO),
+                    }
+                }
                 Cut::StartOver(at) => Left::NothingAt(at.max(Offset::ZERO)),
             },
         );
     }
 
-    /// The offsets to delete because of damage at `offset`: the damaged segment and all later segments.
+    /// The offsets that a repair may delete because of damage at `offset`: the damaged segment and all later segments. In a compacted log
+    /// with transactions that is the whole log, because the truncation continues to a point where no transaction is open.
     pub fn span_of_damage(partition: &HostedPartition, offset: Offset) -> Span {
         let replica = partition.replica.borrow();
-        let (log, end) = (replica.log(), replica.log().end().offset);
-        let segment = log.sealed().find(offset.min(end.plus(-1)));
-        Span {
-            from: segment.map_or(log.active().base_offset(), |it| it.base_offset()),
-            end,
-        }
+        let is_compacted = partition.config.get().cleanup_policy.compact;
+        let from = if is_compacted && !replica.producers().transactions().is_empty() {
+            replica.log().base()
+        } else {
+            segment_of(partition, offset)
+        };
+        let end = replica.log().end().offset;
+        Span { from, end }
     }
 
     fn order(&self, partition: &Rc<HostedPartition>, left: Left) {
@@ -159,4 +168,12 @@ impl Truncations {
             open.report_damage(start, &self.context);
         }
     }
+}
+
+/// The base offset of the segment that holds `offset`.
+fn segment_of(partition: &HostedPartition, offset: Offset) -> Offset {
+    let replica = partition.replica.borrow();
+    let log = replica.log();
+    let segment = log.sealed().find(offset.min(log.end().offset.plus(-1)));
+    segment.map_or(log.active().base_offset(), |segment| segment.base_offset())
 }

@@ -39,6 +39,10 @@ const BLOCKED_REQUESTS_MAX: usize = 10_000;
 const ENTRY_BYTES: usize = 320;
 const PARTITION_BYTES: usize = 64;
 
+/// The open transactions of a coordinator may always have this many partitions in all, so that consumer groups that fill the shared
+/// memory do not stop running producers.
+const PARTITIONS_RESERVED: usize = 2_048;
+
 #[derive(Clone, Copy, Debug)]
 pub struct Time {
     pub now: Monotonic,
@@ -59,8 +63,8 @@ struct Entry {
     transaction: ProducerTransaction,
     /// The last write, until it has ended.
     write: Option<TransactionWriteId>,
-    /// What this entry counts as in `Coordinator::bytes`.
-    bytes: usize,
+    /// What this entry counts as in `Coordinator::partition_count`.
+    partition_count: usize,
 }
 
 #[derive(Debug)]
@@ -98,7 +102,9 @@ pub struct Coordinator<T> {
     unwritten: BTreeSet<TransactionalId>,
     writes: PendingWrites<T>,
     deadlines: Deadlines,
-    bytes: usize,
+    id_bytes: usize,
+    /// Of all open transactions.
+    partition_count: usize,
     memory: Memory,
 }
 
@@ -113,7 +119,8 @@ impl<T> Coordinator<T> {
             unwritten: BTreeSet::new(),
             writes: PendingWrites::default(),
             deadlines: Deadlines::default(),
-            bytes: 0,
+            id_bytes: 0,
+            partition_count: 0,
             memory: Memory {
                 used_by_others_bytes: 0,
                 bytes_max: usize::MAX,
@@ -127,7 +134,7 @@ impl<T> Coordinator<T> {
 
     /// An estimate of the memory in use.
     pub fn bytes(&self) -> usize {
-        self.bytes
+        self.id_bytes + PARTITION_BYTES * self.partition_count
     }
 
     pub fn id_count(&self) -> usize {
@@ -236,7 +243,8 @@ impl<T> Coordinator<T> {
         let room = Room {
             partitions_max: self.config.partitions_max,
             may_open: self.open.len() < self.config.open_max,
-            free_bytes: self.free_bytes(self.memory.bytes_max),
+            free_partition_count: (self.free_bytes(self.memory.bytes_max) / PARTITION_BYTES)
+                .max(PARTITIONS_RESERVED.saturating_sub(self.partition_count)),
         };
         let Some(Entry { transaction, .. }) = self.entries.get_mut(id) else {
             return match request {
@@ -280,7 +288,7 @@ impl<T> Coordinator<T> {
 
     fn create(&mut self, request: &InitRequest, wall: TimestampMs) -> Step {
         let free_bytes = self.free_bytes(self.memory.bytes_max / 4 * 3);
-        if ENTRY_BYTES + request.id.as_str().len() > free_bytes {
+        if bytes_of(&request.id) > free_bytes {
             return TransactionError::Limit(Limit::Ids).into();
         }
         let Some(producer) = request.unused_id.map(Producer::first_of) else {
@@ -292,7 +300,7 @@ impl<T> Coordinator<T> {
     }
 
     fn free_bytes(&self, bytes_max: usize) -> usize {
-        bytes_max.saturating_sub(self.memory.used_by_others_bytes + self.bytes)
+        bytes_max.saturating_sub(self.memory.used_by_others_bytes + self.bytes())
     }
 
     /// Includes changes that are not committed yet.
@@ -389,14 +397,18 @@ impl<T> Coordinator<T> {
         let entry = Entry {
             transaction,
             write: None,
-            bytes: 0,
+            partition_count: 0,
         };
+        self.id_bytes += bytes_of(id);
         let before = self.entries.insert(id.clone(), entry);
         assert!(before.is_none(), "the id is new");
     }
 
     fn remove(&mut self, id: &TransactionalId) {
-        self.bytes -= self.entries.remove(id).map_or(0, |entry| entry.bytes);
+        if let Some(entry) = self.entries.remove(id) {
+            self.id_bytes -= bytes_of(id);
+            self.partition_count -= entry.partition_count;
+        }
         self.open.remove(id);
     }
 
@@ -409,14 +421,14 @@ impl<T> Coordinator<T> {
         self.account(id, Began { at: now, earlier });
     }
 
-    /// Brings `bytes` and `open` up to date. `began` counts only if the transaction was not open before.
+    /// Brings `partition_count` and `open` up to date. `began` counts only if the transaction was not open before.
     fn account(&mut self, id: &TransactionalId, began: Began) {
         let entry = self.entries.get_mut(id).expect("the id exists");
         let transaction = &entry.transaction;
         assert!(transaction.is_valid(), "{transaction:?}");
-        let bytes =
-            ENTRY_BYTES + id.as_str().len() + PARTITION_BYTES * transaction.partitions.len();
-        self.bytes = self.bytes - std::mem::replace(&mut entry.bytes, bytes) + bytes;
+        self.partition_count -= entry.partition_count;
+        entry.partition_count = transaction.partitions.len();
+        self.partition_count += entry.partition_count;
         if transaction.state.is_open() {
             self.open.entry(id.clone()).or_insert(began);
         } else {
@@ -425,11 +437,15 @@ impl<T> Coordinator<T> {
     }
 }
 
+fn bytes_of(id: &TransactionalId) -> usize {
+    ENTRY_BYTES + id.as_str().len()
+}
+
 /// How much a transaction may grow.
 struct Room {
     partitions_max: usize,
     may_open: bool,
-    free_bytes: usize,
+    free_partition_count: usize,
 }
 
 impl Room {
@@ -451,7 +467,7 @@ impl Room {
             return Err(Limit::Partitions);
         }
         if !(self.may_open || transaction.state.is_open())
-            || PARTITION_BYTES * added.len() > self.free_bytes
+            || added.len() > self.free_partition_count
         {
             return Err(Limit::Open);
         }

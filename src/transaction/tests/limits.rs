@@ -86,8 +86,27 @@ fn when_new_ids_have_filled_their_memory_the_existing_ones_continue() {
     assert!((9_000..=10_000).contains(&stage.coordinator.bytes()));
     stage.ask(init_of("0")).unwrap();
     stage.ask(add(first, 0, Classic)).unwrap();
-    let refused = (1..200).find_map(|index| stage.ask(add(first, index, Classic)).err());
-    assert_eq!(refused, Some(TransactionError::Limit(Limit::Open)));
+}
+
+#[test]
+fn without_free_memory_transactions_can_still_use_the_reserved_partitions() {
+    let (mut stage, producer) = Stage::at_epoch(0, &[]);
+    stage.coordinator.set_memory(Memory {
+        used_by_others_bytes: 0,
+        bytes_max: 0,
+    });
+    let add_reserved = TransactionRequest::Add {
+        id: id(),
+        producer,
+        partitions: (0..2_048).map(partition).collect(),
+        flow: Classic,
+    };
+    stage.ask(add_reserved.clone()).unwrap();
+    let refused = stage.ask(add(producer, 2_048, Classic));
+    assert_eq!(refused, Err(TransactionError::Limit(Limit::Open)));
+    stage.ask(end(producer, Commit, Classic)).unwrap();
+    stage.complete();
+    stage.ask(add_reserved).unwrap();
 }
 
 #[test]

@@ -25,6 +25,10 @@ use crate::transaction::{ListedTransaction, TransactionAnswer, TransactionState}
 const PATTERN_BYTES_MAX: usize = 1024;
 const COMPILED_PATTERN_BYTES_MAX: usize = 64 * 1024;
 
+/// A match blocks the shard for a time that grows with the pattern's size times the id's length, so longer ids get a lower limit.
+const SHORT_ID_BYTES_MAX: usize = 1024;
+const COMPILED_PATTERN_FOR_LONG_IDS_BYTES_MAX: usize = 4 * 1024;
+
 pub fn dispatch(
     context: &ApiContext,
     id: RequestId,
@@ -32,10 +36,11 @@ pub fn dispatch(
 ) -> PendingReply {
     let context = context.clone();
     Box::pin(async move {
-        let response = match Filter::of(&request, context.shard.clock().now()) {
-            Ok(filter) => list_matching(&context, &filter).await,
-            Err(error) => ListTransactionsResponse::default().with_error_code(error.code()),
-        };
+        let response = list_matching(&context, &request)
+            .await
+            .unwrap_or_else(|error| {
+                ListTransactionsResponse::default().with_error_code(error.code())
+            });
         let mut unknown_states = request.state_filters;
         unknown_states.retain(|name| !TransactionState::is_kafka_name(name));
         let response = response.with_unknown_state_filters(unknown_states);
@@ -44,7 +49,11 @@ pub fn dispatch(
 }
 
 /// If one coordinator cannot answer, the response has its error beside the ids of the others.
-async fn list_matching(context: &ApiContext, filter: &Filter<'_>) -> ListTransactionsResponse {
+async fn list_matching(
+    context: &ApiContext,
+    request: &ListTransactionsRequest,
+) -> Result<ListTransactionsResponse, ResponseError> {
+    let filter = Filter::of(request, context.shard.clock().now())?;
     let mut response = ListTransactionsResponse::default();
     for reply in list(context).await {
         let transactions = match reply {
@@ -57,7 +66,7 @@ async fn list_matching(context: &ApiContext, filter: &Filter<'_>) -> ListTransac
         };
         for listed in transactions {
             let resource = Resource::TransactionalId(listed.id.as_str());
-            if context.may_quietly(Operation::Describe, resource) && filter.matches(&listed) {
+            if context.may_quietly(Operation::Describe, resource) && filter.matches(&listed)? {
                 let transaction = WireTransaction::default()
                     .with_transactional_id(WireTransactionalId(text(listed.id.as_str())))
                     .with_producer_id(WireProducerId(listed.producer_id.0))
@@ -67,7 +76,7 @@ async fn list_matching(context: &ApiContext, filter: &Filter<'_>) -> ListTransac
             executor::yield_if_needed().await;
         }
     }
-    response
+    Ok(response)
 }
 
 /// An empty set matches everything.
@@ -75,15 +84,20 @@ struct Filter<'a> {
     states: BTreeSet<&'a str>,
     producer_ids: BTreeSet<i64>,
     started_before: Option<TimestampMs>,
-    pattern: Option<Regex>,
+    pattern: Option<Pattern>,
+}
+
+struct Pattern {
+    regex: Regex,
+    takes_long_ids: bool,
 }
 
 impl<'a> Filter<'a> {
     fn of(request: &'a ListTransactionsRequest, now: TimestampMs) -> Result<Self, ResponseError> {
         let pattern = request.transactional_id_pattern.as_deref();
         let pattern = pattern.filter(|pattern| !pattern.is_empty());
-        let pattern =
-            pattern.map(|text| compile(text).ok_or(ResponseError::InvalidRegularExpression));
+        let pattern = pattern
+            .map(|text| Pattern::compile(text).ok_or(ResponseError::InvalidRegularExpression));
         let duration_ms = request.duration_filter;
         Ok(Self {
             states: request.state_filters.iter().map(|name| &**name).collect(),
@@ -94,22 +108,36 @@ impl<'a> Filter<'a> {
         })
     }
 
-    fn matches(&self, listed: &ListedTransaction) -> bool {
-        let id = listed.id.as_str();
-        (self.states.is_empty() || self.states.contains(listed.state.name()))
+    fn matches(&self, listed: &ListedTransaction) -> Result<bool, ResponseError> {
+        let is_candidate = (self.states.is_empty() || self.states.contains(listed.state.name()))
             && (self.producer_ids.is_empty() || self.producer_ids.contains(&listed.producer_id.0))
-            && self.started_before.is_none_or(|time| listed.started < time)
-            && self.pattern.as_ref().is_none_or(|regex| regex.is_match(id))
+            && self.started_before.is_none_or(|time| listed.started < time);
+        match &self.pattern {
+            Some(pattern) if is_candidate => pattern.matches(listed.id.as_str()),
+            _ => Ok(is_candidate),
+        }
     }
 }
 
-/// The pattern has to match the whole id.
-fn compile(pattern: &str) -> Option<Regex> {
-    let build = |pattern: &str| {
-        let mut builder = RegexBuilder::new(pattern);
-        builder.size_limit(COMPILED_PATTERN_BYTES_MAX).build().ok()
-    };
-    // A pattern such as `a)(b` is valid only inside the added group.
-    (pattern.len() <= PATTERN_BYTES_MAX && build(pattern).is_some())
-        .then(|| build(&format!("^(?:{pattern})$")))?
+impl Pattern {
+    /// The pattern has to match the whole id.
+    fn compile(text: &str) -> Option<Self> {
+        let build = |text: &str, bytes_max| RegexBuilder::new(text).size_limit(bytes_max).build();
+        // A pattern such as `a)(b` is valid only inside the added group.
+        if text.len() > PATTERN_BYTES_MAX || build(text, COMPILED_PATTERN_BYTES_MAX).is_err() {
+            return None;
+        }
+        let anchored = format!("^(?:{text})$");
+        Some(Self {
+            regex: build(&anchored, COMPILED_PATTERN_BYTES_MAX).ok()?,
+            takes_long_ids: build(&anchored, COMPILED_PATTERN_FOR_LONG_IDS_BYTES_MAX).is_ok(),
+        })
+    }
+
+    fn matches(&self, id: &str) -> Result<bool, ResponseError> {
+        if id.len() > SHORT_ID_BYTES_MAX && !self.takes_long_ids {
+            return Err(ResponseError::InvalidRegularExpression);
+        }
+        Ok(self.regex.is_match(id))
+    }
 }

@@ -6,6 +6,7 @@ import time
 from harness.group_wire import FIND_COORDINATOR, NONE, PRODUCE, Reader, array, blob, int16, int32, int64, string
 from harness.local_cluster import LocalCluster, until
 from harness.replicated import INIT_PRODUCER_ID, LIST_OFFSETS, Replicated, crc32c, states
+from harness.schema_wire import SchemaWire, error_codes
 
 ADD_PARTITIONS_TO_TXN, END_TXN, DESCRIBE_TRANSACTIONS, LIST_TRANSACTIONS = 24, 26, 65, 66
 UNKNOWN_TOPIC_OR_PARTITION, POLICY_VIOLATION, INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE = 3, 44, 47, 48
@@ -174,6 +175,12 @@ def a_single_broker_fences_times_out_limits_and_lists(binary, folder):
         assert slow.listed(producer_ids=[slow.id]) == slow.listed(pattern="sl.*|s") == (NONE, [], ["slow"])
         assert slow.listed(duration_ms=3_600_000) == (NONE, [], [])
         assert slow.listed(pattern="a)(b")[0] == INVALID_REGULAR_EXPRESSION
+        large_pattern = "(?:s*){100}low"
+        assert slow.listed(pattern=large_pattern) == (NONE, [], ["slow"])
+        with SchemaWire(cluster.clients[1]) as wire:
+            assert not error_codes(wire.ask("InitProducerId", {"TransactionalId": "s" * 32_767, "TransactionTimeoutMs": 1}))
+        assert slow.listed(pattern=large_pattern)[0] == INVALID_REGULAR_EXPRESSION
+        assert slow.listed(pattern="sl.*") == (NONE, [], ["slow"])
 
         cluster.script("kill", 1)
         cluster.script("restart", 1)

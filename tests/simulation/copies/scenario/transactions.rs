@@ -32,6 +32,7 @@ impl Scenario {
         self.watch()?;
         let mut clients = self.spawn_transactional_clients();
         self.stage.run_for(1_000)?;
+        self.kill_coordinator_at_acknowledgement()?;
         self.vary_moves(5)?;
         if self.stage.rng.random_bool(0.15) {
             self.outlast_group_writes()?;
@@ -94,15 +95,52 @@ impl Scenario {
         if !self.load.uses_transactions.get() || self.stage.rng.random_bool(0.5) {
             return Some(None);
         }
-        let load = self.load.clone();
-        let (end_count, began_at) = (load.transactions.borrow().end_count, load.now());
-        self.stage.expect("time passes", 2 * AIM_MS, |_| {
-            load.transactions.borrow().end_count > end_count
-                || (load.now() - began_at).as_millis() >= u128::from(AIM_MS)
-        })?;
+        let coordinator = self.await_end_request()?;
         self.stage.pause(20)?;
-        let coordinator = load.transactions.borrow().last_coordinator.map(NodeId);
         Some(coordinator.filter(|_| self.stage.rng.random_bool(0.6)))
+    }
+
+    /// Kills a coordinator as soon as it has acknowledged an EndTxn request. In half of the seeds it is first cut off from the other
+    /// nodes, so that it must not acknowledge the request at all.
+    fn kill_coordinator_at_acknowledgement(&mut self) -> Option<()> {
+        let Some(coordinator) = self.await_end_request()? else {
+            return Some(());
+        };
+        let (load, at) = (self.load.clone(), coordinator.0 as usize);
+        if self.stage.rng.random_bool(0.5) {
+            let host = self.stage.machines[at].host;
+            self.stage.set_links(|from, to| from != host && to != host);
+        }
+        let ended_count = || {
+            load.transactions
+                .borrow()
+                .ended_counts
+                .get(&coordinator.0)
+                .copied()
+        };
+        let before = ended_count();
+        self.aim(|| ended_count() > before)?;
+        self.stage.kill(at);
+        self.stage.set_links(|_, _| true);
+        self.stage.run_for(2 * AIM_MS)?;
+        self.stage.start(at);
+        self.stage.run_for(AIM_MS)
+    }
+
+    /// Returns the broker that the latest EndTxn request went to.
+    fn await_end_request(&mut self) -> Option<Option<NodeId>> {
+        let load = self.load.clone();
+        let end_count = load.transactions.borrow().end_count;
+        self.aim(|| load.transactions.borrow().end_count > end_count)?;
+        Some(load.transactions.borrow().last_coordinator.map(NodeId))
+    }
+
+    /// Runs until `has_happened`, or for `AIM_MS`.
+    fn aim(&mut self, has_happened: impl Fn() -> bool) -> Option<()> {
+        let (load, began_at) = (self.load.clone(), self.load.now());
+        self.stage.expect("time passes", 2 * AIM_MS, |_| {
+            has_happened() || (load.now() - began_at).as_millis() >= u128::from(AIM_MS)
+        })
     }
 }
 

@@ -81,6 +81,8 @@ pub struct Ledger {
     /// How many EndTxn requests have been sent, and the broker that the last one went to.
     pub end_count: u64,
     pub last_coordinator: Option<i32>,
+    /// How many EndTxn requests each broker has acknowledged.
+    pub ended_counts: BTreeMap<i32, u64>,
 }
 
 impl Ledger {

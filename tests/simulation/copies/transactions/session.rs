@@ -391,6 +391,8 @@ impl Session {
                     response.error_code
                 });
             if let Some(result) = asked.await {
+                let ended_counts = &mut self.load.transactions.borrow_mut().ended_counts;
+                *ended_counts.entry(broker).or_default() += u64::from(result.is_ok());
                 break result;
             }
         };

@@ -293,7 +293,12 @@ mod tests {
             .filter(|entry| entry.value.is_none());
         assert_eq!(
             unset.map(|entry| entry.setting.name).collect::<Vec<_>>(),
-            ["broker.rack", "cluster.level.pin", "replica.selector.class"]
+            [
+                "admin.client.config",
+                "broker.rack",
+                "cluster.level.pin",
+                "replica.selector.class"
+            ]
         );
         for (broker_count, name, value, source) in [
             (1, "default.replication.factor", "1", Source::Default),

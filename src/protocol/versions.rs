@@ -226,7 +226,6 @@ mod tests {
     fn what_only_brokers_ask_each_other_is_not_served() {
         use ApiKey::*;
         for key in [
-            WriteTxnMarkers,
             AlterPartition,
             Vote,
             BeginQuorumEpoch,

@@ -138,7 +138,12 @@ fn only_configs_without_a_default_are_described_as_null() {
     configs.retain(|_, value| value.is_none());
     assert_eq!(
         Vec::from_iter(configs.keys()),
-        ["broker.rack", "cluster.level.pin", "replica.selector.class"]
+        [
+            "admin.client.config",
+            "broker.rack",
+            "cluster.level.pin",
+            "replica.selector.class"
+        ]
     );
 }
 

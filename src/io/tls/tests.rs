@@ -118,12 +118,15 @@ fn a_store_that_does_not_load_is_refused_with_its_cause() {
         (identity.pkcs12("other"), "ssl.keystore.password is wrong"),
         (identity.certificate.pem().into(), "no private key"),
         (identity.key.serialize_pem().into(), "no certificate"),
-        (identity.pem()[..300].into(), "cut short"),
+        (
+            identity.pem()[..identity.pem().len() - 60].into(),
+            "cut short",
+        ),
         (mismatched.into(), "does not belong"),
     ] {
         let refused = ServerTls::check(&of_file(&folder.path().join("store"), &content));
         let refused = refused.unwrap_err().to_string();
-        assert!(refused.contains(cause), "{refused}");
+        assert!(refused.contains(cause), "{cause}: {refused}");
     }
 }
 

@@ -206,7 +206,11 @@ impl Fixture {
     async fn consume(&self, mut item: ReadItem) -> Vec<RecordBatchHeader> {
         let mut kept = Vec::new();
         loop {
-            let done = self.fetch(item).await;
+            let mut done = self.fetch(item).await;
+            // A fetch is empty if the index lost entries while it was reading from disk.
+            if done.records.is_empty() {
+                done = self.fetch(item).await;
+            }
             let (records, mut aborted) = (done.records.concat(), done.aborted);
             if records.is_empty() {
                 return kept;

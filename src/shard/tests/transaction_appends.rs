@@ -122,7 +122,12 @@ fn a_producer_does_not_expire_while_its_transaction_is_open() {
         log.send((1, 0), 0).await.unwrap();
         log.send((2, 0), 0).await.unwrap();
         log.end((2, 0), Commit).await.unwrap();
-        log.shard.pass(2 * 24 * 3_600).await;
+        let short_expiry = crate::metadata::MetadataRecord::BrokerSettingsReplaced {
+            node_id: None,
+            settings: vec![("producer.id.expiration.ms".into(), "1000".into())],
+        };
+        log.shard.apply(short_expiry).await;
+        log.shard.pass(5).await;
         log.shard.parts.retention.expire_everywhere().await;
         let replica = log.partition.replica.borrow();
         let producers = replica.producers().active_producers();

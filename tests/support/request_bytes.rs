@@ -182,6 +182,8 @@ pub fn recode(key: ApiKey, version: i16, body: &[u8]) -> Result<(Bytes, usize), 
         ApiKey::AlterUserScramCredentials => {
             through::<AlterUserScramCredentialsRequest>(version, body)
         }
+        ApiKey::DescribeClientQuotas => through::<DescribeClientQuotasRequest>(version, body),
+        ApiKey::AlterClientQuotas => through::<AlterClientQuotasRequest>(version, body),
         ApiKey::UpdateFeatures => through::<UpdateFeaturesRequest>(version, body),
         ApiKey::UnregisterBroker => through::<UnregisterBrokerRequest>(version, body),
         ApiKey::AddRaftVoter => through::<AddRaftVoterRequest>(version, body),

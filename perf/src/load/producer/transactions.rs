@@ -128,9 +128,16 @@ impl Transactions {
         producer: &ProducerPlan,
         clock: Clock,
     ) -> Result<Self, ClientError> {
+        let topic = &producer.topic;
+        let brokers: BTreeSet<_> = topic
+            .brokers
+            .iter()
+            .chain(&topic.leaders)
+            .cloned()
+            .collect();
         let mut contact = Contact {
             id: format!("corelog-perf-{:08x}-{}", producer.run.0, producer.number.0),
-            brokers: producer.topic.brokers.clone(),
+            brokers: Vec::from_iter(brokers),
             coordinator: None,
             clock,
         };

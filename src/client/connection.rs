@@ -152,7 +152,7 @@ impl Connection {
         Ok(connection)
     }
 
-    /// For whoever sends and reads by himself from here on. A TLS connection needs `into_nonblocking`.
+    /// For a caller that sends and reads on the socket itself. A TLS connection needs `into_nonblocking`.
     pub fn into_nonblocking_stream(self) -> Result<TcpStream, ClientError> {
         self.set_nonblocking(true)?;
         match self.stream {

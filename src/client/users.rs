@@ -58,7 +58,7 @@ impl Cluster {
         })
     }
 
-    /// Creates or replaces a credential. The password is hashed here, but whoever reads the request can log in as the user: use TLS.
+    /// Creates or replaces a credential. The password is hashed here, but anyone who reads the request can log in as the user: use TLS.
     pub fn set_scram_credential(
         &mut self,
         user: &str,

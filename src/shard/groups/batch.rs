@@ -11,7 +11,7 @@ use crate::shard::coordinators::batches::{
 /// Kafka's tools and older nodes ignore.
 const TOPIC_ID_HEADER: &str = "topic.id";
 
-/// What the group coordinator is told about when the log commits it.
+/// What the group coordinator applies when the log commits it.
 #[derive(Clone, Copy)]
 pub enum LogWrite {
     Records(GroupWriteId),

@@ -202,7 +202,7 @@ impl Fixture {
         replies.await.unwrap().remove(0).unwrap()
     }
 
-    /// The batches that a consumer gets from `item.offset` on, without those that it is told are aborted.
+    /// The batches that a consumer gets from `item.offset` on, without those that the response lists as aborted.
     async fn consume(&self, mut item: ReadItem) -> Vec<RecordBatchHeader> {
         let mut kept = Vec::new();
         loop {

@@ -16,7 +16,7 @@ use crate::server::rate::Rate;
 const PENDING_COUNT_MAX: usize = 1024;
 const PENDING_COUNT_MIN: usize = 16;
 
-/// Only [`LARGE_FRAMES_MAX`] connections of a shard may hold a larger frame at once. A further connection is closed.
+/// Only `LARGE_FRAMES_MAX` connections of a shard may hold a larger frame at once. A further connection is closed.
 pub const SMALL_FRAME_BYTES_MAX: usize = 16 * 1024;
 const LARGE_FRAMES_MAX: usize = 16;
 

@@ -123,6 +123,9 @@ def transactional_offsets_load_the_same_after_compaction(binary, folder):
         abort_until_compacted()
         expect_after_restart(NONE, 2)
 
+        # After a broker restart, librdkafka can wait for ever in send_offsets_to_transaction without sending TxnOffsetCommit.
+        writer, other = Writer(cluster, "writer"), Writer(cluster, "other")
+
         # The plain commit is the later record, although the marker follows it.
         writer.begin("", 3)
         commit(cluster, 1, "g", "t", 4)

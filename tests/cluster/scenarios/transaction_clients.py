@@ -117,6 +117,9 @@ def transactional_offsets_load_the_same_after_compaction(binary, folder):
             assert committed(cluster, [1], "g", "t") == offset
             until("the markers are written", lambda: stable_offset(cluster, 1)[0] == error)
 
+        # This creates the offsets topic, which the plain commit needs.
+        writer.begin("", 0)
+        writer.commit()
         commit(cluster, 1, "g", "t", 1)
         writer.begin("", 2)
         writer.commit()

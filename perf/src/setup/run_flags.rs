@@ -188,7 +188,7 @@ pub struct RunArgs {
     /// Use transactions, and commit each after this many records. Consumers and the audit then use read_committed [default: from the driver]
     #[arg(help_heading = PRODUCERS, long, value_name = "COUNT", value_parser = clap::value_parser!(u32).range(1..))]
     pub transaction_records: Option<u32>,
-    /// Use transactions, and commit each after this time, such as 100ms
+    /// Use transactions, each of which takes records for this time, such as 100ms, and commits when they are acknowledged
     #[arg(help_heading = PRODUCERS, long, value_name = "DURATION", value_parser = quantity::duration)]
     pub transaction_duration: Option<Duration>,
     /// Abort every N-th transaction of each producer, so that the audit can check that its records stay hidden

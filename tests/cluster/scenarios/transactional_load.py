@@ -9,11 +9,11 @@ LOAD += "--read-duration 0s --baseline-seconds 0s".split()
 
 
 def the_audit_finds_committed_records_and_no_aborted_ones(binary, folder):
-    for version, limit in ((2, "--transaction-records=10"), (0, "--transaction-duration=50ms")):
+    for version, limit in ((2, "--transaction-records=10 --keys=zipf"), (0, "--transaction-duration=50ms")):
         settings = [f"transaction.version={version}", "transaction.state.log.num.partitions=2"]
         with LocalCluster(binary, folder / str(version), 1, settings) as cluster:
             path = folder / f"{version}.json"
-            output = run(f"{binary}-perf", "run", *LOAD, limit, "--abort-every=3", "-b", cluster.bootstrap, "--json", path)
+            output = run(f"{binary}-perf", "run", *LOAD, *limit.split(), "--abort-every=3", "-b", cluster.bootstrap, "--json", path)
             report = json.loads(path.read_text())
             step, findings = report["steps"][0], report["audit"]["findings"]
             assert report["audit"]["outcome"] == "passed" and not step["errors"], output

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::Run;
 use super::topics::Stretch;
@@ -19,6 +19,17 @@ use crate::results::report::{AuditOutcome, AuditReport};
 use crate::setup::run_flags::AuditArg;
 
 const TICK: Duration = Duration::from_millis(50);
+
+/// How long after its timeout a coordinator may take to abort a transaction. Kafka looks every 10 s.
+const ABORT_DELAY_MAX: Duration = Duration::from_secs(30);
+
+#[derive(Debug, thiserror::Error)]
+enum ReadBackError {
+    #[error(transparent)]
+    Client(#[from] ClientError),
+    #[error("no record could be read for {} s; a hanging transaction may block the last stable offset", .0.as_secs())]
+    Stalled(Duration),
+}
 
 fn name(mode: AuditArg) -> &'static str {
     match mode {
@@ -127,7 +138,7 @@ impl Run<'_> {
         stretches: &[Stretch],
         records: i64,
         loss: Option<&Loss>,
-    ) -> Result<Option<AuditFindings>, ClientError> {
+    ) -> Result<Option<AuditFindings>, ReadBackError> {
         // The bar counts records where another phase counts time.
         self.progress
             .phase("audit", Some(Extent::Count(records.max(1) as u64)));
@@ -135,6 +146,11 @@ impl Run<'_> {
         let lost = loss.map_or(&none_lost, |loss| &loss.producers);
         let live = Arc::new(Live::default());
         let (id, message_bytes) = (self.id, self.plan.message_bytes as u64);
+        let stall_max = self
+            .plan
+            .transactions
+            .map(|plan| plan.timeout + ABORT_DELAY_MAX);
+        let mut stalled_for = None;
         let results: Vec<_> = thread::scope(|scope| {
             let mut readers = Vec::new();
             let plans = stretches.iter().flat_map(|stretch| {
@@ -151,12 +167,19 @@ impl Run<'_> {
                     .spawn_scoped(scope, body);
                 readers.push(thread.expect("the system has room for a thread"));
             }
+            let (mut read_before, mut advanced_at) = (0, Instant::now());
             while !readers.iter().all(|reader| reader.is_finished()) {
                 thread::sleep(TICK);
                 if self.interrupt.is_asked() {
                     live.stop();
                 }
                 let read = live.totals().consumed_records;
+                if read > read_before {
+                    (read_before, advanced_at) = (read, Instant::now());
+                } else if stall_max.is_some_and(|max| advanced_at.elapsed() > max) {
+                    stalled_for = stall_max;
+                    live.stop();
+                }
                 self.progress.at(
                     Extent::Count(read),
                     &format!("{read} of {records} records read back"),
@@ -167,6 +190,9 @@ impl Run<'_> {
                 .map(|reader| reader.join().expect("an auditor does not panic"))
                 .collect()
         });
+        if let Some(time) = stalled_for {
+            return Err(ReadBackError::Stalled(time));
+        }
         let mut findings = AuditFindings::default();
         for result in results {
             match result? {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::load::crew::TopicLedger;
-use crate::load::producer::ledger::{Acked, Ledger, StreamLedger};
+use crate::load::producer::ledger::{Acked, InDoubt, Ledger, StreamLedger};
 use crate::load::record::ProducerNumber;
 
 /// So many entries of at most 63 digits and signs stay far below the limit of a frame.
@@ -21,6 +21,7 @@ pub struct LedgerPart {
     acked: Vec<AckedStep>,
     /// First sequence and the one behind the last.
     refused: Vec<(u64, u64)>,
+    in_doubt: Vec<InDoubt>,
 }
 
 /// How many sequences lie between the end of the entry before and this one; how many it has; how far its first
@@ -47,6 +48,7 @@ pub fn parts(of: &TopicLedger) -> impl Iterator<Item = LedgerPart> {
             sent_count: stream.sent_count,
             acked: Vec::new(),
             refused: Vec::new(),
+            in_doubt: Vec::new(),
         };
         let mut end = End::default();
         let acked = stream.acked().chunks(ENTRIES_PER_PART_MAX);
@@ -70,11 +72,19 @@ pub fn parts(of: &TopicLedger) -> impl Iterator<Item = LedgerPart> {
                 ..part.clone()
             })
         };
+        // These entries are twice as long, because they have field names.
+        let in_doubt = stream.in_doubt().chunks(ENTRIES_PER_PART_MAX / 2);
+        let with_in_doubt: Vec<_> = in_doubt
+            .map(|chunk| LedgerPart {
+                in_doubt: chunk.to_vec(),
+                ..part.clone()
+            })
+            .collect();
         let with_refused = refused.into_iter().map(move |refused| LedgerPart {
             refused,
             ..part.clone()
         });
-        with_acked.chain(with_refused)
+        with_acked.chain(with_refused).chain(with_in_doubt)
     })
 }
 
@@ -169,6 +179,9 @@ impl LedgerParts {
         for (start, end) in part.refused {
             stream.append_refused(start..end);
         }
+        for in_doubt in part.in_doubt {
+            stream.append_in_doubt(in_doubt);
+        }
         Ok(())
     }
 
@@ -195,7 +208,7 @@ mod tests {
         }
     }
 
-    /// Batches of random sizes that are acked with or without an offset, refused, or never answered.
+    /// Batches of random sizes that are acked with or without an offset, refused, in doubt, or never answered.
     fn ledger(seed: u64, batches: usize) -> TopicLedger {
         let mut random = SmallRng::seed_from_u64(seed);
         let mut ledger = Ledger::new(ProducerNumber(7), 3);
@@ -208,6 +221,7 @@ mod tests {
                 0 => {}
                 1 => ledger.refuse(&span(partition, first, count)),
                 2 => ledger.ack(&span(partition, first, count), None),
+                3 => ledger.doubt([&span(partition, first, count)]),
                 _ => ledger.ack(&span(partition, first, count), Some(offset)),
             }
             offset += i64::from(count);

@@ -1,6 +1,9 @@
 //! A transactional producer's requests to its coordinator.
 
+use std::time::Duration;
+
 use bytes::Bytes;
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use kafka_protocol::messages::{
     AddPartitionsToTxnRequest, ApiKey, ApiVersionsRequest, EndTxnRequest, InitProducerIdRequest,
@@ -12,9 +15,6 @@ use super::cluster::BrokerAddress;
 use super::connection::{CLIENT_ID, Connection};
 use super::coordinator::{KEY_TYPE_TRANSACTION, find_coordinator_of};
 use super::error::ClientError;
-
-/// The default of `transaction.timeout.ms`.
-const TRANSACTION_TIMEOUT_MS: i32 = 60_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
@@ -67,10 +67,10 @@ impl TransactionCoordinator {
     }
 
     /// Aborts a transaction that is open, and starts a new epoch.
-    pub fn init(&mut self) -> Result<Identity, ClientError> {
+    pub fn init(&mut self, timeout: Duration) -> Result<Identity, ClientError> {
         let request = InitProducerIdRequest::default()
             .with_transactional_id(Some(self.id.clone()))
-            .with_transaction_timeout_ms(TRANSACTION_TIMEOUT_MS);
+            .with_transaction_timeout_ms(i32::try_from(timeout.as_millis()).unwrap_or(i32::MAX));
         let response = self.connection.call(&request, 0, 1)?;
         self.connection
             .refuse_error(ApiKey::InitProducerId, response.error_code, None)?;
@@ -95,9 +95,11 @@ impl TransactionCoordinator {
             .call(ApiKey::AddPartitionsToTxn, &request, 1)?
             .results_by_topic_v3_and_below;
         let results = topics.iter().flat_map(|topic| &topic.results_by_partition);
+        // If one partition has an error, the others have OPERATION_NOT_ATTEMPTED.
         let code = results
             .map(|result| result.partition_error_code)
-            .find(|code| *code != 0)
+            .filter(|code| *code != 0)
+            .min_by_key(|code| *code == ResponseError::OperationNotAttempted.code())
             .unwrap_or(0);
         self.connection
             .refuse_error(ApiKey::AddPartitionsToTxn, code, None)

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
+use super::atomicity::TransactionsInDoubt;
+
 /// How many anomalies are shown in full; all are counted.
 pub(super) const FINDINGS_SHOWN_MAX: usize = 10;
 
@@ -17,6 +19,7 @@ pub enum Anomaly {
     AckOffsetDiffers,
     RefusedButPresent,
     OffsetHole,
+    TornTransaction,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -45,6 +48,8 @@ pub struct AuditFindings {
     /// Of producers whose worker was lost, and with it what they were told: nothing is proven about them.
     #[serde(skip_serializing_if = "is_zero")]
     pub records_of_lost_producers: u64,
+    #[serde(skip_serializing_if = "TransactionsInDoubt::is_empty")]
+    pub(super) transactions_in_doubt: TransactionsInDoubt,
     /// The first of the anomalies.
     pub first_findings: Vec<Finding>,
 }
@@ -63,6 +68,24 @@ impl AuditFindings {
         let room = FINDINGS_SHOWN_MAX - self.first_findings.len();
         self.first_findings
             .extend(other.first_findings.into_iter().take(room));
+        self.add_in_doubt(other.transactions_in_doubt);
+    }
+
+    pub(super) fn add_in_doubt(&mut self, transactions: TransactionsInDoubt) {
+        for part in self.transactions_in_doubt.merge(transactions) {
+            let detail = format!(
+                "a transaction of producer {} is visible in part after its commit failed: this partition lacks {} of its records",
+                part.producer.0, part.missing_count
+            );
+            let finding = Finding {
+                anomaly: Anomaly::TornTransaction,
+                topic: part.topic,
+                partition: part.partition,
+                offset: None,
+                detail,
+            };
+            self.add(part.missing_count, finding);
+        }
     }
 
     pub(super) fn add(&mut self, record_count: u64, finding: Finding) {

@@ -4,11 +4,14 @@
 //! One pass over each partition in offset order, no search. Forbidden is: an acked record that is absent, a
 //! record that is there twice, behind a later one of its producer, with other bytes than were sent, at another
 //! offset than its ack said, or there although the broker refused it; and a hole in the offsets. Allowed is a
-//! record that was sent, never acked, and is there or not. A committed record counts as acked and an aborted record as refused, so a transaction that is visible in part is
-//! an anomaly.
+//! record that was sent, never acked, and is there or not.
+//!
+//! A committed record counts as acked and an aborted record as refused. A transaction whose commit failed must be visible wholly or
+//! not at all, which is checked as the findings of its partitions are merged.
 //!
 //! Owns: what is an anomaly. Must never know: how records came here. Runs on: the thread of whoever reads a partition back.
 
+mod atomicity;
 mod findings;
 mod partition;
 mod stream;

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::atomicity::{Part, TransactionsInDoubt};
 use super::findings::{Anomaly, AuditFindings, Finding};
 use super::stream::StreamAudit;
 use crate::kafka::client::batches::Batch;
-use crate::load::producer::ledger::Ledger;
+use crate::load::producer::ledger::{InDoubt, Ledger};
 use crate::load::record::{ProducerNumber, RunId, Stamp, StampError};
 
 /// The audit of one partition, fed with its batches in offset order.
@@ -176,6 +177,21 @@ impl<'a> PartitionAudit<'a> {
     /// All batches up to the end of the partition have been given.
     pub fn finish(mut self) -> AuditFindings {
         for (producer, stream) in std::mem::take(&mut self.streams) {
+            for InDoubt {
+                transaction,
+                sequences,
+            } in stream.ledger().in_doubt()
+            {
+                let visible_count = stream.read_count(sequences);
+                self.findings.add_in_doubt(TransactionsInDoubt::of(Part {
+                    topic: self.topic.to_owned(),
+                    partition: self.partition,
+                    producer,
+                    transaction: *transaction,
+                    visible_count,
+                    missing_count: sequences.end.saturating_sub(sequences.start) - visible_count,
+                }));
+            }
             for range in stream.lost() {
                 let detail = format!(
                     "records {} to {} of producer {} were acked but are missing",

@@ -56,6 +56,19 @@ impl<'a> StreamAudit<'a> {
         }
     }
 
+    /// How many of these sequences were read.
+    pub fn read_count(&self, sequences: &Range<u64>) -> u64 {
+        let overlap = |start: u64, end: u64| {
+            end.min(sequences.end)
+                .saturating_sub(start.max(sequences.start))
+        };
+        let gaps = self.missing.range(..sequences.end).rev();
+        let missing = gaps
+            .map(|(&start, &end)| overlap(start, end))
+            .take_while(|count| *count > 0);
+        overlap(0, self.next_sequence) - missing.sum::<u64>()
+    }
+
     /// Acked sequences that were never read.
     pub fn lost(mut self) -> Vec<Range<u64>> {
         if self.next_sequence < self.ledger.sent_count {

@@ -48,6 +48,8 @@ pub struct Accumulator {
     linger: Duration,
     /// No batch that is being filled has more records.
     longest: usize,
+    /// Records from this one on belong to a later transaction.
+    end_record: u64,
 }
 
 impl Accumulator {
@@ -69,7 +71,13 @@ impl Accumulator {
             record_count_max: record_count_max as usize,
             linger,
             longest: 0,
+            end_record: u64::MAX,
         }
+    }
+
+    /// Holds back the records from `end_record` on. The records before it do not linger once all are due, because a commit flushes them.
+    pub fn end_at(&mut self, end_record: u64) {
+        self.end_record = end_record;
     }
 
     /// Deals out what is due at `now_ns`. `next_record` is the first that was not.
@@ -79,13 +87,14 @@ impl Accumulator {
             None if schedule.is_over(now_ns) => *next_record,
             None => u64::MAX,
         };
-        while *next_record < due_count && self.complete.len() < COMPLETE_MAX {
+        while *next_record < due_count.min(self.end_record) && self.complete.len() < COMPLETE_MAX {
             let intended_ns = schedule.intended_ns(*next_record, now_ns);
             self.deal(*next_record, intended_ns);
             *next_record += 1;
         }
         // Nothing follows that could fill a batch.
-        let is_last = schedule.is_over(now_ns) && *next_record >= due_count;
+        let is_last = *next_record >= self.end_record
+            || (schedule.is_over(now_ns) && *next_record >= due_count);
         while let Some(first) = self.lingering.front() {
             if first.at_ns > now_ns && !is_last {
                 break;
@@ -145,7 +154,8 @@ impl Accumulator {
     /// Before this instant no batch becomes complete.
     pub fn next_ns(&self, next_record: u64, schedule: &Schedule, now_ns: u64) -> u64 {
         let missing = (self.record_count_max - self.longest.min(self.record_count_max - 1)) as u64;
-        let full_ns = schedule.intended_ns(next_record + missing - 1, now_ns);
+        let full_ns =
+            schedule.intended_ns((next_record + missing).min(self.end_record) - 1, now_ns);
         let lingered_ns = match self.lingering.front() {
             Some(first) => first.at_ns,
             None => schedule.intended_ns(next_record, now_ns) + self.linger.as_nanos() as u64,
@@ -214,6 +224,18 @@ mod tests {
         accumulator.advance(&mut next_record, &SCHEDULE, 4 * MS);
         assert_eq!(accumulator.take(|_| true), None);
         assert_eq!(accumulator.next_ns(next_record, &SCHEDULE, 4 * MS), 5 * MS);
+    }
+
+    #[test]
+    fn a_transaction_gets_exactly_its_records_and_they_do_not_linger() {
+        let mut accumulator = accumulator(7, 100);
+        let mut next_record = 0;
+        for end_record in [10, 20] {
+            accumulator.end_at(end_record);
+            accumulator.advance(&mut next_record, &Schedule::Closed { end_ns: MS }, 0);
+            let batches = std::iter::from_fn(|| accumulator.take(|_| true));
+            assert_eq!(batches.map(|batch| batch.records.len()).sum::<usize>(), 10);
+        }
     }
 
     #[test]

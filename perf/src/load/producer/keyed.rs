@@ -2,6 +2,7 @@
 
 use super::accumulator::Complete;
 use super::span::BatchSpan;
+use super::transactions::Transactions;
 use super::{Next, Path, Producer};
 
 impl Producer {
@@ -13,6 +14,13 @@ impl Producer {
         let Some(accumulator) = &mut self.accumulator else {
             return Next::NothingToSend;
         };
+        if let Some(end_record) = self
+            .transactions
+            .as_ref()
+            .and_then(Transactions::end_record)
+        {
+            accumulator.end_at(end_record);
+        }
         let schedule = &self.plan.schedule;
         accumulator.advance(&mut self.next_record, schedule, now_ns);
         let (paths, routes, in_flight_max) = (&self.paths, &self.routes, self.plan.in_flight_max);

@@ -2,6 +2,8 @@
 
 use std::ops::Range;
 
+use serde::{Deserialize, Serialize};
+
 use super::span::BatchSpan;
 use crate::load::record::ProducerNumber;
 
@@ -31,6 +33,14 @@ impl Acked {
     }
 }
 
+/// One partition's records of a transaction whose commit failed. The transaction must be visible wholly or not at all.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InDoubt {
+    /// Counts the producer's transactions in doubt, from 0.
+    pub transaction: u64,
+    pub sequences: Range<u64>,
+}
+
 /// The records of one producer in one partition. Those neither acked nor refused may or may not be in the log.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StreamLedger {
@@ -38,6 +48,7 @@ pub struct StreamLedger {
     pub sent_count: u64,
     acked: Vec<Acked>,
     refused: Vec<Range<u64>>,
+    in_doubt: Vec<InDoubt>,
 }
 
 impl StreamLedger {
@@ -62,6 +73,22 @@ impl StreamLedger {
 
     pub fn append_refused(&mut self, refused: Range<u64>) {
         self.refused.push(refused);
+    }
+
+    pub fn in_doubt(&self) -> &[InDoubt] {
+        &self.in_doubt
+    }
+
+    pub fn append_in_doubt(&mut self, next: InDoubt) {
+        match self.in_doubt.last_mut() {
+            Some(last)
+                if (last.transaction, last.sequences.end)
+                    == (next.transaction, next.sequences.start) =>
+            {
+                last.sequences.end = next.sequences.end
+            }
+            _ => self.in_doubt.push(next),
+        }
     }
 
     pub fn was_refused(&self, sequence: u64) -> bool {
@@ -123,9 +150,25 @@ impl Ledger {
         self.streams[span.partition].add_acked(acked);
     }
 
-    /// The broker said that it did not take them.
+    /// `spans` are all batches of one transaction whose outcome is unknown.
+    pub fn doubt<'a>(&mut self, spans: impl IntoIterator<Item = &'a BatchSpan>) {
+        let latest = self
+            .streams
+            .iter()
+            .filter_map(|stream| stream.in_doubt.last());
+        let transaction = latest.map(|part| part.transaction + 1).max().unwrap_or(0);
+        for span in spans {
+            let sequences = span.sequences();
+            self.streams[span.partition].append_in_doubt(InDoubt {
+                transaction,
+                sequences,
+            });
+        }
+    }
+
+    /// The broker said that it did not take them, or their transaction did not commit.
     pub fn refuse(&mut self, span: &BatchSpan) {
-        let range = span.first_sequence..span.first_sequence + u64::from(span.record_count);
+        let range = span.sequences();
         let refused = &mut self.streams[span.partition].refused;
         match refused.last_mut() {
             Some(last) if last.end == range.start => last.end = range.end,

@@ -2,7 +2,7 @@
 //!
 //! Owns: its sockets, its batches, its ledger. Must never know: what is done with the results. Runs on: a
 //! thread of its own. It waits in one place only, `poll`, for the next due batch, an answer or room in a
-//! socket.
+//! socket. A transactional producer also blocks on its coordinator.
 
 mod accumulator;
 pub mod batch;
@@ -114,7 +114,8 @@ impl Producer {
                 plan.linger,
             )
         });
-        let start = |transactions| Transactions::start(transactions, &plan, clock);
+        let start =
+            |transactions| Transactions::start(transactions, &plan, clock, Arc::clone(&live));
         let mut producer = Self {
             transactions: plan.transactions.map(start).transpose()?,
             routes: Routes::new(&plan.topic.leaders, plan.number.0 as usize),
@@ -266,6 +267,10 @@ impl Producer {
             sent_records * self.plan.message_bytes as u64,
         );
         self.enter_transaction(&spans, now_ns);
+        if self.outcomes.has_failed_transaction() {
+            // A batch for a partition that was not added would leave a hanging transaction on a broker that does not verify it.
+            return self.outcomes.discard(spans, &self.live);
+        }
         self.write_request(broker, spans);
     }
 
@@ -491,15 +496,17 @@ impl Producer {
     }
 
     fn finish(mut self) -> ProducerResult {
+        let mut unanswered = Vec::new();
         for path in std::mem::take(&mut self.paths) {
             if let Path::Up { link, .. } = path {
                 Live::subtract(
                     &self.live.requests_in_flight,
                     link.requests_under_way() as u64,
                 );
-                self.outcomes.never_answered(link.abandon(), &self.live);
+                unanswered.extend(link.abandon());
             }
         }
+        self.outcomes.never_answered(unanswered, &self.live);
         self.outcomes
             .settle(Fate::Failed(Failure::NeverAnswered), &self.live);
         if !self.live.is_stopped() {
@@ -511,7 +518,7 @@ impl Producer {
         self.outcomes.publish(&self.live);
         let transactions = self
             .transactions
-            .map_or_else(TransactionYield::new, |transactions| transactions.measured);
+            .map_or_else(TransactionYield::new, Transactions::finish);
         self.outcomes
             .into_result(self.lag, self.send_delay, transactions)
     }

@@ -18,15 +18,18 @@ use crate::load::schedule::Schedule;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
+/// The detail of an error that a batch shares with its transaction.
+const TRANSACTION_FAILED: Option<&str> = Some("the transaction failed");
+
 /// How a transaction has ended.
 #[derive(Clone, Copy)]
 pub enum Fate {
     Committed,
     /// On purpose.
     Aborted,
-    /// The producer never asked to commit it, because a part of it failed.
+    /// A part of it or its abort failed. The producer never asked to commit it.
     Failed(Failure),
-    /// EndTxn failed, so the transaction may have ended either way.
+    /// The commit failed, so the transaction may have ended either way.
     Unknown(Failure),
 }
 
@@ -108,7 +111,7 @@ impl Outcomes {
                     self.resend_later(span, Failure::Code(ack.error), now_ns, live)
                 }
                 Some(ack) => {
-                    if !ack.error.leaves_open_whether_written() {
+                    if self.pending.is_none() && !ack.error.leaves_open_whether_written() {
                         self.ledger.refuse(&span);
                     }
                     self.failed(&span, Failure::Code(ack.error), None, live);
@@ -129,9 +132,22 @@ impl Outcomes {
         self.confirmed(span, now_ns, live);
     }
 
-    pub fn fail_transaction(&mut self, failure: Failure) {
+    /// Nothing of a failed transaction is sent again: a batch after the failed one would get OUT_OF_ORDER_SEQUENCE_NUMBER for ever.
+    pub fn fail_transaction(&mut self, failure: Failure, live: &Live) {
         if let Some(pending) = &mut self.pending {
             pending.failure.get_or_insert(failure);
+            let resends = std::mem::take(&mut self.resends);
+            self.discard(resends, live);
+        }
+    }
+
+    /// Gives up batches of a transaction that has failed.
+    pub fn discard(&mut self, spans: Vec<BatchSpan>, live: &Live) {
+        let failure = self.pending.as_ref().and_then(|pending| pending.failure);
+        let failure = failure.expect("the transaction has failed");
+        for span in &spans {
+            self.ledger.refuse(span);
+            self.count_error(span, failure, TRANSACTION_FAILED, live);
         }
     }
 
@@ -147,7 +163,7 @@ impl Outcomes {
 
     /// Gives all written batches of the open transaction the transaction's fate.
     pub fn settle(&mut self, fate: Fate, live: &Live) {
-        let Some(pending) = self.pending.take() else {
+        let Some(pending) = self.pending.as_mut().map(std::mem::take) else {
             return;
         };
         let now_ns = self.clock.now_ns();
@@ -158,10 +174,13 @@ impl Outcomes {
                 Fate::Unknown(_) => {}
             }
             if let Fate::Failed(failure) | Fate::Unknown(failure) = fate {
-                self.failed(span, failure, Some("the transaction failed"), live);
+                self.count_error(span, failure, TRANSACTION_FAILED, live);
             }
         }
-        self.pending = Some(Pending::default());
+        if let Fate::Unknown(_) = fate {
+            self.ledger
+                .doubt(pending.written.iter().map(|(span, _)| span));
+        }
     }
 
     /// With acks=0 nothing better is known than that the socket has them.
@@ -195,7 +214,7 @@ impl Outcomes {
         }
     }
 
-    /// The run ended before these were answered.
+    /// The run ended before these were answered, and before the batches that wait to be sent again.
     pub fn never_answered(&mut self, spans: Vec<BatchSpan>, live: &Live) {
         for span in spans.iter().chain(&std::mem::take(&mut self.resends)) {
             self.failed(span, Failure::NeverAnswered, None, live);
@@ -232,7 +251,21 @@ impl Outcomes {
     }
 
     fn failed(&mut self, span: &BatchSpan, failure: Failure, detail: Option<&str>, live: &Live) {
-        self.fail_transaction(failure);
+        if self.pending.is_some() {
+            // Even if the batch was written, its transaction will not commit.
+            self.ledger.refuse(span);
+            self.fail_transaction(failure, live);
+        }
+        self.count_error(span, failure, detail, live);
+    }
+
+    fn count_error(
+        &mut self,
+        span: &BatchSpan,
+        failure: Failure,
+        detail: Option<&str>,
+        live: &Live,
+    ) {
         let error = match detail {
             Some(detail) => format!("{failure}: {detail}"),
             None => failure.to_string(),
@@ -255,6 +288,9 @@ impl Outcomes {
     }
 
     fn resend_later(&mut self, span: BatchSpan, reason: Failure, now_ns: u64, live: &Live) {
+        if self.has_failed_transaction() {
+            return self.discard(vec![span], live);
+        }
         *self.resent.entry(reason.to_string()).or_default() += u64::from(span.record_count);
         live.will_be_resent(reason, u64::from(span.record_count));
         self.resends.push(span);

@@ -5,6 +5,7 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use serde::{Deserialize, Serialize};
 
+use crate::kafka::client::error::ErrorCode;
 use crate::kafka::client::failure::Failure;
 
 /// The default of `request.timeout.ms` in Kafka's Java client.
@@ -32,6 +33,8 @@ impl Retries {
     pub fn covers(self, failure: Failure) -> bool {
         match (self, failure) {
             (Self::Retriable, Failure::ConnectionLost) => true,
+            // With `transaction.version` 2, a leader answers so if the previous transaction is slow to complete.
+            (Self::Retriable, Failure::Code(ErrorCode::CONCURRENT_TRANSACTIONS)) => true,
             (Self::Retriable, Failure::Code(code)) => code.is_retriable(),
             (Self::LeaderChanges, Failure::Code(code)) => matches!(
                 ResponseError::try_from_code(code.0),

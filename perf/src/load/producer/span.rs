@@ -1,5 +1,7 @@
 //! Which records a batch has, and when each was meant to be sent.
 
+use std::ops::Range;
+
 use super::accumulator::KeyedRecord;
 use crate::load::schedule::Schedule;
 
@@ -19,6 +21,10 @@ pub struct BatchSpan {
 }
 
 impl BatchSpan {
+    pub fn sequences(&self) -> Range<u64> {
+        self.first_sequence..self.first_sequence + u64::from(self.record_count)
+    }
+
     /// When its record `index` was meant to be sent.
     pub fn intended_ns(&self, schedule: &Schedule, index: u32) -> u64 {
         let record = match &self.keyed {

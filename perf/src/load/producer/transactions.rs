@@ -4,6 +4,7 @@
 //! it. A record counts as acked when its transaction has committed, and as refused when its transaction has aborted.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -17,24 +18,36 @@ use crate::kafka::client::cluster::BrokerAddress;
 use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::kafka::client::failure::Failure;
 use crate::kafka::client::transaction_coordinator::{Flow, Identity, TransactionCoordinator};
+use crate::load::live::Live;
+use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 
 /// How long a new producer waits for its coordinator, whose topic may not exist yet.
 const START_TIMEOUT_NS: u64 = 60_000_000_000;
 
-/// The pause before a request is repeated while the previous transaction completes. It is short so that the broker sets the pace.
+/// How long a request is still repeated when the load ends early.
+const STOP_TIMEOUT_NS: u64 = 2_000_000_000;
+
+/// The pause before a request is repeated while the previous transaction completes. The Java client waits 20 ms or more.
 const CONCURRENT_DELAY: Duration = Duration::from_millis(1);
 
+/// The pause after other retriable errors. The Java client waits 100 ms.
 const RETRY_DELAY: Duration = Duration::from_millis(50);
+
+/// The default of `transaction.timeout.ms`.
+pub const TRANSACTION_TIMEOUT_DEFAULT: Duration = Duration::from_secs(60);
 
 /// A transaction ends at the first of its limits. It has at least one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TransactionPlan {
     pub records_max: Option<u32>,
+    /// How long it takes new records, as in `kafka-producer-perf-test`. The wait for their acks comes on top.
     pub duration_max: Option<Duration>,
     /// Every n-th transaction is aborted on purpose.
     pub abort_every: Option<u32>,
+    /// The coordinator aborts a transaction that is open for longer.
+    pub timeout: Duration,
 }
 
 /// The transactions that ended within the measured window.
@@ -43,6 +56,8 @@ pub struct TransactionYield {
     pub aborts: u64,
     /// From the first EndTxn request to the response that confirms the commit.
     pub commit_latency: LatencyHistogram,
+    /// From the first request of a committed transaction to that response.
+    pub duration: LatencyHistogram,
 }
 
 impl TransactionYield {
@@ -50,12 +65,14 @@ impl TransactionYield {
         Self {
             aborts: 0,
             commit_latency: LatencyHistogram::new(),
+            duration: LatencyHistogram::new(),
         }
     }
 
     pub fn merged_with(mut self, other: &Self) -> Self {
         self.aborts += other.aborts;
         self.commit_latency.merge(&other.commit_latency);
+        self.duration.merge(&other.duration);
         self
     }
 }
@@ -67,9 +84,11 @@ pub(super) struct Transactions {
     pub(super) identity: Identity,
     open: Option<Open>,
     ended_count: u64,
+    /// Of all transactions that have ended.
+    ended_record_count: u64,
     /// The coordinator has not given this producer a new epoch, so it sends nothing more.
     is_lost: bool,
-    pub(super) measured: TransactionYield,
+    measured: TransactionYield,
 }
 
 struct Open {
@@ -85,13 +104,18 @@ struct Contact {
     brokers: Vec<BrokerAddress>,
     coordinator: Option<TransactionCoordinator>,
     clock: Clock,
+    live: Arc<Live>,
 }
 
 impl Contact {
-    /// Repeats `request` until it has a final result or `deadline_ns` has passed.
+    fn init(&mut self, deadline_ns: u64, timeout: Duration) -> Result<Identity, ClientError> {
+        self.ask(deadline_ns, |coordinator| coordinator.init(timeout))
+    }
+
+    /// Repeats `request` until it has a final result or `deadline_ns` has passed. A load that ends early shortens the deadline.
     fn ask<T>(
         &mut self,
-        deadline_ns: u64,
+        mut deadline_ns: u64,
         request: impl Fn(&mut TransactionCoordinator) -> Result<T, ClientError>,
     ) -> Result<T, ClientError> {
         loop {
@@ -110,6 +134,9 @@ impl Contact {
             let may_pass = error
                 .code()
                 .map_or(error.is_outage(), ErrorCode::is_retriable);
+            if self.live.is_stopped() || self.live.stage() == LoadStage::Ending {
+                deadline_ns = deadline_ns.min(self.clock.now_ns() + STOP_TIMEOUT_NS);
+            }
             if !(is_concurrent || may_pass) || self.clock.now_ns() >= deadline_ns {
                 return Err(error);
             }
@@ -127,6 +154,7 @@ impl Transactions {
         plan: TransactionPlan,
         producer: &ProducerPlan,
         clock: Clock,
+        live: Arc<Live>,
     ) -> Result<Self, ClientError> {
         let topic = &producer.topic;
         let brokers: BTreeSet<_> = topic
@@ -140,15 +168,17 @@ impl Transactions {
             brokers: Vec::from_iter(brokers),
             coordinator: None,
             clock,
+            live,
         };
         let deadline_ns = clock.now_ns() + START_TIMEOUT_NS;
         Ok(Self {
             plan,
-            identity: contact.ask(deadline_ns, TransactionCoordinator::init)?,
+            identity: contact.init(deadline_ns, plan.timeout)?,
             flow: contact.ask(deadline_ns, TransactionCoordinator::flow)?,
             contact,
             open: None,
             ended_count: 0,
+            ended_record_count: 0,
             is_lost: false,
             measured: TransactionYield::new(),
         })
@@ -163,6 +193,19 @@ impl Transactions {
         let record_count = taken_count + self.open.as_ref().map_or(0, |open| open.record_count);
         let room = |max| u64::from(max).saturating_sub(record_count) as u32;
         self.plan.records_max.map_or(u32::MAX, room)
+    }
+
+    /// The first record of the schedule that does not fit the current transaction.
+    pub(super) fn end_record(&self) -> Option<u64> {
+        Some(self.ended_record_count + u64::from(self.plan.records_max?))
+    }
+
+    /// Tries once to abort a transaction that is still open, because it would block the audit until its timeout.
+    pub(super) fn finish(mut self) -> TransactionYield {
+        if self.open.is_some() {
+            let _ = self.contact.init(0, self.plan.timeout);
+        }
+        self.measured
     }
 
     fn ends_at_ns(&self) -> Option<u64> {
@@ -232,7 +275,8 @@ impl Producer {
                 coordinator.add_partitions(identity, topic, &new)
             };
             if let Err(error) = transactions.contact.ask(self.plan.drain_until_ns, add) {
-                self.outcomes.fail_transaction(Failure::from(&error));
+                self.outcomes
+                    .fail_transaction(Failure::from(&error), &self.live);
             }
         }
     }
@@ -242,7 +286,8 @@ impl Producer {
             .transactions
             .as_mut()
             .expect("the plan has transactions");
-        transactions.open = None;
+        let open = transactions.open.take().expect("a transaction has begun");
+        transactions.ended_record_count += open.record_count;
         transactions.ended_count += 1;
         let (identity, flow, deadline_ns) = (
             transactions.identity,
@@ -259,7 +304,8 @@ impl Producer {
                     coordinator.end(identity, flow, commits)
                 };
                 let ended = transactions.contact.ask(deadline_ns, end);
-                ended.map_err(|error| Fate::Unknown(Failure::from(&error)))
+                let fate = if commits { Fate::Unknown } else { Fate::Failed };
+                ended.map_err(|error| fate(Failure::from(&error)))
             }
         };
         let ended_ns = self.clock.now_ns();
@@ -269,12 +315,13 @@ impl Producer {
             Err(fate) => fate,
         };
         if self.plan.window.contains(ended_ns) {
+            let measured = &mut transactions.measured;
             match fate {
-                Fate::Committed => transactions
-                    .measured
-                    .commit_latency
-                    .record_ns(ended_ns - started_ns),
-                Fate::Aborted | Fate::Failed(_) => transactions.measured.aborts += 1,
+                Fate::Committed => {
+                    measured.commit_latency.record_ns(ended_ns - started_ns);
+                    measured.duration.record_ns(ended_ns - open.begun_ns);
+                }
+                Fate::Aborted | Fate::Failed(_) => measured.aborts += 1,
                 Fate::Unknown(_) => {}
             }
         }
@@ -283,7 +330,7 @@ impl Producer {
         match ended.or_else(|_| {
             transactions
                 .contact
-                .ask(deadline_ns, TransactionCoordinator::init)
+                .init(deadline_ns, transactions.plan.timeout)
         }) {
             Ok(next) if next == identity => {}
             Ok(next @ (id, epoch)) => {

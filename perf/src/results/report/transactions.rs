@@ -15,6 +15,8 @@ pub struct TransactionsReport {
     pub aborts_per_s: f64,
     /// From the EndTxn request to its response.
     pub commit_latency: Option<LatencySummary>,
+    /// From the first request of a committed transaction to that response.
+    pub duration: Option<LatencySummary>,
 }
 
 impl TransactionsReport {
@@ -24,6 +26,7 @@ impl TransactionsReport {
             commits_per_s: per_s(measured.commit_latency.inner().len()),
             aborts_per_s: per_s(measured.aborts),
             commit_latency: measured.commit_latency.summary(),
+            duration: measured.duration.summary(),
         }
     }
 }
@@ -44,12 +47,13 @@ impl fmt::Display for TransactionsReport {
             number(self.commits_per_s),
             number(self.aborts_per_s)
         )?;
-        match &self.commit_latency {
-            Some(latency) => write!(
+        match self.commit_latency.as_ref().zip(self.duration.as_ref()) {
+            Some((latency, duration)) => write!(
                 f,
-                "; commit p50 {} ms, p99 {} ms",
+                "; commit p50 {} ms, p99 {} ms; whole transaction p50 {} ms",
                 number(latency.p50_ms),
-                number(latency.p99_ms)
+                number(latency.p99_ms),
+                number(duration.p50_ms)
             ),
             None => Ok(()),
         }

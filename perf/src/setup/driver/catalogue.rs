@@ -41,7 +41,6 @@ pub const COMMON: Catalogue = &[
 pub const PRODUCER: Catalogue = &[
     ("key.serializer", NoEffect),
     ("value.serializer", NoEffect),
-    ("transaction.timeout.ms", NoEffect),
     // The schedule never waits, so nothing blocks for buffer space.
     ("max.block.ms", NoEffect),
     ("buffer.memory", NotApplied),

@@ -86,6 +86,7 @@ pub struct ProducerConfig {
     pub idempotence: Option<bool>,
     pub compression: Option<Compression>,
     pub retries: Option<u64>,
+    pub transaction_timeout: Option<Duration>,
     pub request_timeout: Option<Duration>,
 }
 
@@ -135,7 +136,9 @@ impl Driver {
         let (consumer_security, of_consumer) = split_security(&file, "consumerConfig")?;
         let [security, other] = [producer_security, consumer_security].map(|own| {
             let entries = common_security.clone().into_iter().chain(own);
-            entries.collect::<Block>()
+            entries
+                .map(|(name, value)| (name, substituted(&value)))
+                .collect::<Block>()
         });
         if security != other {
             let reason =
@@ -183,6 +186,7 @@ impl Driver {
                 idempotence: producer.switch("enable.idempotence")?,
                 compression: producer.compression()?,
                 retries: producer.whole("retries")?,
+                transaction_timeout: producer.milliseconds("transaction.timeout.ms")?,
                 request_timeout: producer.milliseconds("request.timeout.ms")?,
             },
             consumer: ConsumerConfig {
@@ -216,7 +220,7 @@ impl Driver {
         for (name, is_ignored) in [
             ("batchSize", !uses_switch && is_many("batchSize")?),
             (
-                "maxConcurrentTransactions",
+                "maxConcurrentTransactions (each producer has one open transaction; raise --producers)",
                 has_transactions && is_many("maxConcurrentTransactions")?,
             ),
             (
@@ -280,16 +284,20 @@ fn not_supported(file: &SettingsFile, key: &str, reason: String) -> FileError {
     }
 }
 
-/// Some forks write `${NAME:-DEFAULT}`: the environment variable, or the default if it is not set.
-fn substituted(value: &str) -> String {
-    let reference = value
-        .strip_prefix("${")
-        .and_then(|rest| rest.strip_suffix('}'));
-    let Some(reference) = reference else {
-        return value.to_owned();
-    };
-    let (name, default) = reference.split_once(":-").unwrap_or((reference, value));
-    std::env::var(name).unwrap_or_else(|_| default.to_owned())
+/// Some forks write `${NAME}` or `${NAME:-DEFAULT}` within a value: the environment variable, or the default if it is not set. A reference
+/// that has neither stays as it is.
+fn substituted(mut value: &str) -> String {
+    let mut result = String::new();
+    while let Some((before, rest)) = value.split_once("${")
+        && let Some((reference, after)) = rest.split_once('}')
+    {
+        let unchanged = &value[before.len()..value.len() - after.len()];
+        let (name, default) = reference.split_once(":-").unwrap_or((reference, unchanged));
+        result += before;
+        result += std::env::var(name).as_deref().unwrap_or(default);
+        value = after;
+    }
+    result + value
 }
 
 #[cfg(test)]
@@ -378,6 +386,16 @@ consumerConfig: |
         ] {
             assert_eq!(driver(text).unwrap().transaction_records, records, "{text}");
         }
+    }
+
+    #[test]
+    fn variables_are_replaced_within_a_login() {
+        let text = "commonConfig: |\n  sasl.jaas.config=a='${CORELOG_TEST_UNSET:-b}' c='d:${PATH}' e='${CORELOG_TEST_UNSET}${';";
+        let path = std::env::var("PATH").unwrap();
+        assert_eq!(
+            driver(text).unwrap().security.0["sasl.jaas.config"],
+            format!("a='b' c='d:{path}' e='${{CORELOG_TEST_UNSET}}${{';")
+        );
     }
 
     #[test]

@@ -16,7 +16,7 @@ use crate::load::keys::{KEY_COUNT_DEFAULT, KEY_COUNT_MAX, KeyDistributor, ZIPF_E
 use crate::load::payload::Payload;
 use crate::load::producer::frame::Acks;
 use crate::load::producer::retry::{Retries, RetryPolicy};
-use crate::load::producer::transactions::TransactionPlan;
+use crate::load::producer::transactions::{TRANSACTION_TIMEOUT_DEFAULT, TransactionPlan};
 use crate::setup::driver::{ConsumerConfig, Driver};
 use crate::setup::offer::Offer;
 use crate::setup::run_flags::{AcksArg, RunArgs};
@@ -91,7 +91,7 @@ impl RunArgs {
             (None, Some(driver)) => driver as usize,
             (None, None) => IN_FLIGHT_DEFAULT,
         };
-        let transactions = self.transaction_plan(driver.transaction_records)?;
+        let transactions = self.transaction_plan(&driver)?;
         let default_acks = if transactions.is_some() {
             Acks::All
         } else {
@@ -190,13 +190,10 @@ impl RunArgs {
         })
     }
 
-    fn transaction_plan(
-        &self,
-        driver_records: Option<u32>,
-    ) -> Result<Option<TransactionPlan>, PlanError> {
-        let records_max = self
+    fn transaction_plan(&self, driver: &Driver) -> Result<Option<TransactionPlan>, PlanError> {
+        let records_max = self.transaction_records.or(driver
             .transaction_records
-            .or(driver_records.filter(|_| self.transaction_duration.is_none()));
+            .filter(|_| self.transaction_duration.is_none()));
         if records_max.is_none() && self.transaction_duration.is_none() {
             return match self.abort_every {
                 Some(_) => Err(PlanError::WithoutEffect {
@@ -206,10 +203,16 @@ impl RunArgs {
                 None => Ok(None),
             };
         }
+        let timeout = TRANSACTION_TIMEOUT_DEFAULT.max(
+            self.transaction_duration
+                .unwrap_or_default()
+                .saturating_mul(2),
+        );
         Ok(Some(TransactionPlan {
             records_max,
             duration_max: self.transaction_duration,
             abort_every: self.abort_every,
+            timeout: driver.producer.transaction_timeout.unwrap_or(timeout),
         }))
     }
 

@@ -1,5 +1,7 @@
 //! The producer against a fake broker on a real socket.
 
+mod transactions;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -35,9 +37,16 @@ fn produce_with(
     live: &Arc<Live>,
     change: impl FnOnce(&mut ProducerPlan),
 ) -> ProducerResult {
-    let clock = Clock::start();
+    let mut plan = plan(&broker.address);
+    change(&mut plan);
+    Producer::connect(plan, Clock::start(), Arc::clone(live))
+        .expect("the fake broker is there")
+        .run()
+}
+
+fn plan(address: &str) -> ProducerPlan {
     let end_ns = SECONDS * 1_000_000_000;
-    let mut plan = ProducerPlan {
+    ProducerPlan {
         transactions: None,
         run: RUN,
         number: ProducerNumber(0),
@@ -45,7 +54,7 @@ fn produce_with(
         topic: Arc::new(Topic {
             name: "t".to_owned(),
             brokers: Vec::new(),
-            leaders: vec![BrokerAddress(broker.address.clone()); 2],
+            leaders: vec![BrokerAddress(address.to_owned()); 2],
         }),
         schedule: Schedule::Paced {
             start_ns: 0,
@@ -70,11 +79,7 @@ fn produce_with(
             pool_size: 3,
         },
         compression: Compression::None,
-    };
-    change(&mut plan);
-    Producer::connect(plan, clock, Arc::clone(live))
-        .expect("the fake broker is there")
-        .run()
+    }
 }
 
 fn audit(broker: &FakeBroker, result: &ProducerResult) -> AuditFindings {
@@ -155,6 +160,17 @@ fn a_stalled_broker_shows_in_every_record_that_was_due_meanwhile() {
         count >= 290,
         "only {count} of the 300 records that were due in the stall's first 300 ms waited for 200 ms"
     );
+}
+
+#[test]
+fn records_that_wait_for_a_connection_at_the_end_count_as_errors() {
+    let broker = FakeBroker::start(|_| Reaction::HangUp { append: false });
+    let result = produce(&broker, |plan| {
+        plan.retry.retries = Retries::Retriable;
+        plan.drain_until_ns = 250_000_000;
+    });
+    let failed: u64 = result.errors.values().sum();
+    assert_eq!(failed > 0, audit(&broker, &result).records_sent > 0);
 }
 
 #[test]

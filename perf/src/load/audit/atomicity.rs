@@ -1,0 +1,64 @@
+//! Finds torn transactions among those whose outcome the producer never learned.
+
+use std::collections::BTreeMap;
+
+use serde::{Serialize, Serializer};
+
+use crate::load::record::ProducerNumber;
+
+/// What one partition shows of one transaction.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Part {
+    pub topic: String,
+    pub partition: usize,
+    pub producer: ProducerNumber,
+    pub transaction: u64,
+    pub visible_count: u64,
+    pub missing_count: u64,
+}
+
+/// The parts that were audited so far, by transaction. A report has only the number of transactions.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct TransactionsInDoubt(BTreeMap<(ProducerNumber, u64), Parts>);
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+struct Parts {
+    is_any_visible: bool,
+    /// The parts with missing records that have not been reported.
+    incomplete: Vec<Part>,
+}
+
+impl TransactionsInDoubt {
+    pub fn of(part: Part) -> Self {
+        let key = (part.producer, part.transaction);
+        let parts = Parts {
+            is_any_visible: part.visible_count > 0,
+            incomplete: Vec::from_iter((part.missing_count > 0).then_some(part)),
+        };
+        Self(BTreeMap::from([(key, parts)]))
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    /// Returns the parts that lack records although some of their transaction is visible. Each part is returned once.
+    pub fn merge(&mut self, other: Self) -> Vec<Part> {
+        let mut torn = Vec::new();
+        for (key, added) in other.0 {
+            let parts = self.0.entry(key).or_default();
+            parts.is_any_visible |= added.is_any_visible;
+            parts.incomplete.extend(added.incomplete);
+            if parts.is_any_visible {
+                torn.append(&mut parts.incomplete);
+            }
+        }
+        torn
+    }
+}
+
+impl Serialize for TransactionsInDoubt {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.0.len().serialize(serializer)
+    }
+}

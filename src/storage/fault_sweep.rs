@@ -38,6 +38,7 @@ const RULES: RecoveryRules = RecoveryRules {
 const CUT_RULES: TruncationRules = TruncationRules {
     index_interval_bytes: RULES.index_interval_bytes,
     is_compacted: false,
+    verified_from: None,
 };
 
 const FAULTS: [Fault; 5] = [

@@ -69,6 +69,17 @@ impl Truncator {
         &self,
         partition: &Rc<HostedPartition>,
         to: Offset,
+        turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        self.truncate_within(partition, to, None, turn).await
+    }
+
+    /// Like `truncate_to`, but fails instead of removing a record below `verified_from`.
+    pub async fn truncate_within(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        verified_from: Option<Offset>,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
         assert!(
@@ -86,6 +97,7 @@ impl Truncator {
         let rules = TruncationRules {
             index_interval_bytes: config.index_interval_bytes,
             is_compacted: config.cleanup_policy.compact,
+            verified_from,
         };
         self.cut(partition, Offset::ZERO, move |dir| {
             truncation::truncate_to(dir, to, producers, rules)
@@ -93,7 +105,7 @@ impl Truncator {
         .await
     }
 
-    /// The same, but nothing stays, and the log begins at `at`.
+    /// Like `truncate_to`, but nothing stays, and the log begins at `at`.
     pub async fn start_over(
         &self,
         partition: &Rc<HostedPartition>,

@@ -55,6 +55,12 @@ pub enum TruncationError {
         path: PathBuf,
         position: FilePosition,
     },
+    #[error("cannot truncate {} to offset {to}, where no transaction is open: the leader has verified its log only from offset {verified_from}", path.display())]
+    BelowVerified {
+        path: PathBuf,
+        to: Offset,
+        verified_from: Offset,
+    },
     /// Nobody knows where to cut.
     #[error("{}: {damage}", path.display())]
     Checkpoint {
@@ -63,13 +69,15 @@ pub enum TruncationError {
     },
 }
 
-/// What a truncation must know of the topic's settings.
+/// What a truncation must know of the topic's configs and of the leader's log.
 #[derive(Clone, Copy, Debug)]
 pub struct TruncationRules {
     /// `index.interval.bytes`
     pub index_interval_bytes: u64,
     /// `cleanup.policy` has `compact`.
     pub is_compacted: bool,
+    /// In a repair, the leader has read its log from this offset on. This replica may be the last that has the earlier records.
+    pub verified_from: Option<Offset>,
 }
 
 /// The new end of the log.
@@ -147,6 +155,15 @@ pub fn truncate_to(
         let may_lack_markers = rules.is_compacted || first_dirty.is_some();
         let rewound = rewind(dir, &files, end.mark.offset, may_lack_markers)?;
         if rewound.end < end.mark.offset {
+            if let Some(verified_from) = rules.verified_from
+                && rewound.end.max(log_start_offset) < verified_from
+            {
+                return Err(TruncationError::BelowVerified {
+                    path: dir.to_owned(),
+                    to: rewound.end,
+                    verified_from,
+                });
+            }
             end = end_at(rewound.end, rewound.end)?;
         }
         transactions.replace_with(rewound.state, rewound.end);

@@ -228,9 +228,9 @@ def flip_last_value_byte(path, batch_bytes):
         file.write(bytes([byte ^ 1]))
 
 
-def a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder):
+def a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="compact"):
     with LocalCluster(binary, folder, 2, SETTINGS[:2], controllers=1) as cluster:
-        settings = ["cleanup.policy=compact", "min.compaction.lag.ms=3600000", "segment.ms=200", "min.insync.replicas=1"]
+        settings = [f"cleanup.policy={policy}", "min.compaction.lag.ms=3600000", "segment.ms=200", "min.insync.replicas=1"]
         topic, brokers = Replicated(cluster, "compacted", [1, 2], settings), Brokers(cluster)
         brokers.do("compacted", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
         producer = Producer(brokers, Model(), "p", is_v2=True)
@@ -241,6 +241,9 @@ def a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(
         until("the marker is committed", lambda: brokers.offset("compacted", -1) == 3)
         for node in (2, 1):
             cluster.script("stop", node)
+        if policy == "delete":
+            # A compaction leaves this file behind.
+            (topic.directory(2) / "cleaner.checkpoint").touch()
         batch_bytes = len(transactional_batch(producer.identity, 0, b"a", b"v"))
         first, second = topic.segments(2)[:2]
         intact = [first.read_bytes()[:batch_bytes], second.read_bytes()[:batch_bytes]]
@@ -261,7 +264,12 @@ def a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(
         assert all(batch in stored for batch in intact)
 
 
+def a_repair_of_a_formerly_compacted_log_keeps_the_records_that_the_leader_cannot_read(binary, folder):
+    a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="delete")
+
+
 CHECKS = [
+    a_repair_of_a_formerly_compacted_log_keeps_the_records_that_the_leader_cannot_read,
     a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read,
     one_broker_keeps_transactions_atomic_through_compaction_and_kills,
     three_brokers_keep_transactions_atomic_through_compaction_and_kills,

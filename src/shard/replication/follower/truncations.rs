@@ -42,6 +42,11 @@ struct Order {
 #[derive(Clone, Copy)]
 enum Left {
     Below(Offset),
+    /// The leader has read its log from `verified_from` on.
+    BelowDamage {
+        to: Offset,
+        verified_from: Offset,
+    },
     NothingAt(Offset),
 }
 
@@ -76,7 +81,7 @@ impl Truncations {
                     let damage = partition.health.damage();
                     let damaged_from = damage.map(|damage| segment_of(partition, damage.from));
                     match verified_from.max(damaged_from.unwrap_or(verified_from)) {
-                        from if from > log.start() => Left::Below(from),
+                        to if to > log.start() => Left::BelowDamage { to, verified_from },
                         _ => Left::NothingAt(Offset::ZERO),
                     }
                 }
@@ -86,7 +91,8 @@ impl Truncations {
     }
 
     /// The offsets that a repair may delete because of damage at `offset`: the damaged segment and all later segments. In a compacted log
-    /// with transactions that is the whole log, because the truncation continues to a point where no transaction is open.
+    /// with transactions that is the whole log, because the truncation continues to a point where no transaction is open. If the
+    /// truncation finds that it needs more, as in a formerly compacted log, it fails, and the next repair covers the whole log.
     pub fn span_of_damage(partition: &HostedPartition, offset: Offset) -> Span {
         let replica = partition.replica.borrow();
         let is_compacted = partition.config.get().cleanup_policy.compact;
@@ -145,6 +151,11 @@ impl Truncations {
         if is_wanted() {
             let cut = match left {
                 Left::Below(to) => self.truncator.truncate_to(&partition, to, &turn).await,
+                Left::BelowDamage { to, verified_from } => {
+                    self.truncator
+                        .truncate_within(&partition, to, Some(verified_from), &turn)
+                        .await
+                }
                 Left::NothingAt(at) => self.truncator.start_over(&partition, at, &turn).await,
             };
             let is_open_anew = self

@@ -19,7 +19,7 @@ use crate::model::{
     CoordinatorEpoch, Marker, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionOutcome,
 };
-use crate::shard::command::{Command, MarkerItem};
+use crate::shard::command::{Command, MarkerItem, MarkerSender};
 
 pub fn dispatch(
     context: &ApiContext,
@@ -37,6 +37,7 @@ pub fn dispatch(
                         partition,
                         marker: marker?,
                         flow: TransactionFlow::Classic,
+                        sender: MarkerSender::Operator,
                     })
                 };
                 questions.add(context, found.as_deref(), PartitionIndex(*index), item);

@@ -136,10 +136,12 @@ pub enum Planted {
     MarkerNotRetried,
     /// A leader appends a batch that the coordinator did not find in the transaction.
     VerificationIgnored,
+    /// A classic marker does not void a verification of `transaction.version` 2.
+    ClassicMarkerIgnored,
 }
 
 impl Planted {
-    pub const ALL: [Self; 66] = [
+    pub const ALL: [Self; 67] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -206,6 +208,7 @@ impl Planted {
         Self::ReadBeyondLastStableOffset,
         Self::MarkerNotRetried,
         Self::VerificationIgnored,
+        Self::ClassicMarkerIgnored,
     ];
 
     /// Whether it is planted in the world that asks.

@@ -146,6 +146,7 @@ catalogue! {
         DiskBytes => ("disk_bytes", "Disk space used by this shard's partitions"),
         CleanerDirtyPercentMax => ("cleaner_dirty_percent_max", "Highest dirty ratio of a compacted log at the cleaner's last check, in percent"),
         OldestOpenTransactionAgeSeconds => ("oldest_open_transaction_age_seconds", "Seconds for which the oldest open transaction has been open in a partition that this shard leads"),
+        AbortedIndexBytes => ("aborted_index_bytes", "Memory used by the aborted-transaction indexes of this shard's partitions"),
         DirectIo => ("direct_io", "1 if this shard's segments use O_DIRECT, 0 if the file system does not support it"),
         ClockHeldMs => ("clock_held_ms", "Milliseconds of a forward clock jump that time-based retention is currently ignoring"),
         LogDirectoriesOffline => ("log_directories_offline", "Log directories that are offline after an I/O error"),

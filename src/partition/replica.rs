@@ -4,7 +4,9 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::LogEnd;
-use crate::model::{CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs};
+use crate::model::{
+    CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
+};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::durable_end::DurableEnd;
 use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
@@ -482,6 +484,10 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.confirmed_end.on_appended(self.log.end());
         if header.attributes.is_transactional() {
             self.on_transactional(header, self.log.end(), now);
+            if kind == TransactionalAppend::Marker(TransactionFlow::Classic) {
+                let transactions = self.producers.transactions_mut();
+                transactions.note_classic_marker(header.producer_id);
+            }
         }
         if let Some(producer) = &producer {
             let timestamp = header.max_timestamp;

@@ -3,7 +3,10 @@
 //! A batch that lands after its transaction's marker would open a transaction that no coordinator ends. So the coordinator verifies a
 //! transaction before its first batch (KIP-890), and the append checks that no marker has arrived since the verification began.
 
-use crate::model::{LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow};
+use crate::io::planted::Planted;
+use crate::model::{
+    CoordinatorEpoch, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
+};
 use crate::partition::replica::ProducerRefusal;
 use crate::storage::transactions::transaction_state::{
     OPEN_TRANSACTIONS_PER_PARTITION_MAX, TransactionState,
@@ -16,6 +19,20 @@ pub struct TransactionGuard {
     pub flow: TransactionFlow,
     /// The log end offset when the verification began. `None` if there was none, because the transaction was open already.
     pub verified_at: Option<Offset>,
+}
+
+impl TransactionGuard {
+    /// Whether a marker that may have ended the verified transaction has arrived since the verification began.
+    pub fn is_voided(self, state: &TransactionState, id: ProducerId) -> bool {
+        let marker_offset = state.producer(id).map(|producer| match self.flow {
+            TransactionFlow::Classic => producer.marker_offset,
+            TransactionFlow::V2 if Planted::ClassicMarkerIgnored.is_here() => Offset::UNKNOWN,
+            // A V2 marker either ends an earlier transaction, or has a higher epoch and fences the batch. But a client may also end the
+            // transaction with a classic EndTxn.
+            TransactionFlow::V2 => producer.classic_marker_offset,
+        });
+        self.verified_at.is_some() && marker_offset >= self.verified_at
+    }
 }
 
 /// What a batch has to do with transactions.
@@ -68,18 +85,25 @@ pub fn check_batch(
         return Ok(());
     }
     // An open transaction of an older epoch must end first, or the next commit would cover its records.
-    let Some(verified_at) = guard.verified_at.filter(|_| !state.is_open(id)) else {
-        return Err(ProducerRefusal::NotInTransaction);
-    };
-    // Under V2 the marker of this transaction has a higher epoch and fences the batch. Any other marker ends an earlier transaction.
-    let marker_offset = state.producer(id).map(|producer| producer.marker_offset);
-    if guard.flow == TransactionFlow::Classic && marker_offset >= Some(verified_at) {
+    if guard.verified_at.is_none() || state.is_open(id) || guard.is_voided(state, id) {
         return Err(ProducerRefusal::NotInTransaction);
     }
     if state.open_transactions().len() >= OPEN_TRANSACTIONS_PER_PARTITION_MAX {
         return Err(ProducerRefusal::TooManyTransactions);
     }
     Ok(())
+}
+
+/// The marker to append for an operator. It never raises the coordinator epoch: the partition would refuse the real coordinator's markers,
+/// and the producer's next transaction would hang.
+pub fn forced_marker(state: &TransactionState, asked: Marker) -> Marker {
+    let first = CoordinatorEpoch(LeaderEpoch::FIRST.0);
+    let producer = state.producer(asked.producer_id);
+    let known = producer.map_or(first, |producer| producer.coordinator_epoch.max(first));
+    Marker {
+        coordinator_epoch: asked.coordinator_epoch.min(known),
+        ..asked
+    }
 }
 
 pub fn check_marker(

@@ -161,6 +161,14 @@ pub struct MarkerItem {
     pub marker: Marker,
     /// Under `V2` the marker's epoch must be above that of the open transaction (KIP-1228).
     pub flow: TransactionFlow,
+    pub sender: MarkerSender,
+}
+
+#[derive(Clone, Copy, Debug)]
+pub enum MarkerSender {
+    Coordinator,
+    /// With WriteTxnMarkers.
+    Operator,
 }
 
 #[derive(Debug)]

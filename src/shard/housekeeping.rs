@@ -97,7 +97,7 @@ impl Housekeeping {
                 .into_iter()
                 .map(|it| it.replica.borrow().log().size_bytes());
             context.metrics().set_gauge(Gauge::DiskBytes, sizes.sum());
-            publish_transaction_age(parts);
+            publish_transaction_gauges(parts);
         }
     }
 
@@ -156,22 +156,21 @@ pub async fn evict_on_demand(context: Rc<ShardContext>) {
 }
 
 /// A transaction that stays open holds back `read_committed` consumers and compaction.
-fn publish_transaction_age(parts: &Parts) {
+fn publish_transaction_gauges(parts: &Parts) {
     let now = parts.context.append_time();
+    let mut index_bytes = 0;
     let since = parts.table.all().into_iter().filter_map(|partition| {
         let mut replica = partition.replica.borrow_mut();
-        let since = replica
-            .producers_mut()
-            .transactions_mut()
-            .oldest_open_since(now);
+        let transactions = replica.producers_mut().transactions_mut();
+        index_bytes += transactions.aborted().memory_bytes() as u64;
+        let since = transactions.oldest_open_since(now);
         since.filter(|_| replica.leader().is_ok())
     });
     let age_ms = since.min().map_or(0, |since| now.0.saturating_sub(since.0));
     let age_seconds = u64::try_from(age_ms).unwrap_or(0) / 1_000;
-    parts
-        .context
-        .metrics()
-        .set_gauge(Gauge::OldestOpenTransactionAgeSeconds, age_seconds);
+    let metrics = parts.context.metrics();
+    metrics.set_gauge(Gauge::OldestOpenTransactionAgeSeconds, age_seconds);
+    metrics.set_gauge(Gauge::AbortedIndexBytes, index_bytes);
 }
 
 fn publish_gauges(parts: &Parts) {

@@ -131,12 +131,9 @@ pub fn append_marker<H: HostedCoordinator>(
             .fill(slot, Err(PartitionError::TimedOut));
     }
     let receipt = AppendReceipt::default();
-    let done = writer.intake.append_own_marker(
-        tenure.partition(),
-        item.marker,
-        item.flow,
-        receipt.clone(),
-    );
+    let done = writer
+        .intake
+        .append_own_marker(tenure.partition(), item, receipt.clone());
     writer.appends.borrow_mut().push_back(OwnAppend {
         writes: vec![write],
         size_bytes: MARKER_BYTES_MAX,

@@ -28,8 +28,8 @@ use crate::record::encode::BatchBuilder;
 use crate::record::{Attributes, RecordBatchHeader, marker};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
-    AppendItem, AppendRequest, MarkerItem, PartitionError, ProducerTransaction, ReadBounds,
-    ReadClient, ReadDone, ReadItem, ReadRequest,
+    AppendItem, AppendRequest, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
+    ReadBounds, ReadClient, ReadDone, ReadItem, ReadRequest,
 };
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::reply_group::ReplySlot;
@@ -163,6 +163,7 @@ impl Fixture {
                 outcome,
             },
             flow: self.flow,
+            sender: MarkerSender::Coordinator,
         };
         let (reply, replies) = ReplyTo::outside();
         self.shard

@@ -51,6 +51,22 @@ fn a_marker_or_an_election_during_the_verification_voids_it() {
 }
 
 #[test]
+fn a_classic_marker_voids_a_v2_verification_of_the_same_producer_only() {
+    TestShard::run(async |shard| {
+        let mut log = Fixture::new(shard, V2, &[]).await;
+        let (late, other) = (log.send((1, 0), 0), log.send((2, 1), 0));
+        executor::sleep(Duration::from_millis(1)).await;
+        log.end((2, 1), Commit).await.unwrap();
+        log.flow = Classic;
+        log.end((1, 0), Abort).await.unwrap();
+        assert!(matches!(late.await, Err(PartitionError::Unverified(why)) if why.is_retriable()));
+        assert_eq!(other.await.unwrap(), 2);
+        log.flow = V2;
+        assert_eq!(log.send((1, 0), 0).await.unwrap(), 3);
+    });
+}
+
+#[test]
 fn under_v2_the_next_transaction_waits_for_the_marker_of_the_last() {
     TestShard::run(async |shard| {
         let log = Fixture::new(shard, V2, &[]).await;

@@ -14,7 +14,7 @@ use crate::peer::transaction_message::{
 };
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{
-    AppendReply, Command, MarkerItem, Message, PartitionError, TransactionItem,
+    AppendReply, Command, MarkerItem, MarkerSender, Message, PartitionError, TransactionItem,
 };
 use crate::shard::context::ShardContext;
 use crate::transaction::{Producer, TransactionError, TransactionReply, TransactionRequest};
@@ -87,6 +87,7 @@ impl LocalShards {
                     partition,
                     marker,
                     flow,
+                    sender: MarkerSender::Coordinator,
                 });
             }
         }

@@ -83,6 +83,10 @@ impl AbortedIndex {
         self.entries.is_empty()
     }
 
+    pub fn memory_bytes(&self) -> usize {
+        self.entries.capacity() * size_of::<AbortedTransaction>()
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = &AbortedTransaction> {
         self.entries.iter()
     }

@@ -115,6 +115,7 @@ impl ProducerRow {
             coordinator_epoch: CoordinatorEpoch(self.coordinator_epoch),
             marker_offset: self.marker_offset,
             marker_timestamp: TimestampMs(self.marker_timestamp),
+            classic_marker_offset: Offset::UNKNOWN,
             open: self.open.map(|open| OpenTransaction {
                 start: LogMark {
                     segment: open.segment,

@@ -35,6 +35,9 @@ pub struct TransactionalProducer {
     /// `UNKNOWN` before the first marker.
     pub marker_offset: Offset,
     pub marker_timestamp: TimestampMs,
+    /// The last marker of the classic flow that this replica has appended as the leader, or `UNKNOWN`. It is not stored: the log does not
+    /// record the flow, and only the verifications in flight need it.
+    pub classic_marker_offset: Offset,
     pub open: Option<OpenTransaction>,
 }
 
@@ -44,6 +47,7 @@ impl TransactionalProducer {
         coordinator_epoch: CoordinatorEpoch::NONE,
         marker_offset: Offset::UNKNOWN,
         marker_timestamp: TimestampMs::NONE,
+        classic_marker_offset: Offset::UNKNOWN,
         open: None,
     };
 
@@ -207,8 +211,16 @@ impl TransactionState {
             marker_offset: offset,
             marker_timestamp: timestamp,
             open: None,
+            ..before
         };
         self.change(id, after, offset, ended);
+    }
+
+    /// The producer's last marker belongs to the classic flow.
+    pub fn note_classic_marker(&mut self, id: ProducerId) {
+        if let Some(producer) = self.producers.get_mut(&id) {
+            producer.classic_marker_offset = producer.marker_offset;
+        }
     }
 
     fn change(

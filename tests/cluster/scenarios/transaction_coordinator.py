@@ -188,4 +188,25 @@ def a_single_broker_fences_times_out_limits_and_lists(binary, folder):
         until("the commit is written", lambda: marker_types(topic, 1) == [0, 0, 1])
 
 
-CHECKS = [an_acknowledged_commit_gets_its_markers_after_the_coordinator_is_killed, a_single_broker_fences_times_out_limits_and_lists]
+def a_forced_abort_with_too_high_a_coordinator_epoch_does_not_block_the_producer(binary, folder):
+    with LocalCluster(binary, folder, 1, SETTINGS) as cluster, SchemaWire(cluster.clients[1]) as wire:
+        topic = Replicated(cluster, "t", replicas=[1])
+        producer = Producer(topic, await_coordinator(topic, 1), "p")
+        assert producer.init() == NONE
+        producer.begin(1)
+        marker = {"ProducerId": producer.id, "ProducerEpoch": producer.epoch, "CoordinatorEpoch": 1000}
+        topics = [{"Name": "t", "PartitionIndexes": [0]}]
+        assert not error_codes(wire.ask("WriteTxnMarkers", {"Markers": [{**marker, "Topics": topics}]}, 1))
+        assert last_stable_offset(topic, 1) == 2
+        assert producer.init() == NONE
+        producer.begin(1)
+        assert producer.commit() == NONE
+        until("the commit is written", lambda: marker_types(topic, 1) == [0, 0, 1])
+        until("the abort is counted", lambda: cluster.of_shards(1, "aborted_index_bytes") > 0)
+
+
+CHECKS = [
+    an_acknowledged_commit_gets_its_markers_after_the_coordinator_is_killed,
+    a_single_broker_fences_times_out_limits_and_lists,
+    a_forced_abort_with_too_high_a_coordinator_epoch_does_not_block_the_producer,
+]

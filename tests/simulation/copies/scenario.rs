@@ -133,7 +133,13 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
     let uses_self_healing = self_healing::is_used(seed, planted);
     let played = match workload {
         Workload::Plain => scenario.play(uses_self_healing),
-        Workload::Transactions => scenario.play_transactions(uses_self_healing),
+        Workload::Transactions => {
+            // The seeds that are pinned for the other faults run without these producers.
+            let mixes_flows = planted.map_or(seed % 2 == 1, |fault| {
+                fault == Planted::ClassicMarkerIgnored
+            });
+            scenario.play_transactions(uses_self_healing, mixes_flows)
+        }
     };
     scenario
         .stage

@@ -12,13 +12,15 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 
 use crate::io::executor;
-use crate::model::{Marker, ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
+use crate::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
 use crate::partition::leader::Acks;
 use crate::partition::replica::ProducerRefusal;
 use crate::partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
 use crate::record::{RecordBatchHeader, marker};
 use crate::shard::call::Call;
-use crate::shard::command::{AppendReply, MarkerItem, PartitionError, ProducerTransaction};
+use crate::shard::command::{
+    AppendReply, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
+};
 use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::token::{AppendReceipt, AppendToken};
@@ -114,7 +116,15 @@ impl Intake {
             executor::sleep(Duration::from_millis(pause_ms)).await;
             answer = verifier.verify(request.clone()).await;
         }
-        answer.map(|()| guard).map_err(PartitionError::Unverified)
+        answer.map_err(PartitionError::Unverified)?;
+        // Under V2 the marker may be that of the previous transaction, so the producer may try again.
+        let replica = partition.replica.borrow();
+        if guard.flow == TransactionFlow::V2
+            && guard.is_voided(replica.producers().transactions(), id)
+        {
+            return Err(PartitionError::Unverified(VerifyRefusal::Concurrent));
+        }
+        Ok(guard)
     }
 
     /// Takes a batch of a produce request that has a transactional id.
@@ -248,13 +258,12 @@ impl Intake {
     pub fn append_own_marker(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
-        marker: Marker,
-        flow: TransactionFlow,
+        item: MarkerItem,
         receipt: AppendReceipt,
     ) -> Call<Vec<AppendReply>> {
         let (reply, call) = self.context.router().open_call();
         let token = self.own_token(ReplySlot::of_one(reply));
-        self.append_marker(partition, marker, flow, token.with_receipt(receipt));
+        self.append_marker(partition, item, token.with_receipt(receipt));
         call
     }
 
@@ -265,7 +274,7 @@ impl Intake {
             Ok(_) if self.context.is_stopping() => {
                 self.replies.refuse(token, PartitionError::Stopping);
             }
-            Ok(partition) => self.append_marker(&partition, item.marker, item.flow, token),
+            Ok(partition) => self.append_marker(&partition, item, token),
             Err(why) => self.replies.refuse(token, why),
         }
     }
@@ -273,13 +282,19 @@ impl Intake {
     fn append_marker(
         self: &Rc<Self>,
         partition: &Rc<HostedPartition>,
-        marker: Marker,
-        flow: TransactionFlow,
+        item: MarkerItem,
         token: AppendToken,
     ) {
         debug_assert_eq!(token.acks(), Acks::All);
+        let marker = match item.sender {
+            MarkerSender::Coordinator => item.marker,
+            MarkerSender::Operator => {
+                let replica = partition.replica.borrow();
+                transaction_guard::forced_marker(replica.producers().transactions(), item.marker)
+            }
+        };
         let records = marker::encode(&marker, self.context.clock().now()).into();
-        let token = token.with_transaction(TransactionalAppend::Marker(flow));
+        let token = token.with_transaction(TransactionalAppend::Marker(item.flow));
         self.append_of_broker(partition, records, BatchSource::Marker, token);
     }
 }

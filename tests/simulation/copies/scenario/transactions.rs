@@ -27,10 +27,17 @@ pub const SETTINGS: [(&str, &str); 2] = [
 const AIM_MS: u64 = 1_000;
 
 impl Scenario {
-    pub(super) fn play_transactions(&mut self, uses_self_healing: bool) -> Option<()> {
+    pub(super) fn play_transactions(
+        &mut self,
+        uses_self_healing: bool,
+        mixes_flows: bool,
+    ) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(create_topics)])?;
         self.watch()?;
         let mut clients = self.spawn_transactional_clients();
+        if mixes_flows {
+            clients.push(self.spawn(source::run_with_mixed_flows));
+        }
         self.stage.run_for(1_000)?;
         self.kill_coordinator_at_acknowledgement()?;
         self.vary_moves(5)?;

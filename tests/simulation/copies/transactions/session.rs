@@ -218,6 +218,14 @@ impl Session {
         self.send(batch.log, &[&batch.request]).await;
     }
 
+    /// Sends the batch and a classic EndTxn request at about the same time, each once. The producer never commits afterwards.
+    pub async fn send_during_classic_abort(&mut self, batch: &Batch) {
+        let (load, request) = (self.load.clone(), self.end_request(false));
+        let mut coordinator = Coordinator::of_transactions(self.id.0.clone());
+        let abort = coordinator.ask(&load, 4, &request, |response| response.error_code);
+        futures_lite::future::zip(self.send_late(batch), abort).await;
+    }
+
     /// In the v2 flow, requests of an earlier transaction must have no effect on the current one.
     pub async fn replay_old_requests(&mut self) {
         if !self.is_v2() {
@@ -370,13 +378,17 @@ impl Session {
         !self.needs_init && self.end(false).await.0.is_ok()
     }
 
-    /// The result and the number of attempts.
-    async fn end(&mut self, commits: bool) -> (Result<(), Failed>, usize) {
-        let request = EndTxnRequest::default()
+    fn end_request(&self, commits: bool) -> EndTxnRequest {
+        EndTxnRequest::default()
             .with_transactional_id(self.id.clone())
             .with_producer_id(self.producer.0.0.into())
             .with_producer_epoch(self.producer.1.0)
-            .with_committed(commits);
+            .with_committed(commits)
+    }
+
+    /// The result and the number of attempts.
+    async fn end(&mut self, commits: bool) -> (Result<(), Failed>, usize) {
+        let request = self.end_request(commits);
         let version = if self.is_v2() { 5 } else { 3 };
         let mut attempt_count = 0;
         let result = loop {

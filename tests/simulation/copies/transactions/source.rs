@@ -83,6 +83,23 @@ pub async fn run_short_lived(load: Rc<Load>) {
     }
 }
 
+/// Short-lived producers that write in the v2 flow, and abort in the classic flow while their last batch is being verified.
+pub async fn run_with_mixed_flows(load: Rc<Load>) {
+    for number in 0.. {
+        think(1_500).await;
+        if load.is_over.get() {
+            return;
+        }
+        let mut session = Session::new(&load, &format!("mixed-{number}"), TransactionFlow::V2);
+        session.begin().await;
+        let first = session.batch(any_log(), &[None]);
+        if session.produce(vec![first]).await.is_ok() {
+            let late = session.batch(any_log(), &[None]);
+            session.send_during_classic_abort(&late).await;
+        }
+    }
+}
+
 async fn write(session: &mut Session) -> Result<(), Failed> {
     for _ in 0..=up_to(3) {
         let log = any_log();

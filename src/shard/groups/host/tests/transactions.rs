@@ -9,6 +9,7 @@ use crate::model::TransactionOutcome::{self, Abort, Commit};
 use crate::model::{
     CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, TransactionFlow, TransactionalId,
 };
+use crate::shard::command::MarkerSender;
 use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 
 /// A transaction coordinator that gives this answer after a second.
@@ -70,6 +71,7 @@ fn mark(
         partition: offsets.partition,
         marker,
         flow: TransactionFlow::Classic,
+        sender: MarkerSender::Coordinator,
     };
     let (reply, replies) = ReplyTo::outside();
     shard.parts.groups.write_markers(vec![item], reply);

@@ -6,7 +6,7 @@
 //!
 //! After SaslHandshake 0 the mechanism's messages travel in bare frames, and a failure only closes the connection.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,10 +23,11 @@ use crate::api::context::ApiContext;
 use crate::api::reply::{Reply, RequestId};
 use crate::api::text::message;
 use crate::config::SaslSettings;
+use crate::controller::ScramChange;
 use crate::io::clock::Monotonic;
 use crate::io::worker_pool::WorkerPool;
 use crate::metrics::Counter;
-use crate::model::{Principal, ScramMechanism};
+use crate::model::{Principal, ScramCredential, ScramMechanism};
 use crate::protocol::request::Request;
 use crate::sasl::{Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step};
 
@@ -48,6 +49,16 @@ pub struct ListenerLogin {
     pub authenticator: Authenticator,
     pub settings: SaslSettings,
     pub workers: WorkerPool,
+    /// The users of `sasl.scram.initial.users.file`. They count only until the metadata log has had a SCRAM credential.
+    pub initial_users: OnceLock<Vec<ScramChange>>,
+}
+
+impl ListenerLogin {
+    fn initial_credential(&self, user: &str, mechanism: ScramMechanism) -> Option<ScramCredential> {
+        let mut users = self.initial_users.get()?.iter();
+        let mut credentials = users.find(|change| change.user == user)?.credentials.iter();
+        credentials.find(|(own, _)| *own == mechanism)?.1.clone()
+    }
 }
 
 /// The text is for the broker's log.
@@ -71,6 +82,8 @@ pub enum LoginError {
     Expired(Principal),
     #[error("too many logins are in progress")]
     Busy,
+    #[error("the cluster stored its first SCRAM users during the login, so the client must retry")]
+    UsersStored,
     #[error("no login within sasl.server.login.timeout.ms")]
     TimedOut,
     #[error("too many connections have not logged in, and this was the oldest")]
@@ -95,6 +108,8 @@ pub struct Session {
     listener: Arc<ListenerLogin>,
     exchange: Option<Exchange>,
     is_bare: bool,
+    /// The open challenge has the salt of this node's initial users. The metadata log may get the salt of another node.
+    has_initial_salt: bool,
     established: Option<Established>,
     reauthenticated_at: Option<Monotonic>,
 }
@@ -126,6 +141,7 @@ impl Session {
             listener,
             exchange: None,
             is_bare: false,
+            has_initial_salt: false,
             established: None,
             reauthenticated_at: None,
         }
@@ -259,11 +275,14 @@ impl Session {
             Exchange::TokenRefused(reason) => return (Answer::Refusal(reason.into()), None),
             Exchange::MechanismChanged => return changed("mechanism"),
         };
+        let has_stored_users = context.image().has_had_scram_credential();
+        let is_salt_outdated = std::mem::take(&mut self.has_initial_salt) && has_stored_users;
         let Some(step) = self.check(context, mechanism, login, message).await else {
             return (Answer::Close, Some(LoginError::Busy));
         };
         match step {
             Step::Challenge(login, bytes) => {
+                self.has_initial_salt = !has_stored_users;
                 self.exchange = Some(Exchange::Running(mechanism, login));
                 (send(bytes, Duration::ZERO), None)
             }
@@ -284,6 +303,7 @@ impl Session {
                 let error = LoginError::Refused(mechanism, failure);
                 (send(reason.into(), Duration::ZERO), Some(error))
             }
+            Step::Failed(_) if is_salt_outdated => (Answer::Close, Some(LoginError::UsersStored)),
             Step::Failed(failure) => {
                 // Clients match these texts of Kafka's. They do not say whether the user exists.
                 let reason = match mechanism {
@@ -318,8 +338,15 @@ impl Session {
         let decoy_seed = image.cluster_id().to_bits().to_be_bytes();
         // Every mechanism refuses a message of this length, so a queued check keeps no more, and none of a receive buffer.
         let message = message[..message.len().min(ServerLogin::MESSAGE_BYTES_MAX + 1)].to_vec();
+        let has_stored_users = image.has_had_scram_credential();
         let run = move || {
-            let lookup = |user: &str, scram: ScramMechanism| credentials.get(user, scram).cloned();
+            let lookup = |user: &str, scram: ScramMechanism| {
+                if has_stored_users {
+                    credentials.get(user, scram).cloned()
+                } else {
+                    listener.initial_credential(user, scram)
+                }
+            };
             login.step(&message, &listener.authenticator, &lookup, &decoy_seed, now)
         };
         if !self.listener.authenticator.is_slow(mechanism) {

@@ -11,6 +11,7 @@ use crate::io::{executor, fs};
 use crate::metadata::{ClusterLevel, MetadataImage};
 use crate::model::ScramMechanism;
 use crate::sasl::scram;
+use crate::server::connection_rules::ConnectionRules;
 
 use super::controller_executor::ControllerExecutor;
 
@@ -54,6 +55,17 @@ pub(super) fn read(
         }
     });
     Ok(changes.collect())
+}
+
+/// The cluster stores the users only at a level that every node must reach first, and brokers serve clients before then.
+pub(super) fn admit(users: &[ScramChange], rules: &ConnectionRules, image: &MetadataImage) {
+    rules.admit_initial_users(users);
+    if users.is_empty() && rules.offers_scram() && !image.has_had_scram_credential() {
+        tracing::warn!(
+            "SCRAM is enabled, but the cluster has no SCRAM user: set {INITIAL_USERS_FILE}, which replaces Kafka's --add-scram, \
+             or run `corelog user create` with another login"
+        );
+    }
 }
 
 fn parse(bytes: &[u8]) -> Result<BTreeMap<String, String>, String> {

@@ -223,6 +223,7 @@ impl JoiningNode {
             );
         }
         let initial_users = initial_users::read(config, &image)?;
+        initial_users::admit(&initial_users, &self.connection_rules, &image);
         let (asks_to_stop, stop) = foreign_lane(1);
         let mut node = Node {
             addresses: Vec::new(),

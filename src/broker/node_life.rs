@@ -44,7 +44,7 @@ const CERTAIN_RELEASE_AWAITED: Duration = Duration::from_secs(3);
 /// How long a broker that was just unfenced keeps clients waiting for directories of new topics. It already leads other partitions.
 const NEW_TOPICS_AWAITED: Duration = Duration::from_millis(200);
 
-/// How long a starting node waits for its initial SCRAM users. It then serves, and keeps trying to create them.
+/// How long a starting node waits for the cluster to store its initial SCRAM users. It then admits them from its file, and keeps trying.
 const INITIAL_USERS_AWAITED: Duration = Duration::from_secs(2);
 
 pub struct NodeLife {

@@ -1,10 +1,11 @@
 //! What all shards share to decide which new connections they serve: limits, and the login of each SASL listener.
 
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use crate::api::sasl_session::ListenerLogin;
 use crate::config::{BrokerConfig, ConfigError};
+use crate::controller::ScramChange;
 use crate::io::descriptors::DescriptorShare;
 use crate::io::worker_pool::WorkerPool;
 use crate::sasl::{Authenticator, SetupError};
@@ -57,6 +58,7 @@ impl ConnectionRules {
                     authenticator: Authenticator::for_listener(config, &listener.name)?,
                     settings: config.sasl_settings(&listener.name)?,
                     workers,
+                    initial_users: OnceLock::new(),
                 })),
                 None => None,
             };
@@ -69,5 +71,23 @@ impl ConnectionRules {
             listeners,
             shard_count,
         })
+    }
+
+    /// Lets these users log in until the cluster has stored its first SCRAM users. Only the first call counts.
+    pub fn admit_initial_users(&self, users: &[ScramChange]) {
+        for login in self.logins() {
+            login.initial_users.get_or_init(|| users.to_vec());
+        }
+    }
+
+    pub fn offers_scram(&self) -> bool {
+        let mut mechanisms = self
+            .logins()
+            .flat_map(|login| login.authenticator.mechanisms());
+        mechanisms.any(|mechanism| mechanism.scram().is_some())
+    }
+
+    fn logins(&self) -> impl Iterator<Item = &ListenerLogin> {
+        self.listeners.iter().filter_map(|own| own.login.as_deref())
     }
 }

@@ -233,7 +233,14 @@ def librdkafka_manages_credentials(broker):
     assert code(alter([deletion])) == 0 and not broker.accepts(SHA_256, "frank")
 
 
+def an_initial_user_logs_in_before_the_cluster_can_store_it(binary, folder):
+    with sasl_broker(binary, folder, "cluster.level.pin=2") as broker:
+        for mechanism in (PLAIN, SHA_256, SHA_512):
+            assert broker.accepts(mechanism, "alice") and not broker.accepts(mechanism, "alice", "wrong")
+
+
 CHECKS = [
+    an_initial_user_logs_in_before_the_cluster_can_store_it,
     librdkafka_logs_in_with_each_mechanism_and_learns_of_a_refusal,
     nothing_is_served_before_a_login,
     a_replayed_or_incomplete_scram_exchange_is_refused,

@@ -10,7 +10,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use prometheus_client::metrics::counter::Counter;
-use tokio::sync::Semaphore;
+use tokio::sync::Mutex;
 
 use super::connection_limit::Peer;
 use super::readiness::{Phase, Readiness};
@@ -24,9 +24,6 @@ use crate::io::tls::ServerTls;
 use crate::metadata::MetadataImage;
 use crate::model::{Principal, TimestampMs};
 use crate::sasl::Authenticator;
-
-/// Logins that wait for their check. Further logins get the status 503, so connections stay free for the health checks.
-const LOGINS_AT_ONCE_MAX: usize = 16;
 
 /// A failed login is answered this late, which limits the rate of guesses.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);
@@ -84,7 +81,10 @@ pub(super) struct Access {
     readiness: Arc<Readiness>,
     /// Hashes passwords and verifies tokens. Only a listener with SASL has it.
     worker: Option<Worker>,
-    logins: Semaphore,
+    /// Logins queue here in order, at most one for each connection. A client that disconnects leaves this queue, but would not leave
+    /// the worker's.
+    login_queue: Arc<Mutex<()>>,
+    has_initial_users: bool,
     pub(super) refusals: Counter,
 }
 
@@ -126,7 +126,8 @@ impl Access {
             authorizer: Arc::new(config.authorizer.clone()),
             cluster,
             readiness,
-            logins: Semaphore::new(LOGINS_AT_ONCE_MAX),
+            login_queue: Arc::default(),
+            has_initial_users: config.initial_users_file().is_some(),
             refusals: Counter::default(),
         })
     }
@@ -184,9 +185,11 @@ impl Access {
             return Ok(certified.cloned().unwrap_or_else(Principal::anonymous));
         };
         let credentials = Credentials::parse(header.ok_or(Refusal::NoLogin)?.as_bytes());
-        let _permit = self.logins.try_acquire().map_err(|_| Refusal::Busy)?;
-        let has_users = image.is_some();
+        let has_users = (image.as_ref())
+            .is_some_and(|image| image.has_had_scram_credential() || !self.has_initial_users);
+        let first_in_queue = self.login_queue.clone().lock_owned().await;
         let check = move || {
+            let _held_during_the_check = first_in_queue;
             credentials
                 .ok_or("malformed Authorization header")?
                 .check(&authenticator, image.as_deref())

@@ -4,6 +4,7 @@ import base64
 import http.client
 import json
 import ssl
+from concurrent.futures import ThreadPoolExecutor
 
 from certificates import Authority
 from harness.local_cluster import LocalCluster, run, until
@@ -49,6 +50,10 @@ def the_console_shows_only_what_the_acls_allow(binary, folder):
             assert get(cluster, path, context, "ann:wrong")[0] == 401, path
             assert ann(path)[0] == 403, path
         assert get(cluster, "/", context, "unset:")[0] == 401
+        with ThreadPoolExecutor(48) as clients:
+            logins = (["ann:wrong"] * 23 + ["root:root:secret"]) * 4
+            statuses = list(clients.map(lambda login: get(cluster, "/metrics", context, login)[0], logins))
+        assert statuses == ([401] * 23 + [200]) * 4, f"failed logins must not lock out others: {statuses}"
         status, verdict = get(cluster, "/can-stop", context)
         assert status == 503 and "(hidden)" in verdict and "private" not in verdict, verdict
         assert "private" in get(cluster, "/can-stop", context, "root:root:secret")[1]

@@ -41,6 +41,10 @@ pub enum StoreProblem {
     Jks(String),
     #[error("it is neither PEM nor PKCS12")]
     UnknownFormat,
+    #[error(
+        "it is a certificate in DER; convert it with: openssl x509 -inform DER -in OLD -out NEW"
+    )]
+    DerCertificate,
     #[error("invalid PKCS12: {0}")]
     Pkcs12(String),
     #[error("a PEM block is cut short or is not base64")]
@@ -51,9 +55,16 @@ pub enum StoreProblem {
         "the private key has OpenSSL's legacy encryption; convert it with: openssl pkcs8 -topk8 -in OLD -out NEW"
     )]
     LegacyEncryption,
+    #[error(
+        "the private key is encrypted with an obsolete cipher; convert it with: openssl pkcs8 -topk8 -provider legacy -provider default \
+         -in OLD -out NEW"
+    )]
+    ObsoleteCipher,
     #[error("it has no private key")]
     NoKey,
-    #[error("it has {0} private keys, but must have one")]
+    #[error(
+        "it has {0} private keys, but must have one: remove the others, as with keytool -delete -alias NAME"
+    )]
     SeveralKeys(usize),
     #[error("it has no certificate")]
     NoCertificate,

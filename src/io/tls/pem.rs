@@ -5,6 +5,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use p12_keystore::Pkcs12Archive;
+use p12_keystore::error::Error as Pkcs12Error;
 use pkcs8::EncryptedPrivateKeyInfoRef;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
@@ -41,10 +42,8 @@ pub(super) fn private_key(
         "" => Ok(PrivateKeyDer::Pkcs8(der.into())),
         "RSA" => Ok(PrivateKeyDer::Pkcs1(der.into())),
         "EC" => Ok(PrivateKeyDer::Sec1(der.into())),
-        "ENCRYPTED" => password
-            .and_then(|password| decrypt(&der, password.expose()))
-            .map(|der| PrivateKeyDer::Pkcs8(der.into()))
-            .ok_or(StoreProblem::Password("ssl.key.password")),
+        "ENCRYPTED" => decrypt(&der, password.map_or("", Secret::expose))
+            .map(|der| PrivateKeyDer::Pkcs8(der.into())),
         _ => Err(StoreProblem::KeyType),
     }
 }
@@ -70,14 +69,18 @@ fn blocks(bytes: &[u8], suffix: &str) -> Result<Vec<(String, Vec<u8>)>, StorePro
     Ok(blocks)
 }
 
-fn decrypt(encrypted: &[u8], password: &str) -> Option<Vec<u8>> {
+fn decrypt(encrypted: &[u8], password: &str) -> Result<Vec<u8>, StoreProblem> {
     let info = EncryptedPrivateKeyInfoRef::try_from(encrypted).ok();
     if let Some(key) = info.and_then(|info| info.decrypt(password).ok()) {
-        return Some(key.as_bytes().to_vec());
+        return Ok(key.as_bytes().to_vec());
     }
     // Keys for Java are often encrypted with PBE-SHA1-3DES, which only the PKCS12 crate implements.
-    let archive = Pkcs12Archive::from_pkcs12(&as_pkcs12(encrypted), password).ok()?;
-    Some(archive.keys.first()?.key.as_der().to_vec())
+    let archive = Pkcs12Archive::from_pkcs12(&as_pkcs12(encrypted), password);
+    match archive.as_ref().map(|archive| archive.keys.first()) {
+        Ok(Some(bag)) => Ok(bag.key.as_der().to_vec()),
+        Err(Pkcs12Error::UnsupportedEncryptionScheme) => Err(StoreProblem::ObsoleteCipher),
+        Ok(None) | Err(_) => Err(StoreProblem::Password("ssl.key.password")),
+    }
 }
 
 /// A PKCS12 file (RFC 7292) without a MAC, whose only bag is this encrypted key.

@@ -161,10 +161,12 @@ fn certificates_of(store: &TrustStore) -> Result<Chain, StoreProblem> {
     if pem::is_pem(&bytes) {
         return pem::certificates(&bytes);
     }
-    let mut bags = pkcs12(&bytes, path, password.as_ref(), "ssl.truststore.password")?.certs;
-    // keytool marks the certificates that are trusted. openssl marks none.
-    if bags.iter().any(|bag| bag.trusted) {
-        bags.retain(|bag| bag.trusted);
+    let archive = pkcs12(&bytes, path, password.as_ref(), "ssl.truststore.password")?;
+    let mut bags = archive.certs;
+    // Java trusts the certificates that keytool has marked, and a key's own certificate, but not that certificate's issuers. A store
+    // from `openssl pkcs12 -nokeys` has neither marks nor keys.
+    if !archive.keys.is_empty() || bags.iter().any(|bag| bag.trusted) {
+        bags.retain(|bag| bag.trusted || bag.local_key_id.is_some());
     }
     Ok(bags
         .iter()
@@ -183,6 +185,9 @@ fn pkcs12(
     }
     if bytes.first() != Some(&der::SEQUENCE) {
         return Err(StoreProblem::UnknownFormat);
+    }
+    if x509_parser::parse_x509_certificate(bytes).is_ok() {
+        return Err(StoreProblem::DerCertificate);
     }
     Pkcs12Archive::from_pkcs12(bytes, password.map_or("", Secret::expose)).map_err(|error| {
         match error {

@@ -14,6 +14,11 @@ use crate::io::net::{Connection, Reader, bind};
 use crate::io::random::test_seed;
 use crate::model::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
 
+/// Only the header is real.
+const KEY_WITH_MD5_AND_DES: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----
+    MCcwGwYJKoZIhvcNAQUDMA4ECAAAAAAAAAAAAgIIAAQIAAAAAAAAAAA=
+    -----END ENCRYPTED PRIVATE KEY-----";
+
 /// A self-signed certificate for localhost.
 struct Identity {
     certificate: rcgen::Certificate,
@@ -121,6 +126,11 @@ fn a_store_that_does_not_load_is_refused_with_its_cause() {
         (
             identity.pem()[..identity.pem().len() - 60].into(),
             "cut short",
+        ),
+        (identity.certificate.der().to_vec(), "-inform DER"),
+        (
+            (identity.certificate.pem() + KEY_WITH_MD5_AND_DES).into(),
+            "obsolete cipher",
         ),
         (mismatched.into(), "does not belong"),
     ] {

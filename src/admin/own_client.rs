@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::security::Security;
-use crate::config::{BrokerConfig, decode_text, parse_properties};
+use crate::client::security::{Security, read_properties};
+use crate::config::BrokerConfig;
 use crate::model::SecurityProtocol;
 use crate::sasl::jaas;
 
@@ -15,12 +15,9 @@ pub(super) fn security(config: &BrokerConfig) -> Result<Security, String> {
             format!("cannot use the inter-broker listener's settings, so set admin.client.config: {error}")
         });
     };
-    let in_file = |reason: String| format!("admin.client.config={}: {reason}", path.display());
-    let bytes = std::fs::read(&path).map_err(|error| in_file(error.to_string()))?;
-    let entries = parse_properties(&decode_text(&bytes));
-    let entries = entries.map_err(|error| in_file(error.to_string()))?;
-    Security::from_properties(&entries.into_iter().collect())
-        .map_err(|error| in_file(error.to_string()))
+    read_properties(&path)
+        .and_then(|properties| Security::from_properties(&properties))
+        .map_err(|error| format!("admin.client.config={}: {error}", path.display()))
 }
 
 fn of_inter_broker_listener(config: &BrokerConfig) -> Result<BTreeMap<String, String>, String> {

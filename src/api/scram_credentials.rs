@@ -25,7 +25,7 @@ type Refusal = (ResponseError, &'static str);
 
 const NAMED_TWICE: Refusal = (
     ResponseError::DuplicateResource,
-    "the request names this user more than once",
+    "the request names this user more than once; to change both mechanisms, send two requests",
 );
 
 /// A null or empty list asks for all users.

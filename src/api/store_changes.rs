@@ -62,7 +62,10 @@ async fn load_stores(context: &impl AdminContext, change: &ConfigChange) -> Resu
         if !all.any(|listener| {
             listener.name.eq_ignore_ascii_case(name) && listener.protocol.uses_tls()
         }) {
-            return Err(format!("this broker has no TLS listener named {name}"));
+            return Err(format!(
+                "this broker has no TLS listener named {name} for clients; to replace a store of the controller or peer listener, \
+                 overwrite its file"
+            ));
         }
         let settings = changed
             .tls_settings(name)

@@ -48,6 +48,12 @@ impl ConfigError {
                 hint: "; it looks like PEM text: end the line before it with a backslash".into(),
             };
         }
+        if is_line_of_jaas(name) {
+            return Self::Unknown {
+                name: shown(name),
+                hint: "; it looks like part of sasl.jaas.config: end the line before it with a backslash, with no space after it".into(),
+            };
+        }
         let hint = nearest(name, names)
             .map(|near| format!("; did you mean {near}?"))
             .unwrap_or_default();
@@ -114,4 +120,9 @@ fn is_line_of_pem(name: &str) -> bool {
     name.len() >= 20
         && name.bytes().all(is_base64)
         && name.bytes().any(|byte| byte.is_ascii_uppercase())
+}
+
+fn is_line_of_jaas(name: &str) -> bool {
+    matches!(name, "username" | "password" | "clientId" | "clientSecret")
+        || name.starts_with("user_")
 }

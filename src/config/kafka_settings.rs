@@ -32,7 +32,10 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          group.streams.topology.description.plugin.class",
     ),
     (
-        Only(&["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"], NO_CLASSES),
+        Only(
+            &["org.apache.kafka.common.security.authenticator.DefaultKafkaPrincipalBuilder"],
+            "Java classes cannot be loaded; derive user names with ssl.principal.mapping.rules or sasl.oauthbearer.sub.claim.name",
+        ),
         "principal.builder.class",
     ),
     (
@@ -43,7 +46,6 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
         Only(&["false"], "metrics are served only over HTTP, at admin.listener"),
         "kafka.csv.metrics.reporter.enabled",
     ),
-    (Only(&[], "config providers are not supported; values are used literally"), "config.providers"),
     (
         Only(&[], "ZooKeeper is not supported: remove this config, and set controller.quorum.voters for \
              a cluster of several nodes"),
@@ -110,11 +112,11 @@ const KAFKA_SETTINGS: &[(Meaning, &str)] = &[
          metadata.max.age.ms sasl.mechanism transaction.timeout.ms",
     ),
     // The rest acts only together with something that is refused above or is not advertised to clients.
-    // Quotas, throttles, metrics reporters and config providers:
+    // Quotas, throttles and metrics reporters:
     (
         NoEffect,
         "alter.log.dirs.replication.quota.window.num alter.log.dirs.replication.quota.window.size.seconds
-         auto.include.jmx.reporter config.providers. controller.quota.window.num controller.quota.window.size.seconds kafka.csv.metrics.dir
+         auto.include.jmx.reporter controller.quota.window.num controller.quota.window.size.seconds kafka.csv.metrics.dir
          kafka.metrics.polling.interval.secs metrics.jmx.exclude metrics.jmx.include metrics.num.samples metrics.recording.level
          metrics.sample.window.ms
          replication.quota.window.num replication.quota.window.size.seconds telemetry.max.bytes",

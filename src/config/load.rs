@@ -1,5 +1,7 @@
 //! Builds a `BrokerConfig` from the properties file, the environment and the command line, or reports all errors in them.
 
+mod image_stores;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::fs::File;
@@ -17,7 +19,9 @@ use super::kafka_settings::{Meaning, is_kafka_default, kafka_setting};
 use super::listener::{HostName, parse_endpoints};
 use super::listener_override::listener_override;
 use super::overrides::Overrides;
+use super::peer_security::plaintext_controller_warning;
 use super::properties::{decode, properties_entries};
+use super::providers::ConfigProviders;
 use super::setting::{Setting, ValueType};
 use super::suggestion::is_misspelling;
 use super::topic_settings::{TOPIC_SETTINGS, topic_setting};
@@ -96,9 +100,13 @@ impl Loaded {
         let last: BTreeMap<String, usize> = (entries.iter().enumerate())
             .filter_map(|(index, entry)| Some((entry.as_ref().ok()?.name.clone(), index)))
             .collect();
+        let written = entries.iter().flatten();
+        let written = written.map(|entry| (entry.name.clone(), entry.value.clone()));
+        let providers = ConfigProviders::declared_in(&written.collect());
         for (index, entry) in entries.into_iter().enumerate() {
             match entry {
-                Ok(entry) if last[&entry.name] == index => given.take(entry),
+                Ok(entry) if ConfigProviders::is_declaration(&entry.name) => {}
+                Ok(entry) if last[&entry.name] == index => given.resolve(entry, &providers),
                 Ok(_replaced) => {}
                 Err(problem) => given.problems.push(problem),
             }
@@ -167,7 +175,7 @@ fn read(sources: &Sources<'_>) -> Vec<Result<Entry, Problem>> {
     entries
 }
 
-fn read_text(path: &Path) -> io::Result<String> {
+pub(super) fn read_text(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     File::open(path)?
         .take(FILE_BYTES_MAX + 1)
@@ -187,6 +195,8 @@ struct Given {
     places: BTreeMap<String, Place>,
     /// Removed configs of Kafka, each with the config that replaces it.
     replaced: Vec<(Entry, &'static str)>,
+    /// Names of the container images, each with the config that is derived from it.
+    image_stores: Vec<(Entry, &'static str)>,
     metadata_log_dir: Option<Entry>,
     /// `controller.quorum.auto.join.enable`, unless it is false.
     auto_join: Option<Entry>,
@@ -198,6 +208,16 @@ struct Given {
 }
 
 impl Given {
+    fn resolve(&mut self, entry: Entry, providers: &ConfigProviders) {
+        match providers.resolve(&entry.value) {
+            Ok(value) => self.take(Entry { value, ..entry }),
+            Err(reason) => self.problems.push(Problem {
+                error: ConfigError::Unreadable(format!("{}: {reason}", entry.name)),
+                place: entry.place,
+            }),
+        }
+    }
+
     fn take(&mut self, entry: Entry) {
         match named(&entry.name) {
             Ok(Some(setting)) => self.take_supported(setting, entry),
@@ -257,6 +277,9 @@ impl Given {
             self.auto_join = Some(entry).filter(|entry| !entry.value.eq_ignore_ascii_case("false"));
             return;
         }
+        if let Some(config) = image_stores::derived_config(&entry.name) {
+            return self.image_stores.push((entry, config));
+        }
         match kafka_setting(&entry.name) {
             None => self.take_unknown(entry),
             Some(Meaning::Only(values, reason)) => {
@@ -312,6 +335,7 @@ impl Given {
             ));
         }
         self.derive_listeners_as_images_do();
+        self.derive_stores_as_images_do();
         self.check_replaced();
         self.place_metadata_log(sources.data.is_some());
         let made =
@@ -467,7 +491,8 @@ impl Given {
             Some(tls) if tls.accepts_plaintext => self.warnings.push(format!(
                 "the peer listener {peer} accepts plaintext until peer.tls.migration is removed"
             )),
-            _ => {}
+            Some(_) => self.warnings.extend(plaintext_controller_warning(&Values::new(config.layers()))),
+            None => {}
         }
         let controller_names = self
             .settings

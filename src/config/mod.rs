@@ -3,7 +3,7 @@
 //! Owns: the tables of broker and topic configs (under Kafka's names), their validation, the precedence from default to topic override, the
 //! properties file, and the typed views `BrokerConfig` and `TopicConfig` that the rest of the broker reads.
 //! Must never know: where overrides are stored, which caller describes configs, or how a config takes effect.
-//! Runs on: any core. Apart from reading the properties file at startup, the module is plain data and pure functions.
+//! Runs on: any core. Apart from reading the properties file and its providers at startup, the module is plain data and pure functions.
 //! After a crash: static configs are read from the file again, and dynamic configs are restored from the metadata log.
 
 mod acl_settings;
@@ -30,6 +30,7 @@ mod overrides;
 mod peer_listener;
 mod peer_security;
 mod properties;
+mod providers;
 mod quota_settings;
 mod replication;
 mod sasl_settings;
@@ -64,6 +65,7 @@ pub use load::{LoadError, Loaded, Sources};
 pub use overrides::Overrides;
 pub use peer_security::PeerTlsConfig;
 pub use properties::{decode as decode_text, parse_properties};
+pub use providers::ConfigProviders;
 pub use replication::ReplicationConfig;
 pub use sasl_settings::{
     INITIAL_USERS_FILE, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings,

@@ -89,6 +89,29 @@ pub(super) fn peer_tls(
     }))
 }
 
+/// For a node with TLS between nodes. Kafka's controller-only files have no inter-broker listener, so they would not choose TLS too.
+pub(super) fn plaintext_controller_warning(values: &Values<'_>) -> Option<String> {
+    let listeners = ListenerConfigs {
+        protocol_map: values
+            .text("listener.security.protocol.map")
+            .unwrap_or_default(),
+        ..ListenerConfigs::default()
+    };
+    let names = values.text("controller.listener.names")?;
+    let name = parse_list(&names).next()?;
+    let has_tls = listeners
+        .protocol_of(name)
+        .ok()?
+        .is_some_and(SecurityProtocol::uses_tls);
+    let is_chosen = SecurityProtocol::parse(&values.text("peer.security.protocol")?).is_some();
+    (!has_tls && !is_chosen).then(|| {
+        format!(
+            "the controller listener {name} is PLAINTEXT, but this node uses TLS with all other nodes because its inter-broker \
+             listener does; set peer.security.protocol=SSL on every node, and give controller-only nodes certificates too"
+        )
+    })
+}
+
 /// The controller listener comes first.
 fn routes(values: &Values<'_>, listeners: &ListenerConfigs) -> Result<Vec<Route>, ConfigError> {
     let mut routes = Vec::new();

@@ -103,7 +103,7 @@ fn read_with(
     };
     if get("ssl.engine.factory.class").is_some_and(|class| !class.is_empty()) {
         return Err(refused(
-            "ssl.engine.factory.class is not supported, because Java classes cannot be loaded"
+            "ssl.engine.factory.class is not supported, because Java classes cannot be loaded: remove it, and set ssl.keystore.location"
                 .into(),
         ));
     }

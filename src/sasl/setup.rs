@@ -63,7 +63,11 @@ fn build(settings: &SaslSettings, listener: &str) -> Result<Authenticator, Strin
         if built.mechanisms.contains(&mechanism) {
             continue;
         }
-        check_class("sasl.server.callback.handler.class", &own.callback_handler)?;
+        check_class(
+            "sasl.server.callback.handler.class",
+            &own.callback_handler,
+            mechanism,
+        )?;
         let modules = login_modules(settings, own, mechanism, listener)?;
         match mechanism {
             Mechanism::Plain => built.plain_users = PlainUsers::from_modules(&modules),
@@ -146,7 +150,11 @@ fn tokens(
             ));
         }
     }
-    check_class("sasl.oauthbearer.jwt.validator.class", &settings.validator)?;
+    check_class(
+        "sasl.oauthbearer.jwt.validator.class",
+        &settings.validator,
+        Mechanism::OauthBearer,
+    )?;
     let source = Download::new(&settings.key_set_url, issuer_roots(modules)?)
         .and_then(|download| KeySource::start(download, settings))
         .map_err(|error| format!("sasl.oauthbearer.jwks.endpoint.url: {error}"))?;
@@ -170,12 +178,19 @@ fn issuer_roots(modules: &[LoginModule]) -> Result<Option<Vec<CertificateDer<'st
         .map_err(|error| in_module(error.to_string()))
 }
 
-fn check_class(config: &str, class: &str) -> Result<(), String> {
+fn check_class(config: &str, class: &str, mechanism: Mechanism) -> Result<(), String> {
     let name = class.strip_prefix(KAFKA_PACKAGE);
     if class.is_empty() || name.is_some_and(|name| BUILT_IN_CLASSES.contains(&name)) {
         return Ok(());
     }
+    let alternative = match mechanism {
+        Mechanism::Plain => "list the users in sasl.jaas.config as user_NAME=\"PASSWORD\"",
+        Mechanism::ScramSha256 | Mechanism::ScramSha512 => "create the users with `corelog user`",
+        Mechanism::OauthBearer => {
+            "set sasl.oauthbearer.jwks.endpoint.url, sasl.oauthbearer.expected.issuer and sasl.oauthbearer.expected.audience"
+        }
+    };
     Err(format!(
-        "{config}={class} is not supported, because Java classes cannot be loaded"
+        "{config}={class} is not supported, because Java classes cannot be loaded: remove it, and {alternative}"
     ))
 }

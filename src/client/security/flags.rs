@@ -6,12 +6,12 @@ use std::{env, fs};
 
 use clap::Args;
 
-use crate::config::{decode_text, parse_properties};
+use crate::config::{ConfigProviders, decode_text, parse_properties};
 
 use super::Security;
 use super::error::SecurityConfigError;
 use super::login::TOKEN_URL;
-use super::properties::Properties;
+use super::properties::{Properties, is_security_property};
 
 const HEADING: &str = "TLS and SASL";
 const PASSWORD_VARIABLE: &str = "CORELOG_SASL_PASSWORD";
@@ -93,13 +93,7 @@ impl SecurityArguments {
         mut entries: BTreeMap<String, String>,
     ) -> Result<BTreeMap<String, String>, SecurityConfigError> {
         if let Some(path) = &self.command_config {
-            // The parser's reason may quote the line, which may hold a password.
-            let parsed =
-                parse_properties(&read(path)?).map_err(|error| SecurityConfigError::File {
-                    path: path.clone(),
-                    reason: format!("line {} has an invalid \\u escape", error.line),
-                });
-            entries.extend(parsed?);
+            entries.extend(read_properties(path)?);
         }
         let protocol = Properties::checked(&entries)?.protocol()?;
         let password = match &self.sasl_password_file {
@@ -154,6 +148,33 @@ impl SecurityArguments {
         entries.insert("security.protocol".to_owned(), protocol.to_owned());
         Ok(entries)
     }
+}
+
+/// Config providers apply only to the properties of the connection, because the files that other properties name may be missing here.
+pub(crate) fn read_properties(
+    path: &Path,
+) -> Result<BTreeMap<String, String>, SecurityConfigError> {
+    // The parser's reason may quote the line, which may hold a password.
+    let parsed = parse_properties(&read(path)?).map_err(|error| SecurityConfigError::File {
+        path: path.to_owned(),
+        reason: format!("line {} has an invalid \\u escape", error.line),
+    });
+    let mut entries = BTreeMap::from_iter(parsed?);
+    let providers = ConfigProviders::declared_in(&entries);
+    for (name, value) in &mut entries {
+        if is_security_property(name) || name == "bootstrap.servers" {
+            let resolved = providers.resolve(value);
+            *value = resolved.map_err(|reason| SecurityConfigError::property(name, reason))?;
+        }
+    }
+    // Kafka's clients accept `SASL_SSL://host:9093`. Only `security.protocol` decides how they connect.
+    if let Some(servers) = entries.get_mut("bootstrap.servers") {
+        let addresses = servers
+            .split(',')
+            .filter_map(|server| server.rsplit("://").next());
+        *servers = addresses.collect::<Vec<_>>().join(",");
+    }
+    Ok(entries)
 }
 
 /// Returns whether any value was set.

@@ -6,10 +6,26 @@ use crate::sasl::jaas::{self, LoginModule};
 use crate::sasl::{ClientLogin, Mechanism};
 
 use super::error::{SecurityConfigError, SecurityFailure};
-use super::properties::{Properties, pem_trust_store};
+use super::properties::{Properties, alternative_to, pem_trust_store};
 use super::token::{TokenEndpoint, TokenSource};
 
 pub(super) const TOKEN_URL: &str = "sasl.oauthbearer.token.endpoint.url";
+
+/// The properties that name a Java class, each with Kafka's classes whose work this client does.
+const BUILT_IN_CLASSES: [(&str, &[&str]); 2] = [
+    (
+        "sasl.login.callback.handler.class",
+        &[".OAuthBearerLoginCallbackHandler"],
+    ),
+    (
+        "sasl.oauthbearer.jwt.retriever.class",
+        &[
+            ".ClientCredentialsJwtRetriever",
+            ".DefaultJwtRetriever",
+            ".FileJwtRetriever",
+        ],
+    ),
+];
 
 pub(in crate::client) enum Login {
     Password {
@@ -39,15 +55,7 @@ impl Login {
         let module = module
             .transpose()
             .map_err(|error| SecurityConfigError::property("sasl.jaas.config", error))?;
-        let handler = "sasl.login.callback.handler.class";
-        if properties
-            .get(handler)
-            .is_some_and(|class| !class.ends_with(".OAuthBearerLoginCallbackHandler"))
-        {
-            let reason =
-                "Java classes other than OAuthBearerLoginCallbackHandler are not supported";
-            return Err(SecurityConfigError::property(handler, reason));
-        }
+        check_classes(properties)?;
         let sources = Sources { properties, module };
         let mechanism = mechanism_of(properties)?;
         if mechanism == Mechanism::OauthBearer {
@@ -85,6 +93,18 @@ impl Login {
         }
         .map_err(|error| SecurityFailure::Login(error.to_string()))
     }
+}
+
+fn check_classes(properties: &Properties<'_>) -> Result<(), SecurityConfigError> {
+    for (name, built_in) in BUILT_IN_CLASSES {
+        if let Some(class) = properties.get(name)
+            && !built_in.iter().any(|suffix| class.ends_with(suffix))
+        {
+            let reason = format!("{class} is not supported; {}", alternative_to(name));
+            return Err(SecurityConfigError::property(name, reason));
+        }
+    }
+    Ok(())
 }
 
 fn mechanism_of(properties: &Properties<'_>) -> Result<Mechanism, SecurityConfigError> {

@@ -28,6 +28,7 @@ use crate::model::{Secret, SecurityProtocol};
 
 pub use error::{SecurityConfigError, SecurityFailure};
 pub use flags::SecurityArguments;
+pub(crate) use flags::read_properties;
 pub(super) use login::Login;
 use properties::Properties;
 pub use properties::is_security_property;

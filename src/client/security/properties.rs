@@ -40,6 +40,7 @@ const READ: &[&str] = &[
     "sasl.oauthbearer.client.id",
     "sasl.oauthbearer.client.secret",
     "sasl.oauthbearer.header.urlencode",
+    "sasl.oauthbearer.jwt.retriever.class",
     "sasl.oauthbearer.scope",
     "sasl.oauthbearer.token.endpoint.url",
     "sasl.password",
@@ -53,6 +54,7 @@ const WITHOUT_EFFECT: &[&str] = &[
     "sasl.login.read.timeout.ms",
     "sasl.login.refresh.",
     "sasl.login.retry.",
+    "sasl.oauthbearer.jwt.validator.class",
     "sasl.oauthbearer.method",
     "sasl.oauthbearer.scope.claim.name",
     "sasl.oauthbearer.sub.claim.name",
@@ -60,6 +62,19 @@ const WITHOUT_EFFECT: &[&str] = &[
     "ssl.provider",
     "ssl.secure.random.implementation",
     "ssl.trustmanager.algorithm",
+];
+
+/// Broker configs that are often copied into a client's file. Kafka's clients ignore them too.
+const OF_BROKERS: &[&str] = &[
+    "sasl.enabled.mechanisms",
+    "sasl.mechanism.controller.protocol",
+    "sasl.mechanism.inter.broker.protocol",
+    "sasl.oauthbearer.clock.skew.seconds",
+    "sasl.oauthbearer.expected.",
+    "sasl.oauthbearer.jwks.",
+    "sasl.server.",
+    "ssl.client.auth",
+    "ssl.principal.mapping.rules",
 ];
 
 /// Whether [`Security::from_properties`](super::Security::from_properties) is responsible for this property.
@@ -81,14 +96,17 @@ impl<'a> Properties<'a> {
                 || (protocol.uses_sasl() && name.starts_with("sasl."))
         };
         let is_known = |name: &str| {
-            let mut known = READ.iter().chain(WITHOUT_EFFECT);
+            let mut known = READ.iter().chain(WITHOUT_EFFECT).chain(OF_BROKERS);
             known.any(|known| *known == name || (known.ends_with('.') && name.starts_with(known)))
         };
         match entries
             .keys()
-            .find(|name| is_in_use(name) && !is_known(name))
+            .find(|name| is_in_use(name) && !is_known(name) && properties.get(name).is_some())
         {
-            Some(name) => Err(SecurityConfigError::property(name, "not supported")),
+            Some(name) => Err(SecurityConfigError::property(
+                name,
+                format!("not supported; {}", alternative_to(name)),
+            )),
             None => Ok(properties),
         }
     }
@@ -120,6 +138,7 @@ impl<'a> Properties<'a> {
         }
         let java = |name: &str| match (name, self.0.get(name)?.as_str()) {
             ("ssl.endpoint.identification.algorithm", "none") => Some(String::new()),
+            ("ssl.client.auth", _) => None,
             (_, value) => Some(value.to_owned()),
         };
         let mut settings = TlsSettings::from_properties(java).map_err(SecurityConfigError::Tls)?;
@@ -157,6 +176,15 @@ impl<'a> Properties<'a> {
                 "a client certificate needs both ssl.certificate.location and ssl.key.location, or both ssl.certificate.pem and ssl.key.pem",
             )),
         }
+    }
+}
+
+/// What to do instead of setting an unsupported property or class.
+pub(super) fn alternative_to(name: &str) -> &'static str {
+    if name.starts_with("sasl.oauthbearer.") || name.starts_with("sasl.login.") {
+        "remove it, and for OAUTHBEARER pass --sasl-token-file, or set sasl.oauthbearer.token.endpoint.url with a client id and secret"
+    } else {
+        "check its spelling, or remove it"
     }
 }
 

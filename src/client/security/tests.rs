@@ -44,6 +44,11 @@ fn an_invalid_property_is_named_and_the_password_is_not() {
             "sasl.jaas.config",
         ),
         ("sasl.mechanism=OAUTHBEARER", "needs a token"),
+        ("sasl.login.callback.handler.class=a.B", "--sasl-token-file"),
+        (
+            "sasl.oauthbearer.jwt.retriever.class=a.JwtBearerJwtRetriever",
+            "--sasl-token-file",
+        ),
         (
             "security.protocol=SSL\nssl.crl.location=x",
             "ssl.crl.location",

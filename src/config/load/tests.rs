@@ -314,3 +314,55 @@ fn no_dynamic_store_config_keeps_a_node_from_starting() {
     let changed = config.with_online(&Overrides::default(), &node).unwrap();
     assert_eq!(changed.peer_tls, config.peer_tls);
 }
+
+#[test]
+fn the_store_variables_of_the_images_name_files_and_yield_to_explicit_configs() {
+    let password = file("hunter2\n");
+    let environment = [
+        ("KAFKA_SSL_KEYSTORE_FILENAME", "a.jks"),
+        (
+            "KAFKA_SSL_KEYSTORE_CREDENTIALS",
+            password.path().to_str().unwrap(),
+        ),
+        ("KAFKA_SSL_KEY_CREDENTIALS", "hunter2"),
+        ("KAFKA_SSL_TRUSTSTORE_FILENAME", "b.jks"),
+    ];
+    let loaded = of_environment(
+        "listeners=SSL://h:1",
+        &environment,
+        "ssl.truststore.location=c",
+    )
+    .unwrap();
+    let value = |name| Values::new(loaded.config.layers()).text(name).unwrap();
+    assert_eq!(value("ssl.keystore.location"), "/etc/kafka/secrets/a.jks");
+    assert_eq!(value("ssl.keystore.password"), "hunter2");
+    assert_eq!(value("ssl.truststore.location"), "c");
+    let warnings = loaded.warnings.concat();
+    assert!(warnings.contains("ssl.key.credentials") && !warnings.contains("hunter2"));
+}
+
+#[test]
+fn a_broken_line_of_a_jaas_config_is_explained() {
+    let refused = of_file("sasl.jaas.config=M required \\ \n user_a=\"hunter2\";");
+    let refused = refused.unwrap_err().to_string();
+    assert!(refused.contains("backslash") && !refused.contains("hunter2"));
+}
+
+#[test]
+fn tls_between_brokers_with_a_plaintext_controller_listener_gets_a_warning() {
+    let common =
+        "listeners=SSL://h:1\nsecurity.inter.broker.protocol=SSL\ncontroller.listener.names=C
+        ssl.keystore.location=k\nssl.truststore.location=t\nlistener.security.protocol.map=C:";
+    for (rest, is_expected) in [
+        ("PLAINTEXT", true),
+        ("SSL", false),
+        ("PLAINTEXT\npeer.security.protocol=SSL", false),
+    ] {
+        let warnings = of_file(&format!("{common}{rest}")).unwrap().warnings;
+        assert_eq!(
+            warnings.concat().contains("controller-only"),
+            is_expected,
+            "{rest}"
+        );
+    }
+}

@@ -6,6 +6,8 @@
 mod fuzzed;
 #[path = "support/fuzzed_journal.rs"]
 mod fuzzed_journal;
+#[path = "support/fuzzed_login.rs"]
+mod fuzzed_login;
 #[path = "support/fuzzed_peer.rs"]
 mod fuzzed_peer;
 #[path = "support/peer_corpus.rs"]
@@ -219,6 +221,41 @@ fn journals() {
             .collect()
     };
     fuzz("journals", corpus, fuzzed_journal::journal);
+}
+
+#[test]
+fn sasl_messages() {
+    let (proof, signature) = ("A".repeat(43), "A".repeat(86));
+    let corpus = [
+        "a\0a\0password".to_owned(),
+        format!("n,a=b=2C,n=b=2C,r=nonce,x=y\nc=biws,r=nonce,p={proof}="),
+        format!("n,a=a,\x01auth=Bearer eyJhbGciOiJFZERTQSJ9.e30.{signature}\x01x=y\x01\x01"),
+        r#"a.Module required user_é="p\"\101" /* c */ b='c' d=e;"#.to_owned(),
+        "// c\nS { A optional x=\"${y}\"; };\nT { B required; };".to_owned(),
+    ];
+    fuzz(
+        "SASL messages",
+        |_| corpus.map(String::into_bytes).to_vec(),
+        fuzzed_login::sasl_message,
+    );
+}
+
+#[test]
+fn certificates() {
+    // An Ed25519 key in PKCS#8. With a fixed key the signature is fixed too, so a seed repeats its inputs.
+    let header = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
+    let key = rcgen::KeyPair::try_from([&header[..], &[7; 32]].concat()).unwrap();
+    let mut params = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+    params.extended_key_usages = vec![rcgen::ExtendedKeyUsagePurpose::ServerAuth];
+    let subject = &mut params.distinguished_name;
+    subject.push(rcgen::DnType::OrganizationName, " é,\0+ ");
+    subject.push(rcgen::DnType::CustomDnType(vec![1, 2, 3]), "other");
+    let certificate = params.self_signed(&key).unwrap().der().to_vec();
+    fuzz(
+        "certificates",
+        |_| vec![certificate],
+        fuzzed_login::certificate,
+    );
 }
 
 /// Breaks inputs of the corpus at random. A failure shows the input.

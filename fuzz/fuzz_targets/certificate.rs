@@ -1,10 +1,6 @@
 #![no_main]
 
-use corelog::io::tls::CertificateFacts;
+#[path = "../../tests/support/fuzzed_login.rs"]
+pub mod fuzzed_login;
 
-// A NUL in a subject is escaped, so that it cannot cut a principal short.
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    if let Ok(facts) = CertificateFacts::of(bytes) {
-        assert!(!facts.subject.contains('\0'), "{:?}", facts.subject);
-    }
-});
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzzed_login::certificate(bytes));

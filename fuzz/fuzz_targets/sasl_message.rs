@@ -1,42 +1,6 @@
 #![no_main]
 
-use std::sync::LazyLock;
+#[path = "../../tests/support/fuzzed_login.rs"]
+pub mod fuzzed_login;
 
-use corelog::config::BrokerConfig;
-use corelog::model::{ScramMechanism, TimestampMs};
-use corelog::sasl::{Authenticator, Mechanism, ServerLogin, Step, jaas};
-
-/// Has one user, whose password is longer than any input, and one public key.
-static AUTHENTICATOR: LazyLock<Authenticator> = LazyLock::new(|| {
-    let keys = std::env::temp_dir().join(format!("corelog-fuzz-keys-{}", std::process::id()));
-    let key = r#"{"kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}"#;
-    std::fs::write(&keys, format!(r#"{{"keys":[{key}]}}"#)).unwrap();
-    let url = format!("file:{}", keys.display());
-    let users = format!("PlainLoginModule required user_a={};", "p".repeat(20_000));
-    let configs = [
-        ("sasl.enabled.mechanisms", "PLAIN,OAUTHBEARER"),
-        ("sasl.jaas.config", &users),
-        ("sasl.oauthbearer.jwks.endpoint.url", &url),
-        ("sasl.oauthbearer.expected.issuer", "i"),
-        ("sasl.oauthbearer.expected.audience", "a"),
-    ];
-    let config = BrokerConfig::from_file_settings(configs.into_iter().collect()).unwrap();
-    Authenticator::for_listener(&config, "fuzz").unwrap()
-});
-
-// Each line is one message. No input logs in.
-libfuzzer_sys::fuzz_target!(|bytes: &[u8]| {
-    let lookup = |_: &str, _: ScramMechanism| None;
-    for mechanism in Mechanism::ALL {
-        let mut login = ServerLogin::new(mechanism);
-        for message in bytes.split(|byte| *byte == b'\n') {
-            match login.step(message, &AUTHENTICATOR, &lookup, b"seed", TimestampMs(0)) {
-                Step::Challenge(next, _) => login = next,
-                Step::LoggedIn(identity, _) => panic!("{identity:?} logged in"),
-                Step::TokenRefused(..) | Step::Failed(_) => break,
-            }
-        }
-    }
-    let text = String::from_utf8_lossy(bytes);
-    drop((jaas::parse_config(&text), jaas::parse_section(&text, "S")));
-});
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| fuzzed_login::sasl_message(bytes));

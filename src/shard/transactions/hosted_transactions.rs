@@ -105,7 +105,11 @@ impl HostedTransactions {
         let context = self.context();
         let image = context.committed_image();
         let (now, judging) = (context.clock().monotonic(), context.judging_time());
-        let replay = |_: &RecordBatchHeader, record: &Record<'_>| {
+        let replay = |header: &RecordBatchHeader, record: &Record<'_>| {
+            // WriteTxnMarkers can name this topic too.
+            if header.attributes.is_control() {
+                return Ok(());
+            }
             let key = record.key.ok_or(Unreadable::NoKey)?;
             let topic_id = |name: &str| image.topic(name).map(|topic| topic.id);
             let mut coordinator = self.coordinator.borrow_mut();

@@ -1,12 +1,13 @@
 //! Reads a log's transactions again, for a truncation that removes committed markers. Only an unclean election or a repair does that.
 
+use std::ops::Range;
 use std::path::Path;
 
-use crate::io::file_error::FileError;
-use crate::io::fs::File;
-use crate::model::{FilePosition, Offset};
+use crate::model::{LeaderEpoch, Offset};
 use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::recovery::truncation::{header_at, log_path};
+use crate::storage::recovery::scan::ScanStart;
+use crate::storage::recovery::sealed_scan::scan_sealed;
+use crate::storage::recovery::truncation::{TruncationError, log_path};
 use crate::storage::transactions::marker_reader::MarkerReader;
 use crate::storage::transactions::transaction_state::TransactionState;
 
@@ -16,41 +17,50 @@ pub(super) struct Rewound {
     pub state: TransactionState,
 }
 
-/// The state of the batches below `to`. Reads every header from the start of the log, and blocks.
+/// The state of the batches in `kept`, which begins at the log start offset. Reads all of them, and blocks. Fails at a damaged batch,
+/// because a misread producer id would give a transaction the outcome of another one.
 ///
 /// In a compacted log the leader may have dropped the marker of a transaction that the truncation reopens. So that log ends at the last
 /// segment boundary at which no transaction is open, and the replica fetches the rest again.
 pub(super) fn rewind(
     dir: &Path,
     files: &PartitionFiles,
-    to: Offset,
+    kept: Range<Offset>,
     is_compacted: bool,
-) -> Result<Rewound, FileError> {
+) -> Result<Rewound, TruncationError> {
     let mut state = TransactionState::default();
     let mut last_quiet = None;
-    for (&segment, &size_bytes) in files.segments.range(..=to) {
+    let mut segments = files.segments.range(..kept.end).peekable();
+    while let Some((&segment, _)) = segments.next() {
         if state.open_transactions().len() == 0 {
             last_quiet = Some(segment);
         }
+        let end = segments.peek().map_or(kept.end, |(next, _)| **next);
         let path = log_path(dir, segment);
-        let file = File::open(&path).map_err(FileError::of("open", &path))?;
-        let mut markers = MarkerReader::new(segment, path.clone());
-        let (mut position, mut next_offset) = (FilePosition::ZERO, segment);
-        while let Some(header) = header_at(&file, &path, position)?
-            && header.base_offset >= next_offset
-            && header.last_offset_delta >= 0
-            && header.next_offset() <= to
-            && position.0 + header.size_bytes() as u64 <= size_bytes
-        {
-            markers.replay(&header, position, &mut state)?;
-            position = position.plus(header.size_bytes() as u64);
-            next_offset = header.next_offset();
+        let (mut markers, mut replayed) = (MarkerReader::new(segment, path.clone()), Ok(()));
+        let start = ScanStart::of_segment(segment, LeaderEpoch::UNKNOWN);
+        let scanned = scan_sealed(&path, start, end, |header, position| {
+            if replayed.is_ok() {
+                replayed = markers.replay(header, position, &mut state);
+            }
+        })?;
+        replayed?;
+        if scanned.next_offset < end {
+            if end > kept.start {
+                let from = scanned.next_offset.max(kept.start);
+                return Err(TruncationError::Damaged { path, from });
+            }
+            // The segment only awaits its deletion.
+            state = TransactionState::default();
         }
     }
     match last_quiet {
         Some(end) if is_compacted && state.open_transactions().len() > 0 => {
-            rewind(dir, files, end, false)
+            rewind(dir, files, kept.start..end, false)
         }
-        _ => Ok(Rewound { end: to, state }),
+        _ => Ok(Rewound {
+            end: kept.end,
+            state,
+        }),
     }
 }

@@ -61,6 +61,8 @@ pub enum TruncationError {
         to: Offset,
         verified_from: Offset,
     },
+    #[error("cannot read the transactions in {}: the log is damaged at offset {from}", path.display())]
+    Damaged { path: PathBuf, from: Offset },
     /// Nobody knows where to cut.
     #[error("{}: {damage}", path.display())]
     Checkpoint {
@@ -153,7 +155,12 @@ pub fn truncate_to(
         transactions.undo_from(end.mark.offset);
     } else if !transactions.is_empty() {
         let may_lack_markers = rules.is_compacted || first_dirty.is_some();
-        let rewound = rewind(dir, &files, end.mark.offset, may_lack_markers)?;
+        let rewound = rewind(
+            dir,
+            &files,
+            log_start_offset..end.mark.offset,
+            may_lack_markers,
+        )?;
         if rewound.end < end.mark.offset {
             if let Some(verified_from) = rules.verified_from
                 && rewound.end.max(log_start_offset) < verified_from
@@ -354,7 +361,7 @@ fn first_lost(
 }
 
 /// `None` at the file's end, in prepared space, and where the bytes are damaged.
-pub(super) fn header_at(
+fn header_at(
     file: &File,
     path: &Path,
     position: FilePosition,

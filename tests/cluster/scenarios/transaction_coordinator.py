@@ -182,10 +182,14 @@ def a_single_broker_fences_times_out_limits_and_lists(binary, folder):
         assert slow.listed(pattern=large_pattern)[0] == INVALID_REGULAR_EXPRESSION
         assert slow.listed(pattern="sl.*") == (NONE, [], ["slow"])
 
+        with SchemaWire(cluster.clients[1]) as wire:
+            marker = {"ProducerId": slow.id, "Topics": [{"Name": "__transaction_state", "PartitionIndexes": [0]}]}
+            assert not error_codes(wire.ask("WriteTxnMarkers", {"Markers": [marker]}, 1))
         cluster.script("kill", 1)
         cluster.script("restart", 1)
         until("the open transaction commits after the restart", lambda: successor.commit() == NONE)
         until("the commit is written", lambda: marker_types(topic, 1) == [0, 0, 1])
+        assert cluster.of_shards(1, "transaction_records_skipped_total") == 0
 
 
 def a_forced_abort_with_too_high_a_coordinator_epoch_does_not_block_the_producer(binary, folder):

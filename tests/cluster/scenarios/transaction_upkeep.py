@@ -13,6 +13,8 @@ ONLY_WHEN_NAMED = True
 
 RETRIABLE = {3, 5, 6, 7, 14, 15, 16, 19, 20, 51, 78, 88}
 TRANSACTIONAL, CONTROL = 0x10, 0x20
+# Positions in a batch.
+MAGIC, PRODUCER_ID_END = 16, 50
 OFFSETS, COORDINATOR, GROUP = "__consumer_offsets", "__transaction_state", "g"
 SETTINGS = [
     "transaction.state.log.num.partitions=1",
@@ -221,11 +223,15 @@ def three_brokers_keep_transactions_atomic_through_compaction_and_kills(binary, 
         run(cluster, seed=2, round_count=10)
 
 
-def flip_last_value_byte(path, batch_bytes):
+def flip_byte(path, position):
     with open(path, "r+b") as file:
-        byte = file.read(batch_bytes)[-2]
-        file.seek(batch_bytes - 2)
+        byte = file.read(position + 1)[position]
+        file.seek(position)
         file.write(bytes([byte ^ 1]))
+
+
+def flip_last_value_byte(path, batch_bytes):
+    flip_byte(path, batch_bytes - 2)
 
 
 def a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="compact"):
@@ -268,7 +274,36 @@ def a_repair_of_a_formerly_compacted_log_keeps_the_records_that_the_leader_canno
     a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read(binary, folder, policy="delete")
 
 
+def a_repair_does_not_take_an_outcome_from_a_damaged_marker(binary, folder):
+    with LocalCluster(binary, folder, 2, SETTINGS[:2], controllers=1) as cluster:
+        topic, brokers = Replicated(cluster, "trimmed", [1, 2], ["segment.ms=200", "min.insync.replicas=1"]), Brokers(cluster)
+        brokers.do("trimmed", "FindCoordinator", 3, {"Key": "p", "KeyType": 1})
+        producer = Producer(brokers, Model(), "p", is_v2=True)
+        for commits in (True, False, True):
+            producer.produce("trimmed", b"a")
+            time.sleep(0.4)
+            producer.end(commits)
+            time.sleep(0.4)
+        cluster.script("stop", 2)
+        cluster.script("restart", 2)
+        topic.await_isr(1, 2)
+        # The scrubber has passed by then, so a fetch finds the later damage first.
+        time.sleep(4)
+        first_marker, aborted_batch = topic.segments(2)[1:3]
+        flip_byte(first_marker, PRODUCER_ID_END)
+        flip_byte(aborted_batch, MAGIC)
+        with SchemaWire(cluster.clients[2]) as wire:
+            partitions = [{"FetchOffset": 2, "PartitionMaxBytes": 70}]
+            wire.ask("Fetch", {"ReplicaId": -1, "Topics": [{"Topic": "trimmed", "Partitions": partitions}]}, 11)
+        until("the follower truncates", lambda: cluster.of_shards(2, "log_truncations_total") > 0)
+        topic.await_isr(1, 2)
+        brokers.kill(1)
+        assert brokers.committed_offsets("trimmed", 0, 1, max_bytes=1) == [0]
+        assert brokers.committed_offsets("trimmed", 0, 6, max_bytes=1000) == [0, 4]
+
+
 CHECKS = [
+    a_repair_does_not_take_an_outcome_from_a_damaged_marker,
     a_repair_of_a_formerly_compacted_log_keeps_the_records_that_the_leader_cannot_read,
     a_repair_inside_a_transaction_keeps_the_records_that_the_leader_cannot_read,
     one_broker_keeps_transactions_atomic_through_compaction_and_kills,

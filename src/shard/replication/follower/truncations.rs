@@ -174,10 +174,12 @@ impl Truncations {
     fn on_failed_cut(&self, open: &HostedPartition, why: &NotTruncated) {
         open.health
             .on_setback(false, self.context.clock().monotonic());
-        if matches!(why, NotTruncated::Failed(why) if !matches!(why, TruncationError::File(_))) {
-            let start = open.replica.borrow().log().start();
-            open.report_damage(start, &self.context);
-        }
+        let damaged_from = match why {
+            NotTruncated::Refused(_) | NotTruncated::Failed(TruncationError::File(_)) => return,
+            NotTruncated::Failed(TruncationError::Damaged { from, .. }) => *from,
+            NotTruncated::Failed(_) => open.replica.borrow().log().start(),
+        };
+        open.report_damage(damaged_from, &self.context);
     }
 }
 

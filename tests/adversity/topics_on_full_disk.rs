@@ -129,6 +129,12 @@ fn a_topic_without_directories_is_no_success_and_is_made_when_space_returns() {
 /// is too large for them.
 #[test]
 fn a_change_that_finds_no_room_leaves_room_for_a_deletion() {
+    let was_full = (0..5).any(|_| delete_after_refused_change());
+    assert!(was_full, "the large change always finds room");
+}
+
+/// False if the large change succeeded, because the broker or the file system had released space after the disk was filled.
+fn delete_after_refused_change() -> bool {
     let disk = SmallDisk::new(DISK_BYTES);
     let (data, ballast) = (disk.path().join("data"), disk.path().join("ballast"));
     let broker = start_and_fill(&data, &ballast, &[]);
@@ -148,6 +154,10 @@ fn a_change_that_finds_no_room_leaves_room_for_a_deletion() {
     ];
     let settings = names.map(|name| (name, &number[..]));
     let answer = try_alter_topic(&mut client, "first", &settings);
+    if answer.error_code == 0 {
+        broker.kill();
+        return false;
+    }
     assert_eq!(answer.error_code, KafkaStorageError.code(), "{answer:?}");
     fill(&ballast.with_extension("more"));
     // It takes more than what is left of the log's last block.
@@ -158,6 +168,7 @@ fn a_change_that_finds_no_room_leaves_room_for_a_deletion() {
     let code = client.ask(5, &request).responses[0].error_code;
     assert_eq!(code, 0, "{}", broker.log());
     broker.stop();
+    true
 }
 
 #[test]

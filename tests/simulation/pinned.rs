@@ -220,7 +220,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::EndTxnBeforePrepare => (6, &["an acknowledged commit is lost"]),
         Planted::AbortedOffsetsApplied => (1, &["input offsets and output disagree"]),
         Planted::VerificationIgnored => (0, HANG),
-        Planted::ClassicMarkerIgnored => (0, HANG),
+        Planted::ClassicMarkerIgnored => (95, HANG),
         Planted::MarkersNotResent => (1, HANG),
         Planted::TransactionTimeoutIgnored => (0, HANG),
     }

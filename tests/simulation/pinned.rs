@@ -78,6 +78,12 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
     ),
 ];
 
+/// The same of `--transactions`.
+pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[(
+    41_227_002,
+    "a replaced coordinator returned a fatal error without a leader check",
+)];
+
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
 const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];

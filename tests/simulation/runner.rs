@@ -300,7 +300,11 @@ fn run_pinned(options: &Options) -> bool {
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))
         & pass_again(pinned::ONCE_FAILED_IN_CLUSTER, &of(Kind::Cluster))
-        & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies));
+        & pass_again(pinned::ONCE_FAILED_WITH_COPIES, &of(Kind::Copies))
+        & pass_again(
+            pinned::ONCE_FAILED_WITH_TRANSACTIONS,
+            &of(Kind::Transactions),
+        );
     let planted = for_all(&Planted::ALL, |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);
         find(planted, iter::once(pinned_seed).chain(0..PLANTED_WITHIN))

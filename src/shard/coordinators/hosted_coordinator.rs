@@ -21,6 +21,11 @@ pub trait HostedCoordinator: Sized + 'static {
 
     fn tenure(&self) -> &Tenure;
 
+    /// Whether a coordinator without a lease delays this error for a leader check, as it does every success.
+    fn needs_leader_check(_error: &Self::Error) -> bool {
+        false
+    }
+
     fn writer(&self) -> &StateWriter<Self::WriteId>;
 
     /// Called only while the coordinator serves. It fills `slot` exactly once, now or later.

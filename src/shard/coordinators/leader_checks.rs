@@ -15,6 +15,7 @@ pub fn after_leader_checks<A: 'static, E: From<NotServing> + 'static>(
     context: &Rc<ShardContext>,
     table: &PartitionTable,
     partitions: impl Iterator<Item = TopicPartition>,
+    needs_check: fn(&E) -> bool,
     reply: ReplyTo<Vec<Result<A, E>>>,
 ) -> ReplyTo<Vec<Result<A, E>>> {
     let checks: Vec<_> = partitions
@@ -34,7 +35,9 @@ pub fn after_leader_checks<A: 'static, E: From<NotServing> + 'static>(
     executor::spawn_local(async move {
         let mut answers = answers.await;
         for (index, check) in checks {
-            if answers[index].is_ok() && check.outcome().await.is_err() {
+            if answers[index].as_ref().err().is_none_or(needs_check)
+                && check.outcome().await.is_err()
+            {
                 answers[index] = Err(NotServing::NotCoordinator.into());
             }
         }

@@ -61,7 +61,13 @@ impl<H: HostedCoordinator> CoordinatorTable<H> {
     pub fn ask(&self, items: Vec<CoordinatorItem<H::Request>>, reply: ReplyTo<Vec<Reply<H>>>) {
         let router = self.context.router();
         let ids = items.iter().map(|item| item.partition);
-        let reply = after_leader_checks(&self.context, &self.partitions, ids, reply);
+        let reply = after_leader_checks(
+            &self.context,
+            &self.partitions,
+            ids,
+            H::needs_leader_check,
+            reply,
+        );
         let slots = match ReplyGroup::open(items.len(), reply) {
             Ok(slots) => slots,
             Err(Complete { reply, replies }) => return router.answer(reply, replies),

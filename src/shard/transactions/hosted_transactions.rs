@@ -215,6 +215,12 @@ impl HostedCoordinator for HostedTransactions {
         &self.tenure
     }
 
+    /// An error from outdated state, such as an unknown producer id, would be fatal for the producer.
+    fn needs_leader_check(error: &TransactionError) -> bool {
+        use TransactionError::{Concurrent, Loading, NotCoordinator, Unavailable};
+        !matches!(error, Concurrent | Loading | NotCoordinator | Unavailable)
+    }
+
     fn writer(&self) -> &StateWriter<TransactionWriteId> {
         &self.writer
     }

@@ -16,6 +16,8 @@ const FULL_DISK_REST_MAX: Duration = Duration::from_secs(16);
 #[derive(Debug, Default)]
 pub struct Health {
     damage: Cell<Option<Damage>>,
+    /// The highest offset at which damage was found. `damage` has the lowest.
+    last_damaged: Cell<Offset>,
     readable_from: Cell<Offset>,
     is_known_compacted: Cell<bool>,
     setback_count: Cell<u64>,
@@ -46,6 +48,7 @@ impl Health {
 
     /// Returns whether this is the first damage found.
     pub fn on_damage(&self, found: Damage) -> bool {
+        self.last_damaged.update(|last| last.max(found.from));
         let before = self.damage.get();
         self.damage.set(Some(before.map_or(found, |it| Damage {
             from: it.from.min(found.from),
@@ -54,10 +57,13 @@ impl Health {
         before.is_none()
     }
 
-    /// Forgets damage in deleted records. Damage at later offsets will be found again.
+    /// Forgets damage in deleted records. The last known damage stays on record; damage between the two will be found again.
     pub fn forget_damage_below(&self, log_start: Offset) {
-        self.damage
-            .update(|it| it.filter(|it| it.from >= log_start));
+        if let Some(damage) = self.damage.get().filter(|damage| damage.from < log_start) {
+            let from = self.last_damaged.get();
+            self.damage
+                .set((from >= log_start).then_some(Damage { from, ..damage }));
+        }
     }
 
     /// Records that a segment holds unreadable records before this batch, all of which are below the log start offset.
@@ -116,5 +122,23 @@ impl Health {
     /// Whether the follower is neither backing off nor being truncated.
     pub fn is_ready(&self, now: Monotonic) -> bool {
         !self.is_being_cut.get() && now >= self.rests_until.get()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn retention_cancels_a_repair_only_when_it_has_deleted_all_known_damage() {
+        let health = Health::default();
+        for from in [Offset(500), Offset(10)] {
+            let found_in = LeaderEpoch(3);
+            health.on_damage(Damage { from, found_in });
+        }
+        for (log_start, damaged_from) in [(10, Some(10)), (11, Some(500)), (501, None)] {
+            health.forget_damage_below(Offset(log_start));
+            assert_eq!(health.damage().map(|damage| damage.from.0), damaged_from);
+        }
     }
 }

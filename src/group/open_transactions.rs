@@ -35,6 +35,10 @@ impl OpenTransactions {
         self.entry_count += usize::from(partitions.insert((topic.clone(), partition)));
     }
 
+    pub fn first_producer(&self) -> Option<ProducerId> {
+        self.by_producer.keys().next().copied()
+    }
+
     pub fn take(&mut self, producer: ProducerId) -> CommittedPartitions {
         let groups = self.by_producer.remove(&producer).unwrap_or_default();
         self.entry_count -= groups.values().map(BTreeSet::len).sum::<usize>();

@@ -19,4 +19,12 @@ impl<T> Coordinator<T> {
             });
         }
     }
+
+    /// For a load that may have skipped a marker. Otherwise the producer's next marker would decide these offsets, and could commit aborted
+    /// ones. A dropped offset makes the group read input again, but never skip any.
+    pub fn drop_pending_offsets(&mut self) {
+        while let Some(producer) = self.open_transactions.first_producer() {
+            self.on_marker(producer, TransactionOutcome::Abort);
+        }
+    }
 }

@@ -21,7 +21,11 @@ pub trait HostedCoordinator: Sized + 'static {
 
     fn tenure(&self) -> &Tenure;
 
-    /// Whether a coordinator without a lease delays this error for a leader check, as it does every success.
+    /// The load has skipped a damaged batch.
+    fn on_batch_lost(&self) {}
+
+    /// Whether a coordinator without a lease delays this error for a leader check, as it does every `Answer`. The errors that come from a
+    /// group's state are part of an `Answer`.
     fn needs_leader_check(_error: &Self::Error) -> bool {
         false
     }

@@ -1,5 +1,6 @@
 //! Loads a partition of an internal topic into its coordinator. The load runs in steps and yields to other tasks between them.
 
+use std::mem;
 use std::time::Duration;
 
 use crate::coordinator::bad_record::BadRecord;
@@ -67,6 +68,7 @@ pub async fn load(
         partition,
         skipped,
         replay,
+        on_batch_lost: &|| hosted.on_batch_lost(),
     };
     let turn = loader.replay_log(loads, turn, || tenure.wants_load()).await;
     tenure.wants_load().then_some(Load {
@@ -80,6 +82,7 @@ struct Loader<'a, R> {
     partition: &'a HostedPartition,
     skipped: Counter,
     replay: R,
+    on_batch_lost: &'a dyn Fn(),
 }
 
 impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_, R> {
@@ -99,7 +102,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             let replica = self.partition.replica.borrow();
             (replica.log().start(), replica.high_watermark())
         };
-        let mut damaged_since: Option<Offset> = None;
+        let mut is_skipping = false;
         while offset < end && is_wanted() {
             let read = self.read_for_load(offset, end).await;
             let is_damaged = read
@@ -110,30 +113,30 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                 continue;
             }
             let run = match read {
-                Ok(run) => run,
+                Ok(run) if !run.is_empty() => run,
                 Err(error @ (ReadError::Disk(_) | ReadError::Index(_))) => {
                     // The disk failed, not the log. Skipping would lose acknowledged state.
                     tracing::error!(topic = %self.partition.topic, partition = %self.partition.partition.partition, %error, "cannot load the coordinator yet; retrying");
                     turn = pause(turn).await;
                     continue;
                 }
-                Err(error @ ReadError::Corrupt { .. }) => {
-                    if damaged_since.is_none() {
-                        self.skip(offset, &error);
-                        damaged_since = Some(offset);
+                damaged => {
+                    if !mem::replace(&mut is_skipping, true) {
+                        match damaged {
+                            Ok(_) => self.skip_batch(
+                                offset,
+                                &"a batch is missing or has a wrong base offset",
+                            ),
+                            Err(error) => self.skip_batch(offset, &error),
+                        }
                     }
-                    // The batch behind the damaged one is found by its offset, which only trying tells.
+                    // Only trying each offset finds the next readable batch.
                     offset = offset.plus(1);
                     executor::yield_if_needed().await;
                     continue;
                 }
             };
-            if run.is_empty() {
-                offset = offset.plus(1);
-                executor::yield_if_needed().await;
-                continue;
-            }
-            damaged_since = None;
+            is_skipping = false;
             let bytes = run.to_contiguous();
             let mut rest = &bytes[..];
             while let Ok(header) = RecordBatchHeader::parse(rest) {
@@ -153,7 +156,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             Err(error) => {
                 let base_offset =
                     RecordBatchHeader::parse(batch).map_or(Offset::UNKNOWN, |it| it.base_offset);
-                return self.skip(base_offset, &error);
+                return self.skip_batch(base_offset, &error);
             }
         };
         let header = *reader.header();
@@ -167,9 +170,14 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
                     }
                 }
                 Ok(None) => return,
-                Err(error) => return self.skip(header.base_offset, &error),
+                Err(error) => return self.skip_batch(header.base_offset, &error),
             }
         }
+    }
+
+    fn skip_batch(&self, offset: Offset, why: &dyn std::fmt::Display) {
+        self.skip(offset, why);
+        (self.on_batch_lost)();
     }
 
     fn skip(&self, offset: Offset, why: &dyn std::fmt::Display) {

@@ -257,6 +257,10 @@ impl HostedCoordinator for HostedGroups {
         &self.tenure
     }
 
+    fn on_batch_lost(&self) {
+        self.coordinator().drop_pending_offsets();
+    }
+
     fn writer(&self) -> &StateWriter<LogWrite> {
         &self.writer
     }

@@ -14,6 +14,7 @@ use kafka_protocol::messages::offset_commit_request::{
 use kafka_protocol::messages::offset_delete_request::{
     OffsetDeleteRequestPartition, OffsetDeleteRequestTopic,
 };
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
     ApiKey, ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest, GroupId,
     ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
@@ -215,9 +216,32 @@ impl Cluster {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+        self.fetch_offsets(group, None)
+    }
+
+    /// What the group has committed for `partitions`. With `read_committed` it waits for their pending offsets, and for no others.
+    pub fn committed_for(
+        &mut self,
+        group: &str,
+        partitions: &[TopicPartition],
+    ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
+        let topics = by_topic(partitions.iter().map(|partition| (partition, ())));
+        let topics = topics.into_iter().map(|(topic, indexes)| {
+            OffsetFetchRequestTopic::default()
+                .with_name(topic_name(topic))
+                .with_partition_indexes(indexes.into_iter().map(|(index, ())| index).collect())
+        });
+        self.fetch_offsets(group, Some(topics.collect()))
+    }
+
+    fn fetch_offsets(
+        &mut self,
+        group: &str,
+        topics: Option<Vec<OffsetFetchRequestTopic>>,
+    ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         let request = OffsetFetchRequest::default()
             .with_group_id(group_id(group))
-            .with_topics(None)
+            .with_topics(topics)
             .with_require_stable(self.isolation() == IsolationLevel::ReadCommitted);
         self.ask_coordinator(group, |broker| {
             let response = broker.call(&request)?;

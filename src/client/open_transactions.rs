@@ -94,17 +94,23 @@ impl Cluster {
     /// The transactions of a coordinator without a leader are in no list, and would seem to hang.
     fn check_coordinators_online(&mut self) -> Result<(), ClientError> {
         let metadata = self.metadata(Topics::Named(&[STATE_TOPIC.to_owned()]))?;
-        let mut partitions = metadata.topics.iter().flat_map(|topic| &topic.partitions);
-        match partitions.find(|partition| partition.leader.is_none()) {
-            None => Ok(()),
-            Some(offline) => Err(ClientError::Refused {
-                address: self.contact(),
-                api: ApiKey::Metadata,
-                about: format!("partition {STATE_TOPIC}-{}", offline.index),
-                code: ErrorCode::LEADER_NOT_AVAILABLE,
-                message: None,
-            }),
+        let refused = |about, code| ClientError::Refused {
+            address: self.contact(),
+            api: ApiKey::Metadata,
+            about,
+            code,
+            message: None,
+        };
+        for topic in &metadata.topics {
+            if ![ErrorCode::NONE, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION].contains(&topic.error) {
+                return Err(refused(format!("topic {STATE_TOPIC}"), topic.error));
+            }
+            if let Some(offline) = topic.partitions.iter().find(|state| state.leader.is_none()) {
+                let about = format!("partition {STATE_TOPIC}-{}", offline.index);
+                return Err(refused(about, ErrorCode::LEADER_NOT_AVAILABLE));
+            }
         }
+        Ok(())
     }
 
     /// Writes an abort marker into one partition without asking the coordinator. This breaks the atomicity of a transaction that does

@@ -45,7 +45,7 @@ pub struct Transaction {
     pub timeout_ms: i32,
     /// `None` unless the transaction is open.
     pub start_time: Option<TimestampMs>,
-    /// The partitions that still need a marker.
+    /// The partitions of the open transaction. Apache Kafka leaves out those that already have their marker.
     pub partitions: Vec<TopicPartition>,
 }
 

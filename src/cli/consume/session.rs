@@ -292,7 +292,7 @@ impl Session {
         membership: &Membership,
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
         let assigned = membership.assigned();
-        let committed = cluster.committed(membership.group())?;
+        let committed = cluster.committed_for(membership.group(), assigned)?;
         let mut positions = self.start.positions(cluster, assigned)?;
         for (at, position) in &mut positions {
             if let Some(offset) = committed.get(at) {

@@ -23,6 +23,9 @@ struct Report<T> {
     transaction: T,
 }
 
+/// The fencing producer begins no transaction, so it asks for a timeout that every `transaction.max.timeout.ms` allows.
+const FENCING_TIMEOUT_MS: i32 = 1;
+
 pub(super) fn run(arguments: &AbortArguments) -> Result<Outcome, CliError> {
     let mut cluster = arguments.cluster.connect()?;
     match (&arguments.id, &arguments.topic, arguments.start_offset) {
@@ -49,7 +52,7 @@ fn abort_by_id(
         )));
     }
     if arguments.yes {
-        cluster.fence_producer(id, transaction.timeout_ms)?;
+        cluster.fence_producer(id, FENCING_TIMEOUT_MS)?;
     }
     let described = Described::from(transaction);
     let done = "fenced the producer; the transaction is aborted unless the producer committed it just before";

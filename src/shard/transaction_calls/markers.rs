@@ -18,6 +18,10 @@ use crate::shard::transaction_calls::link::Destination;
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);
 const RETRY_PAUSE_MAX: Duration = Duration::from_millis(250);
 
+/// Markers that are still missing after this time are logged, once for each transaction.
+const WARN_AFTER: Duration = Duration::from_secs(5);
+const PARTITIONS_LOGGED_MAX: usize = 10;
+
 /// A later coordinator has written a marker for the producer, and completes the transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a later coordinator has taken over the transaction")]
@@ -41,12 +45,17 @@ impl TransactionCalls {
     ) -> Result<(), CoordinatorFenced> {
         let began_at = self.context().clock().monotonic();
         let mut pause = RETRY_PAUSE_MIN;
+        let mut has_warned = false;
         loop {
             let round = self.send_markers(marker, flow, partitions).await;
             partitions = round.missing(marker).await?;
             drop_deleted(self.context(), &mut partitions, began_at);
             if partitions.is_empty() || Planted::MarkerNotRetried.is_here() {
                 return Ok(());
+            }
+            if !has_warned && self.context().clock().monotonic().since(began_at) >= WARN_AFTER {
+                has_warned = true;
+                warn_of_missing(self.context(), marker, &partitions);
             }
             executor::sleep(pause).await;
             pause = RETRY_PAUSE_MAX.min(2 * pause);
@@ -119,6 +128,25 @@ impl Round {
         }
         Ok(missing)
     }
+}
+
+fn warn_of_missing(context: &ShardContext, marker: Marker, missing: &[TopicPartition]) {
+    let image = context.newest_image();
+    let name = |id: &TopicPartition| match image.topic_by_id(id.topic) {
+        Some(topic) => format!("{}-{}", topic.name, id.partition),
+        None => id.to_string(),
+    };
+    let names: Vec<_> = missing
+        .iter()
+        .take(PARTITIONS_LOGGED_MAX)
+        .map(name)
+        .collect();
+    tracing::warn!(
+        producer_id = %marker.producer_id,
+        partition_count = missing.len(),
+        partitions = %names.join(","),
+        "a transaction waits for partitions that cannot take its marker; retrying"
+    );
 }
 
 /// Removes the partitions of deleted topics.

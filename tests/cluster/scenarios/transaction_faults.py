@@ -1,0 +1,112 @@
+"""Transactions beside damaged coordinator logs, stopped brokers, missing rights and changed configs."""
+
+import struct
+
+from confluent_kafka import TopicPartition
+from harness.command_line import REFUSED, CommandLine
+from harness.group_wire import NONE
+from harness.local_cluster import WAIT_S, LocalCluster, until
+from harness.replicated import states
+
+from .transactions import SETTINGS, Writer, stable_offset
+
+BASE_OFFSET_BYTE, RECORD_BYTE = 4, 70
+
+
+def restart_with_damaged_offsets(cluster, batch, byte):
+    cluster.script("stop", 1)
+    segment = cluster.path(1, f"data/__consumer_offsets-0/{0:020}.log")
+    content, position = bytearray(segment.read_bytes()), 0
+    for _ in range(batch):
+        position += 12 + struct.unpack_from(">i", content, position + 8)[0]
+    content[position + byte] ^= 1
+    segment.write_bytes(content)
+    cluster.script("restart", 1)
+
+
+def await_log(cluster, node, words):
+    until(f"the log says '{words}'", lambda: words in cluster.path(node, "broker.log").read_text())
+
+
+def a_damaged_marker_is_reported_and_commits_no_aborted_offset(binary, folder):
+    for byte in (RECORD_BYTE, BASE_OFFSET_BYTE):
+        with LocalCluster(binary, folder / str(byte), 1, SETTINGS) as cluster:
+            corelog = CommandLine(cluster)
+            corelog.create_topic("t", "--partitions 2")
+            writer = Writer(cluster, "writer")
+            writer.begin("committed", 1)
+            writer.commit()
+            writer.begin("aborted", 99)
+            writer.abort()
+            writer.producer.begin_transaction()
+            writer.producer.send_offsets_to_transaction([TopicPartition("t", 1, 5)], writer.group, WAIT_S)
+            writer.commit()
+            restart_with_damaged_offsets(cluster, 3, byte)
+            await_log(cluster, 1, "skipping damaged data while loading a coordinator")
+            corelog.run("group describe g")
+            assert stable_offset(cluster, 1) == (NONE, 1)
+
+
+def consume_waits_for_the_pending_offsets_of_its_own_partitions_only(binary, folder):
+    with LocalCluster(binary, folder, 1, [*SETTINGS, "group.initial.rebalance.delay.ms=0"]) as cluster:
+        corelog = CommandLine(cluster)
+        for topic in "tu":
+            corelog.create_topic(topic, "--partitions 1")
+            corelog.run(f"produce {topic}", "input\n")
+        writer = Writer(cluster, "writer")
+        writer.begin("output", 1)
+        corelog.fails("consume t -g g -n 1 --isolation read_committed --timeout 2s", REFUSED, "UNSTABLE_OFFSET_COMMIT")
+        writer.commit()
+        writer.begin("output", 2)
+        assert corelog.lines("consume u -g g -e --isolation read_committed") == ["input"]
+
+
+def a_transaction_is_aborted_after_the_largest_timeout_was_lowered(binary, folder):
+    with LocalCluster(binary, folder, 1, SETTINGS) as cluster:
+        corelog = CommandLine(cluster)
+        corelog.create_topic("t", "--partitions 1")
+        Writer(cluster, "writer").begin("open")
+        cluster.script("stop", 1)
+        (config,) = cluster.path(1, "").glob("*.properties")
+        config.write_text(config.read_text() + "\ntransaction.max.timeout.ms=60000\n")
+        cluster.script("restart", 1)
+        corelog.run("transaction abort writer --yes")
+        assert corelog.json("transaction list --state ongoing") == []
+
+
+def a_transaction_that_waits_for_a_broker_is_logged_and_not_taken_for_hanging(binary, folder):
+    settings = [
+        "authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+        "allow.everyone.if.no.acl.found=true",
+        "transaction.state.log.replication.factor=1",
+    ]
+    with LocalCluster(binary, folder, 2, [*SETTINGS, *settings], controllers=1) as cluster:
+        cluster.await_whole()
+        corelog = CommandLine(cluster)
+        corelog.create_topic("t", "--partitions 2 --replication-factor 1")
+        writer = Writer(cluster, "writer")
+        writer.begin("first")
+        writer.producer.produce("t", "second", partition=1)
+        assert writer.producer.flush(WAIT_S) == 0
+        coordinator = states(cluster.clients[1], "__transaction_state")[0].leader
+        partitions = states(cluster.clients[1], "t")
+        (remote,) = [index for index in (0, 1) if partitions[index].leader != coordinator]
+
+        cluster.script("stop", partitions[remote].leader)
+        writer.commit()
+        await_log(cluster, coordinator, f"partitions=t-{remote}")
+
+        corelog.run("acl add --principal User:other --topic __transaction_state --operation Describe")
+        cluster.script("stop", coordinator)
+        cluster.script("restart", partitions[remote].leader)
+        corelog.fails(f"transaction abort --topic t:{remote} --start-offset 0 --yes", REFUSED, "TOPIC_AUTHORIZATION_FAILED")
+        cluster.script("restart", coordinator)
+        until("both records are read", lambda: sorted(corelog.lines("consume t -e --isolation read_committed")) == ["first", "second"])
+
+
+CHECKS = [
+    a_damaged_marker_is_reported_and_commits_no_aborted_offset,
+    consume_waits_for_the_pending_offsets_of_its_own_partitions_only,
+    a_transaction_is_aborted_after_the_largest_timeout_was_lowered,
+    a_transaction_that_waits_for_a_broker_is_logged_and_not_taken_for_hanging,
+]

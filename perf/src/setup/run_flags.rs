@@ -27,7 +27,7 @@ pub enum AcksArg {
 pub enum AuditArg {
     /// Read every record back and check it against its ack
     Full,
-    /// Compare the number of acknowledged records with the high watermarks
+    /// Compare the number and the offsets of acknowledged records with the high watermarks
     Watermark,
     Off,
 }

@@ -92,10 +92,20 @@ impl Run<'_> {
         };
         match self.arguments.audit {
             AuditArg::Off => {}
-            AuditArg::Watermark if advanced >= records_acked as i64 => {
-                report.outcome = AuditOutcome::Passed
+            AuditArg::Watermark if advanced < records_acked as i64 => {
+                report.outcome = AuditOutcome::Failed
             }
-            AuditArg::Watermark => report.outcome = AuditOutcome::Failed,
+            // Markers and aborted records take offsets too, so the count alone can hide a loss.
+            AuditArg::Watermark => {
+                match stretches.iter().map(Stretch::truncated_count).sum::<u64>() {
+                    0 => report.outcome = AuditOutcome::Passed,
+                    count => {
+                        report.outcome = AuditOutcome::Failed;
+                        let records = counted(count, "acknowledged record");
+                        report.failure = Some(format!("the logs end before {records}"));
+                    }
+                }
+            }
             AuditArg::Full => match self.read_back(stretches, advanced, loss) {
                 Ok(Some(findings)) => {
                     report.outcome = if findings.anomalies.is_empty() {
@@ -190,16 +200,9 @@ impl Run<'_> {
                 .map(|reader| reader.join().expect("an auditor does not panic"))
                 .collect()
         });
-        if let Some(time) = stalled_for {
-            return Err(ReadBackError::Stalled(time));
-        }
-        let mut findings = AuditFindings::default();
-        for result in results {
-            match result? {
-                Some(part) => findings.merge(part),
-                None => return Ok(None),
-            }
-        }
+        let Some(mut findings) = merge(results, stalled_for)? else {
+            return Ok(None);
+        };
         // A partition that holds nothing is not read, but what was confirmed for it must be there all the same.
         for stretch in stretches {
             for (partition, (start, end)) in stretch.ranges().into_iter().enumerate() {
@@ -211,5 +214,47 @@ impl Run<'_> {
             }
         }
         Ok(Some(findings))
+    }
+}
+
+/// Combines the results of the readers. An anomaly fails the audit even if another reader did not finish. `None`: interrupted.
+fn merge(
+    results: Vec<Result<Option<AuditFindings>, ClientError>>,
+    stalled_for: Option<Duration>,
+) -> Result<Option<AuditFindings>, ReadBackError> {
+    let (mut findings, mut unfinished) = (AuditFindings::default(), None);
+    for result in results {
+        match result {
+            Ok(Some(part)) => findings.merge(part),
+            other => unfinished = unfinished.or(Some(other)),
+        }
+    }
+    match (
+        unfinished.filter(|_| findings.anomalies.is_empty()),
+        stalled_for,
+    ) {
+        (None, _) => Ok(Some(findings)),
+        (Some(_), Some(time)) => Err(ReadBackError::Stalled(time)),
+        (Some(result), None) => Ok(result?),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::load::audit::Anomaly;
+
+    #[test]
+    fn a_stalled_reader_neither_hides_an_anomaly_nor_lets_the_audit_pass() {
+        let beside_stall = |findings| merge(vec![Ok(None), Ok(Some(findings))], Some(TICK));
+        let clean = beside_stall(AuditFindings::default());
+        assert!(matches!(clean, Err(ReadBackError::Stalled(_))));
+
+        let mut loss = AuditFindings::default();
+        loss.anomalies.insert(Anomaly::Lost, 3);
+        assert_eq!(
+            beside_stall(loss).unwrap().unwrap().anomalies[&Anomaly::Lost],
+            3
+        );
     }
 }

@@ -46,6 +46,15 @@ impl Stretch {
             .sum()
     }
 
+    /// How many acknowledged records lie beyond the end of their partition.
+    pub fn truncated_count(&self) -> u64 {
+        self.ledgers
+            .iter()
+            .flat_map(|ledger| ledger.streams.iter().zip(&self.ends))
+            .map(|(stream, end)| stream.acked_count_from(*end))
+            .sum()
+    }
+
     pub fn offsets_advanced(&self) -> i64 {
         self.ranges().iter().map(|(start, end)| end - start).sum()
     }

@@ -50,6 +50,9 @@ pub fn verify(
             };
             if fetched.records.is_empty() {
                 audit.skip_to(fetched.offsets.end);
+                // Markers and aborted records are progress too.
+                let hidden_count = fetched.offsets.end.abs_diff(fetched.offsets.start);
+                Live::add(&live.consumed_records, hidden_count);
             }
             for batch in whole_batches(fetched.records) {
                 audit.batch(&batch);

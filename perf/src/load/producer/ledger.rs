@@ -61,6 +61,15 @@ impl StreamLedger {
         self.acked.iter().map(|acked| acked.record_count).sum()
     }
 
+    /// How many records were acknowledged at `offset` or after it.
+    pub fn acked_count_from(&self, offset: i64) -> u64 {
+        let count = |acked: &Acked| {
+            let before_count = (offset - acked.base_offset?).max(0) as u64;
+            Some(acked.record_count.saturating_sub(before_count))
+        };
+        self.acked.iter().filter_map(count).sum()
+    }
+
     /// First sequences and those behind the last.
     pub fn refused(&self) -> &[Range<u64>] {
         &self.refused
@@ -190,6 +199,22 @@ mod tests {
             built_ns: 0,
             keyed: None,
         }
+    }
+
+    #[test]
+    fn acks_beyond_the_log_end_are_found_although_markers_fill_the_log() {
+        let mut stream = StreamLedger::default();
+        for (first_sequence, base_offset) in [(0, Some(0)), (2, Some(10)), (4, None)] {
+            stream.append_acked(Acked {
+                first_sequence,
+                record_count: 2,
+                base_offset,
+            });
+        }
+        assert_eq!(
+            [0, 6, 11, 12].map(|end| stream.acked_count_from(end)),
+            [4, 2, 1, 0]
+        );
     }
 
     #[test]

@@ -395,6 +395,9 @@ fn write_audit(out: &mut String, report: &Report) -> std::fmt::Result {
             )
         }
         (AuditOutcome::Failed, None) => {
+            if let Some(failure) = &audit.failure {
+                return writeln!(out, "AUDIT FAILED: {failure}.");
+            }
             writeln!(
                 out,
                 "AUDIT FAILED: {} acknowledged, but the logs grew by {}.",

@@ -85,6 +85,9 @@ impl Node {
 
     /// Its clock goes on while so much of the world's time passes.
     pub fn let_pass(&mut self, world_ns: u64) {
+        if self.drift_ppm == 0 {
+            return self.clock.advance(Duration::from_nanos(world_ns));
+        }
         let rate =
             u128::try_from(1_000_000 + self.drift_ppm).expect("a clock does not run backwards");
         let passed = u128::from(world_ns) * rate + self.clock_rest;

@@ -11,6 +11,7 @@ use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use rand::RngExt;
+use rustc_hash::FxHashMap;
 
 use super::context::{self, Here, enter, here, world};
 use super::node::Life;
@@ -39,8 +40,8 @@ impl Ready {
             .push(id);
     }
 
-    fn take(&self) -> Vec<TaskId> {
-        mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    fn move_to(&self, runnable: &mut Vec<TaskId>) {
+        runnable.append(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner));
     }
 }
 
@@ -86,7 +87,7 @@ pub(super) enum Due {
 
 #[derive(Default)]
 pub(super) struct Schedule {
-    tasks: BTreeMap<TaskId, Slot>,
+    tasks: FxHashMap<TaskId, Slot>,
     next_task: TaskId,
     runnable: Vec<TaskId>,
     due: BTreeMap<(u64, u64), Due>,
@@ -145,12 +146,13 @@ impl Schedule {
 
     /// The tasks of a node's life, or of one executor of it, with which their futures are to be dropped.
     fn take_tasks(&mut self, is_meant: impl Fn(Here) -> bool) -> Vec<(Here, Option<AnyFuture>)> {
-        let ids: Vec<TaskId> = self
+        let mut ids: Vec<TaskId> = self
             .tasks
             .iter()
             .filter(|(_, slot)| is_meant(slot.here))
             .map(|(id, _)| *id)
             .collect();
+        ids.sort_unstable();
         ids.into_iter()
             .filter_map(|id| self.tasks.remove(&id))
             .map(|slot| (slot.here, slot.future))
@@ -167,7 +169,7 @@ impl Shared {
         }
         let next = {
             let state = &mut *self.state.borrow_mut();
-            state.schedule.runnable.extend(self.ready.take());
+            self.ready.move_to(&mut state.schedule.runnable);
             if let Some(due) = state.schedule.first_due(state.now_ns) {
                 Next::Due(due)
             } else if state.schedule.runnable.is_empty() {

@@ -83,13 +83,14 @@ impl Counts {
             ("abort of a transaction", self.transactions_aborted),
             ("transactional offset commit", self.commits),
             ("fetch", self.read),
-            ("truncation", self.truncations),
             ("replay of the journal", reached(Reached::JournalReplayed)),
         ];
+        let of_replicas = [("truncation", self.truncations)];
         let work: &[_] = match kind {
             Kind::Single | Kind::Copies => &work,
             Kind::Cluster => &of_cluster,
-            Kind::Transactions => &of_transactions,
+            Kind::Transactions => &[&of_transactions[..], &of_replicas].concat(),
+            Kind::SingleBrokerTransactions => &of_transactions,
         };
         work.iter()
             .copied()

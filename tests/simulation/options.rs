@@ -43,6 +43,9 @@ pub struct Options {
     /// Such clusters with transactional producers and read_committed consumers
     #[arg(long, conflicts_with_all = ["cluster", "copies"])]
     pub transactions: bool,
+    /// Runs the transactional clients against one broker instead of a cluster
+    #[arg(long, requires = "transactions")]
+    pub single_broker: bool,
     /// Checks replication throttles and the delay of reads from followers, on a cluster without faults
     #[arg(long)]
     pub replication_timing: bool,
@@ -78,14 +81,16 @@ pub enum Kind {
     Cluster,
     Copies,
     Transactions,
+    SingleBrokerTransactions,
 }
 
 impl Kind {
-    pub const ALL: [Self; 4] = [
+    pub const ALL: [Self; 5] = [
         Self::Single,
         Self::Cluster,
         Self::Copies,
         Self::Transactions,
+        Self::SingleBrokerTransactions,
     ];
 
     pub fn flag(self) -> &'static str {
@@ -94,6 +99,7 @@ impl Kind {
             Self::Cluster => "--cluster ",
             Self::Copies => "--copies ",
             Self::Transactions => "--transactions ",
+            Self::SingleBrokerTransactions => "--transactions --single-broker ",
         }
     }
 }
@@ -109,6 +115,7 @@ impl Options {
         match (self.cluster, self.copies, self.transactions) {
             (true, _, _) => Kind::Cluster,
             (_, true, _) => Kind::Copies,
+            (_, _, true) if self.single_broker => Kind::SingleBrokerTransactions,
             (_, _, true) => Kind::Transactions,
             _ => Kind::Single,
         }

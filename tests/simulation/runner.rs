@@ -78,6 +78,12 @@ fn play(
     match kind {
         Kind::Copies => copies::run(Workload::Plain, seed, keeps_trace, planted),
         Kind::Transactions => copies::run(Workload::Transactions, seed, keeps_trace, planted),
+        Kind::SingleBrokerTransactions => copies::run(
+            Workload::SingleBrokerTransactions,
+            seed,
+            keeps_trace,
+            planted,
+        ),
         Kind::Cluster => cluster::run(seed, keeps_trace, planted),
         Kind::Single => scenario::run(seed, keeps_trace, planted, clients),
     }
@@ -295,7 +301,8 @@ fn run_pinned(options: &Options) -> bool {
     let of = |kind| Options {
         cluster: kind == Kind::Cluster,
         copies: kind == Kind::Copies,
-        transactions: kind == Kind::Transactions,
+        transactions: matches!(kind, Kind::Transactions | Kind::SingleBrokerTransactions),
+        single_broker: kind == Kind::SingleBrokerTransactions,
         ..options.clone()
     };
     let once_failed = pass_again(pinned::ONCE_FAILED, &of(Kind::Single))

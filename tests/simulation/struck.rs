@@ -15,6 +15,7 @@ pub enum Step {
     SegmentRoll,
     SegmentSeal,
     SegmentIndexes,
+    AbortedIndex,
     Checkpoint,
     ProducerSnapshot,
     LeaderEpochs,
@@ -36,7 +37,7 @@ pub enum Step {
 }
 
 /// The first one whose word is in the line is the step. `next-segment.tmp` stands before the segment whose name it gets.
-const WORDS: [(&str, Step); 29] = [
+const WORDS: [(&str, Step); 30] = [
     ("journal", Step::Journal),
     ("write.caching", Step::CachingMark),
     ("truncating", Step::Truncation),
@@ -52,6 +53,7 @@ const WORDS: [(&str, Step); 29] = [
     ("partition.metadata", Step::DirectoryOfNewPartition),
     ("leader-epoch-checkpoint", Step::LeaderEpochs),
     (".producers", Step::ProducerSnapshot),
+    (".txnindex", Step::AbortedIndex),
     (".index", Step::SegmentIndexes),
     (".timeindex", Step::SegmentIndexes),
     ("metadata.snapshot", Step::MetadataSnapshot),

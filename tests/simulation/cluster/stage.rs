@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 
 use super::machine::Machine;
 use super::watcher::Watcher;
-use crate::broker::PEER_PORT;
+use crate::broker::{self, PEER_PORT};
 use crate::counts::Counts;
 use crate::scenario::Report;
 use crate::struck::Struck;
@@ -68,15 +68,32 @@ impl Stage {
             };
             Machine::new(*host, settings(*host, roles, quorum.clone(), &mut rng))
         };
-        let machines: Vec<_> = hosts.iter().enumerate().map(machine).collect();
-        let (client_host, empty_disk) = (world.add_node(0), world.copy_disk(hosts[0]));
+        let machines = hosts.iter().enumerate().map(machine).collect();
+        Self {
+            first_broker,
+            ..Self::of(seed, world, rng, machines)
+        }
+    }
+
+    /// One machine without any cluster config. It does not run yet.
+    pub fn single_broker(seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Self {
+        let world = World::new(seed, keeps_trace);
+        world.plant(planted);
+        let mut rng = world.fork_rng();
+        let mut machine = Machine::new(world.add_node(DISK_BYTES), broker::settings(&mut rng));
+        machine.set("node.id", "0");
+        Self::of(seed, world, rng, vec![machine])
+    }
+
+    fn of(seed: u64, world: World, rng: StdRng, machines: Vec<Machine>) -> Self {
+        let (client_host, empty_disk) = (world.add_node(0), world.copy_disk(machines[0].host));
         world.begin_life(client_host);
         Self {
             seed,
             world,
             rng,
             machines,
-            first_broker,
+            first_broker: 0,
             client_host,
             empty_disk,
             watcher: Watcher::default(),

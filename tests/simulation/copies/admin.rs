@@ -38,16 +38,17 @@ pub async fn create_topics(load: Rc<Load>) {
                 .with_name(text(name))
                 .with_value(Some(text(value)))
         });
+        let broker_count = load.image().nodes().brokers().count() as i16;
         let factor = [
             -1,
             -1,
             -1,
             -1,
             if load.may_have_lone_copy { 2 } else { 3 },
-            load.image().nodes().brokers().count() as i16,
+            broker_count,
         ][up_to(5) as usize];
         new_topic(topic.name())
-            .with_replication_factor(factor)
+            .with_replication_factor(factor.min(broker_count))
             .with_configs(settings.into())
     });
     create(&load, topics.into()).await;

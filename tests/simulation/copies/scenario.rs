@@ -36,6 +36,7 @@ mod losses;
 mod majority_loss;
 mod moves;
 mod self_healing;
+mod single_broker;
 mod transactions;
 
 /// Small ones, so that things happen.
@@ -66,6 +67,7 @@ const HARMLESS_STRIKE_COUNT: i32 = 25;
 pub enum Workload {
     Plain,
     Transactions,
+    SingleBrokerTransactions,
 }
 
 struct Scenario {
@@ -88,8 +90,13 @@ struct Scenario {
 }
 
 pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Planted>) -> Report {
-    let uses_transactions = workload == Workload::Transactions;
-    let mut stage = Stage::new(seed, keeps_trace, planted, 3);
+    let uses_transactions = workload != Workload::Plain;
+    let is_single = workload == Workload::SingleBrokerTransactions;
+    let mut stage = if is_single {
+        Stage::single_broker(seed, keeps_trace, planted)
+    } else {
+        Stage::new(seed, keeps_trace, planted, 3)
+    };
     let is_synced = stage.rng.random_bool(0.4);
     for machine in &mut stage.machines {
         SETTINGS
@@ -106,7 +113,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
     let Some(view) = formed.and(stage.views().next()) else {
         return stage.report(None, &Counts::default());
     };
-    let uses_moves = mover::are_used(seed, planted);
+    let uses_moves = !is_single && mover::are_used(seed, planted);
     // Three replicas on three brokers have nowhere to go.
     let needs_two_replicas = uses_moves && view.image.nodes().brokers().count() == 3;
     let load = Rc::new(Load::new(
@@ -131,15 +138,14 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         move_steps: Vec::new(),
     };
     let uses_self_healing = self_healing::is_used(seed, planted);
+    // The seeds that are pinned for the other faults run without these producers.
+    let mixes_flows = planted.map_or(seed % 2 == 1, |fault| {
+        fault == Planted::ClassicMarkerIgnored
+    });
     let played = match workload {
         Workload::Plain => scenario.play(uses_self_healing),
-        Workload::Transactions => {
-            // The seeds that are pinned for the other faults run without these producers.
-            let mixes_flows = planted.map_or(seed % 2 == 1, |fault| {
-                fault == Planted::ClassicMarkerIgnored
-            });
-            scenario.play_transactions(uses_self_healing, mixes_flows)
-        }
+        Workload::Transactions => scenario.play_transactions(uses_self_healing, mixes_flows),
+        Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
     };
     scenario
         .stage

@@ -7,6 +7,7 @@ use corelog::model::{NodeId, TransactionFlow};
 use rand::RngExt;
 
 use super::Scenario;
+use crate::cluster::stage::Stage;
 use crate::copies::load::{Load, Topic};
 use crate::copies::producer::Producer;
 use crate::copies::transactions::ledger::Log;
@@ -32,13 +33,7 @@ impl Scenario {
         uses_self_healing: bool,
         mixes_flows: bool,
     ) -> Option<()> {
-        self.finish("topics are made", vec![self.spawn(create_topics)])?;
-        self.watch()?;
-        let mut clients = self.spawn_transactional_clients();
-        if mixes_flows {
-            clients.push(self.spawn(source::run_with_mixed_flows));
-        }
-        self.stage.run_for(1_000)?;
+        let clients = self.start_transactions(mixes_flows)?;
         self.kill_coordinator_at_acknowledgement()?;
         self.vary_moves(5)?;
         if self.stage.rng.random_bool(0.15) {
@@ -55,17 +50,38 @@ impl Scenario {
         if uses_self_healing && self.stage.rng.random_bool(0.3) {
             self.lose_broker_with_self_healing()?;
         }
-        self.heal()?;
-        self.load.is_over.set(true);
-        clients.append(&mut self.move_steps);
-        self.finish("every producer commits again", clients)?;
+        self.end_transactions(clients)?;
         // The second time from other replicas.
         for _ in 0..2 {
-            self.finish("every log is read", vec![self.spawn(inspection::run)])?;
+            self.inspect_transactions()?;
             self.move_leaders();
             self.heal()?;
         }
         Some(())
+    }
+
+    /// Creates the topics, and returns the clients after they have run without faults for a while.
+    pub(super) fn start_transactions(&mut self, mixes_flows: bool) -> Option<Vec<Running<()>>> {
+        self.finish("topics are made", vec![self.spawn(create_topics)])?;
+        self.watch()?;
+        let mut clients = self.spawn_transactional_clients();
+        if mixes_flows {
+            clients.push(self.spawn(source::run_with_mixed_flows));
+        }
+        self.stage.run_for(1_000)?;
+        Some(clients)
+    }
+
+    /// Ends the faults, and then the clients.
+    pub(super) fn end_transactions(&mut self, mut clients: Vec<Running<()>>) -> Option<()> {
+        self.heal()?;
+        self.load.is_over.set(true);
+        clients.append(&mut self.move_steps);
+        self.finish("every producer commits again", clients)
+    }
+
+    pub(super) fn inspect_transactions(&mut self) -> Option<()> {
+        self.finish("every log is read", vec![self.spawn(inspection::run)])
     }
 
     fn spawn_transactional_clients(&self) -> Vec<Running<()>> {
@@ -113,20 +129,12 @@ impl Scenario {
         let Some(coordinator) = self.await_end_request()? else {
             return Some(());
         };
-        let (load, at) = (self.load.clone(), coordinator.0 as usize);
+        let at = coordinator.0 as usize;
         if self.stage.rng.random_bool(0.5) {
             let host = self.stage.machines[at].host;
             self.stage.set_links(|from, to| from != host && to != host);
         }
-        let ended_count = || {
-            load.transactions
-                .borrow()
-                .ended_counts
-                .get(&coordinator.0)
-                .copied()
-        };
-        let before = ended_count();
-        self.aim(|| ended_count() > before)?;
+        self.await_end_acknowledgement(at)?;
         self.stage.kill(at);
         self.stage.set_links(|_, _| true);
         self.stage.run_for(2 * AIM_MS)?;
@@ -134,19 +142,32 @@ impl Scenario {
         self.stage.run_for(AIM_MS)
     }
 
+    pub(super) fn await_end_acknowledgement(&mut self, at: usize) -> Option<()> {
+        let load = self.load.clone();
+        let ended_count = || {
+            load.transactions
+                .borrow()
+                .ended_counts
+                .get(&(at as i32))
+                .copied()
+        };
+        let before = ended_count();
+        self.aim(|_| ended_count() > before)
+    }
+
     /// Returns the broker that the latest EndTxn request went to.
-    fn await_end_request(&mut self) -> Option<Option<NodeId>> {
+    pub(super) fn await_end_request(&mut self) -> Option<Option<NodeId>> {
         let load = self.load.clone();
         let end_count = load.transactions.borrow().end_count;
-        self.aim(|| load.transactions.borrow().end_count > end_count)?;
+        self.aim(|_| load.transactions.borrow().end_count > end_count)?;
         Some(load.transactions.borrow().last_coordinator.map(NodeId))
     }
 
     /// Runs until `has_happened`, or for `AIM_MS`.
-    fn aim(&mut self, has_happened: impl Fn() -> bool) -> Option<()> {
+    pub(super) fn aim(&mut self, has_happened: impl Fn(&Stage) -> bool) -> Option<()> {
         let (load, began_at) = (self.load.clone(), self.load.now());
-        self.stage.expect("time passes", 2 * AIM_MS, |_| {
-            has_happened() || (load.now() - began_at).as_millis() >= u128::from(AIM_MS)
+        self.stage.expect("time passes", 2 * AIM_MS, |stage| {
+            has_happened(stage) || (load.now() - began_at).as_millis() >= u128::from(AIM_MS)
         })
     }
 }

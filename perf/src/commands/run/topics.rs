@@ -137,7 +137,7 @@ impl Run<'_> {
     pub(super) fn await_followers(&self, stretches: &mut [Stretch]) {
         for it in stretches.iter_mut().filter(|it| it.topic.brokers.len() > 1) {
             let mut moved = Instant::now();
-            while it.offsets_advanced() < it.acked_count() as i64
+            while (it.offsets_advanced() < it.acked_count() as i64 || it.truncated_count() > 0)
                 && moved.elapsed() < FOLLOWERS_AWAITED
                 && !self.interrupt.is_asked()
             {

@@ -35,8 +35,8 @@ impl OpenTransactions {
         self.entry_count += usize::from(partitions.insert((topic.clone(), partition)));
     }
 
-    pub fn first_producer(&self) -> Option<ProducerId> {
-        self.by_producer.keys().next().copied()
+    pub fn producers(&self) -> Vec<ProducerId> {
+        self.by_producer.keys().copied().collect()
     }
 
     pub fn take(&mut self, producer: ProducerId) -> CommittedPartitions {

@@ -21,10 +21,15 @@ impl<T> Coordinator<T> {
     }
 
     /// For a load that may have skipped a marker. Otherwise the producer's next marker would decide these offsets, and could commit aborted
-    /// ones. A dropped offset makes the group read input again, but never skip any.
-    pub fn drop_pending_offsets(&mut self) {
-        while let Some(producer) = self.open_transactions.first_producer() {
-            self.on_marker(producer, TransactionOutcome::Abort);
+    /// ones. `outcome_of` returns `None` for a transaction that is still open.
+    pub fn settle_pending_offsets(
+        &mut self,
+        outcome_of: impl Fn(ProducerId) -> Option<TransactionOutcome>,
+    ) {
+        for producer in self.open_transactions.producers() {
+            if let Some(outcome) = outcome_of(producer) {
+                self.on_marker(producer, outcome);
+            }
         }
     }
 }

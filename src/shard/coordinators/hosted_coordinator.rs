@@ -5,6 +5,7 @@ use std::rc::Rc;
 use crate::coordinator::WriteOutcome;
 use crate::io::clock::Monotonic;
 use crate::io::executor;
+use crate::model::Offset;
 use crate::shard::coordinators::batches::StateBatch;
 use crate::shard::coordinators::state_writer::{self, StateWriter};
 use crate::shard::coordinators::tenure::{self, NotServing, Tenure};
@@ -22,7 +23,7 @@ pub trait HostedCoordinator: Sized + 'static {
     fn tenure(&self) -> &Tenure;
 
     /// The load has skipped a damaged batch.
-    fn on_batch_lost(&self) {}
+    fn on_batch_lost(&self, _offset: Offset) {}
 
     /// Whether a coordinator without a lease delays this error for a leader check, as it does every `Answer`. The errors that come from a
     /// group's state are part of an `Answer`.

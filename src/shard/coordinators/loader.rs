@@ -68,7 +68,7 @@ pub async fn load(
         partition,
         skipped,
         replay,
-        on_batch_lost: &|| hosted.on_batch_lost(),
+        on_batch_lost: &|offset| hosted.on_batch_lost(offset),
     };
     let turn = loader.replay_log(loads, turn, || tenure.wants_load()).await;
     tenure.wants_load().then_some(Load {
@@ -82,7 +82,7 @@ struct Loader<'a, R> {
     partition: &'a HostedPartition,
     skipped: Counter,
     replay: R,
-    on_batch_lost: &'a dyn Fn(),
+    on_batch_lost: &'a dyn Fn(Offset),
 }
 
 impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_, R> {
@@ -177,7 +177,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
 
     fn skip_batch(&self, offset: Offset, why: &dyn std::fmt::Display) {
         self.skip(offset, why);
-        (self.on_batch_lost)();
+        (self.on_batch_lost)(offset);
     }
 
     fn skip(&self, offset: Offset, why: &dyn std::fmt::Display) {

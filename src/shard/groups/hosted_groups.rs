@@ -15,7 +15,7 @@ use crate::io::executor;
 use crate::io::turns::Turns;
 use crate::metadata::MetadataImage;
 use crate::metrics::{Counter, Latency};
-use crate::model::{TimestampMs, TopicId, TopicName};
+use crate::model::{Offset, TimestampMs, TopicId, TopicName};
 use crate::record::header::RecordBatchHeader;
 use crate::record::marker;
 use crate::record::records::Record;
@@ -257,8 +257,11 @@ impl HostedCoordinator for HostedGroups {
         &self.tenure
     }
 
-    fn on_batch_lost(&self) {
-        self.coordinator().drop_pending_offsets();
+    fn on_batch_lost(&self, offset: Offset) {
+        let replica = self.tenure.partition().replica.borrow();
+        let transactions = replica.producers().transactions();
+        self.coordinator()
+            .settle_pending_offsets(|producer| transactions.outcome_at(producer, offset));
     }
 
     fn writer(&self) -> &StateWriter<LogWrite> {

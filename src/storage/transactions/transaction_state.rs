@@ -136,6 +136,17 @@ impl TransactionState {
             .is_some_and(|producer| producer.open.is_some())
     }
 
+    /// The outcome of the producer's transaction that spans `offset`, or `None` while it is open. The caller knows that there is one.
+    pub fn outcome_at(&self, id: ProducerId, offset: Offset) -> Option<TransactionOutcome> {
+        let aborted = self.aborted.overlapping(offset..offset.plus(1));
+        if aborted.iter().any(|entry| entry.producer_id == id) {
+            return Some(TransactionOutcome::Abort);
+        }
+        let open = self.producer(id).and_then(|producer| producer.open);
+        open.is_none_or(|open| open.start.offset > offset)
+            .then_some(TransactionOutcome::Commit)
+    }
+
     /// The producer and first offset of each open transaction, oldest first.
     pub fn open_transactions(&self) -> impl ExactSizeIterator<Item = (ProducerId, Offset)> {
         self.open.iter().map(|(offset, id)| (*id, *offset))

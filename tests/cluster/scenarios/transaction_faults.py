@@ -8,7 +8,8 @@ from harness.group_wire import NONE
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import states
 
-from .transactions import SETTINGS, Writer, stable_offset
+from .group_offsets import commit, committed
+from .transactions import SETTINGS, UNSTABLE_OFFSET_COMMIT, Writer, stable_offset
 
 BASE_OFFSET_BYTE, RECORD_BYTE = 4, 70
 
@@ -28,9 +29,10 @@ def await_log(cluster, node, words):
     until(f"the log says '{words}'", lambda: words in cluster.path(node, "broker.log").read_text())
 
 
-def a_damaged_marker_is_reported_and_commits_no_aborted_offset(binary, folder):
-    for byte in (RECORD_BYTE, BASE_OFFSET_BYTE):
-        with LocalCluster(binary, folder / str(byte), 1, SETTINGS) as cluster:
+def a_damaged_marker_is_reported_and_changes_no_outcome(binary, folder):
+    commit_marker, abort_marker = 1, 3
+    for batch, byte in [(commit_marker, RECORD_BYTE), (abort_marker, RECORD_BYTE), (abort_marker, BASE_OFFSET_BYTE)]:
+        with LocalCluster(binary, folder / f"{batch}-{byte}", 1, SETTINGS) as cluster:
             corelog = CommandLine(cluster)
             corelog.create_topic("t", "--partitions 2")
             writer = Writer(cluster, "writer")
@@ -41,10 +43,21 @@ def a_damaged_marker_is_reported_and_commits_no_aborted_offset(binary, folder):
             writer.producer.begin_transaction()
             writer.producer.send_offsets_to_transaction([TopicPartition("t", 1, 5)], writer.group, WAIT_S)
             writer.commit()
-            restart_with_damaged_offsets(cluster, 3, byte)
+            restart_with_damaged_offsets(cluster, batch, byte)
             await_log(cluster, 1, "skipping damaged data while loading a coordinator")
             corelog.run("group describe g")
             assert stable_offset(cluster, 1) == (NONE, 1)
+
+
+def damage_to_another_groups_commit_leaves_an_offset_pending(binary, folder):
+    with LocalCluster(binary, folder, 1, SETTINGS) as cluster:
+        CommandLine(cluster).create_topic("t", "--partitions 1")
+        Writer(cluster, "writer").begin("open", 1)
+        for offset in (7, 8):
+            commit(cluster, 1, "other", "t", offset)
+        restart_with_damaged_offsets(cluster, 1, RECORD_BYTE)
+        assert committed(cluster, [1], "other", "t") == 8
+        assert stable_offset(cluster, 1) == (UNSTABLE_OFFSET_COMMIT, -1)
 
 
 def consume_waits_for_the_pending_offsets_of_its_own_partitions_only(binary, folder):
@@ -105,7 +118,8 @@ def a_transaction_that_waits_for_a_broker_is_logged_and_not_taken_for_hanging(bi
 
 
 CHECKS = [
-    a_damaged_marker_is_reported_and_commits_no_aborted_offset,
+    a_damaged_marker_is_reported_and_changes_no_outcome,
+    damage_to_another_groups_commit_leaves_an_offset_pending,
     consume_waits_for_the_pending_offsets_of_its_own_partitions_only,
     a_transaction_is_aborted_after_the_largest_timeout_was_lowered,
     a_transaction_that_waits_for_a_broker_is_logged_and_not_taken_for_hanging,

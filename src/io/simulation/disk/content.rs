@@ -10,6 +10,8 @@ const SECTOR_BYTES: usize = 512;
 
 const PAGE: u64 = PAGE_BYTES as u64;
 
+static ZERO_PAGE: [u8; PAGE_BYTES] = [0; PAGE_BYTES];
+
 /// A sparse file: a page that is missing reads as zeros. A clone shares the pages.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Content {
@@ -144,11 +146,17 @@ impl Content {
             let at = position + done as u64;
             let in_page = (at % PAGE) as usize;
             let part = (PAGE_BYTES - in_page).min(bytes.len() - done);
-            let page = self
-                .pages
-                .entry(at / PAGE)
-                .or_insert_with(|| Arc::new([0; PAGE_BYTES]));
-            Arc::make_mut(page)[in_page..in_page + part].copy_from_slice(&bytes[done..done + part]);
+            let written = &bytes[done..done + part];
+            // Preallocation writes many pages of zeros.
+            if written == ZERO_PAGE {
+                self.pages.remove(&(at / PAGE));
+            } else {
+                let page = self
+                    .pages
+                    .entry(at / PAGE)
+                    .or_insert_with(|| Arc::new([0; PAGE_BYTES]));
+                Arc::make_mut(page)[in_page..in_page + part].copy_from_slice(written);
+            }
             done += part;
         }
     }
@@ -202,6 +210,15 @@ mod tests {
         let bytes = all_of(&content);
         assert_eq!(bytes[..10], [7; 10]);
         assert!(bytes[10..].iter().all(|&byte| byte == 0));
+    }
+
+    #[test]
+    fn a_page_of_zeros_replaces_data_and_takes_space() {
+        let mut content = Content::default();
+        content.apply(&write(0, &[7; 4097]));
+        content.apply(&write(0, &[0; 4096]));
+        assert_eq!(all_of(&content), [&[0; 4096][..], &[7]].concat());
+        assert_eq!(content.allocated_bytes(), 8192);
     }
 
     #[test]

@@ -20,6 +20,8 @@ use std::io;
 use std::path::{Component, Path};
 use std::sync::Arc;
 
+use rustc_hash::FxHashMap;
+
 use content::{Change, Content};
 
 pub use power_loss::PowerLoss;
@@ -40,6 +42,15 @@ struct Node {
     open_count: usize,
     /// By the node's wall clock.
     modified_ms: i64,
+}
+
+impl Node {
+    fn allocated_bytes(&self) -> u64 {
+        match &self.body {
+            Body::File(file) => file.now.allocated_bytes(),
+            Body::Directory { .. } => 0,
+        }
+    }
 }
 
 #[derive(Clone, Debug)]
@@ -102,7 +113,12 @@ pub(in crate::io) struct Stat {
 
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
-    nodes: BTreeMap<Inode, Node>,
+    /// Where the order matters, iterate with [`Self::inodes`].
+    nodes: FxHashMap<Inode, Node>,
+    /// Every directory that was created, including removed ones.
+    directories: Vec<Inode>,
+    /// The sum of [`Node::allocated_bytes`].
+    used_bytes: u64,
     next: u64,
     unsynced_names: Vec<NameChange>,
     capacity_bytes: u64,
@@ -124,7 +140,9 @@ impl Disk {
             modified_ms: 0,
         };
         Self {
-            nodes: BTreeMap::from([(ROOT, root)]),
+            nodes: FxHashMap::from_iter([(ROOT, root)]),
+            directories: vec![ROOT],
+            used_bytes: 0,
             next: ROOT.0 + 1,
             unsynced_names: Vec::new(),
             capacity_bytes,
@@ -140,11 +158,18 @@ impl Disk {
     }
 
     pub fn used_bytes(&self) -> u64 {
-        let file = |node: &Node| match &node.body {
-            Body::File(file) => file.now.allocated_bytes(),
-            Body::Directory { .. } => 0,
-        };
-        self.nodes.values().map(file).sum()
+        self.used_bytes
+    }
+
+    fn count_used_bytes(&self) -> u64 {
+        self.nodes.values().map(Node::allocated_bytes).sum()
+    }
+
+    /// In the order of creation.
+    fn inodes(&self) -> Vec<Inode> {
+        let mut inodes: Vec<Inode> = self.nodes.keys().copied().collect();
+        inodes.sort_unstable();
+        inodes
     }
 
     pub fn find(&self, path: &Path) -> io::Result<Inode> {
@@ -199,6 +224,9 @@ impl Disk {
         }
         let inode = Inode(self.next);
         self.next += 1;
+        if matches!(body, Body::Directory { .. }) {
+            self.directories.push(inode);
+        }
         let node = Node {
             body,
             link_count: 0,
@@ -277,11 +305,11 @@ impl Disk {
 
     /// The process is no more: nothing is open.
     pub fn close_all(&mut self) {
-        let inodes: Vec<Inode> = self.nodes.keys().copied().collect();
-        for inode in inodes {
+        for inode in self.inodes() {
             self.node_mut(inode).open_count = 0;
             self.forget_if_unused(inode);
         }
+        assert_eq!(self.used_bytes, self.count_used_bytes());
     }
 
     pub fn read(&self, inode: Inode, position: u64, out: &mut [u8]) -> io::Result<usize> {
@@ -313,12 +341,12 @@ impl Disk {
         };
         if let Ok(file) = self.file_mut(inode) {
             // As one change that may be lost whole: what lands of it is in no order anyway.
-            let before = file.now.clone();
+            let before = file.now.allocated_bytes();
             file.now.apply_torn(&change, is_kept);
             let mut now = vec![0; bytes.len()];
             let len = file.now.read(position, &mut now);
             now.truncate(len);
-            drop(before);
+            let added_bytes = file.now.allocated_bytes() - before;
             let number = file.change_count;
             file.change_count += 1;
             file.unsynced.push(Unsynced {
@@ -328,6 +356,7 @@ impl Disk {
                     bytes: now.into(),
                 },
             });
+            self.used_bytes += added_bytes;
         }
     }
 
@@ -352,6 +381,7 @@ impl Disk {
         file.change_count += 1;
         file.take_up_again(&change, number);
         file.unsynced.push(Unsynced { number, change });
+        self.used_bytes = self.used_bytes - before + after;
         self.node_mut(inode).modified_ms = now_ms;
         Ok(())
     }
@@ -401,8 +431,7 @@ impl Disk {
 
     /// Everything that was changed so far.
     pub fn sync_all(&mut self) {
-        let inodes: Vec<Inode> = self.nodes.keys().copied().collect();
-        for inode in inodes {
+        for inode in self.inodes() {
             match self.is_directory(inode) {
                 true => self.sync_directory(inode),
                 false => self.sync_file(inode, self.mark(inode)),
@@ -460,11 +489,15 @@ impl Disk {
         if node.link_count > 0 || node.open_count > 0 || inode == ROOT {
             return;
         }
+        self.used_bytes -= node.allocated_bytes();
         let is_named = |names: &Names| names.values().any(|&it| it == inode);
-        let may_come_back =
-            self.nodes.values().any(
-                |node| matches!(&node.body, Body::Directory { durable, .. } if is_named(durable)),
-            ) || self
+        let mut directories = self
+            .directories
+            .iter()
+            .filter_map(|directory| self.nodes.get(directory));
+        let may_come_back = directories
+            .any(|node| matches!(&node.body, Body::Directory { durable, .. } if is_named(durable)))
+            || self
                 .unsynced_names
                 .iter()
                 .any(|change| change.sets.iter().any(|(_, _, set)| *set == Some(inode)));

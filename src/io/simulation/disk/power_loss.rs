@@ -42,7 +42,8 @@ impl Disk {
                 self.keep(&change);
             }
         }
-        for node in self.nodes.values_mut() {
+        for inode in self.inodes() {
+            let node = self.node_mut(inode);
             node.open_count = 0;
             match &mut node.body {
                 Body::Directory { now, durable } => now.clone_from(durable),
@@ -62,6 +63,7 @@ impl Disk {
             }
         }
         self.drop_unreachable();
+        self.used_bytes = self.count_used_bytes();
     }
 
     /// Names of things that are not there any more go, and things without a name.

@@ -6,7 +6,7 @@ use crate::model::{FilePosition, Offset, TimestampMs};
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::index_files::{self, IndexTail};
-use super::offset_index::{OffsetIndex, SegmentEnd};
+use super::offset_index::{OffsetIndex, OffsetIndexEntry, SegmentEnd};
 use super::time_index::TimeIndex;
 use crate::io::file_error::FileError;
 
@@ -44,7 +44,11 @@ impl SegmentIndexes {
 
     /// Where to read forward from to find `offset`.
     pub fn floor(&self, offset: Offset) -> FilePosition {
-        self.offsets.lookup(offset).position
+        self.floor_entry(offset).position
+    }
+
+    pub fn floor_entry(&self, offset: Offset) -> OffsetIndexEntry {
+        self.offsets.lookup(offset)
     }
 
     /// The offset from which to read forward to find the first record at or after `timestamp`.

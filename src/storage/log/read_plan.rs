@@ -9,6 +9,7 @@ use bytes::Bytes;
 use crate::io::planted::Planted;
 use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
 use crate::storage::cache::gather;
+use crate::storage::index::offset_index::OffsetIndexEntry;
 use crate::storage::index::segment_indexes::floor_by_time;
 use crate::storage::reading::batch_selection::{Selection, Wanted, select};
 use crate::storage::reading::byte_run::ByteRun;
@@ -73,6 +74,8 @@ pub struct SegmentRead {
 #[derive(Clone)]
 pub struct Readable {
     pub unwritten: ByteRun,
+    /// All offsets of the segment are below this one.
+    pub segment_next: Offset,
 }
 
 impl Readable {
@@ -84,6 +87,8 @@ impl Readable {
 /// The batch boundary at or before the wanted offset.
 pub enum Floor {
     At(FilePosition),
+    /// From the index of the active segment.
+    Indexed(OffsetIndexEntry),
     /// To be looked up in the segment's index, which may have to be read first.
     InIndexOf(Rc<SealedSegment>),
 }
@@ -92,7 +97,7 @@ impl Floor {
     /// Reads the segment's index if it is not in memory. Returns whether it did.
     pub async fn load_index(&self) -> bool {
         match self {
-            Self::At(_) => false,
+            Self::At(_) | Self::Indexed(_) => false,
             Self::InIndexOf(segment) => {
                 segment.indexes_in_memory().is_none() && segment.indexes().await.is_ok()
             }
@@ -103,6 +108,7 @@ impl Floor {
     fn in_memory(&self, offset: Offset) -> Option<FilePosition> {
         match self {
             Self::At(position) => Some(*position),
+            Self::Indexed(entry) => Some(entry.position),
             Self::InIndexOf(segment) => segment.indexes_in_memory().map(|it| it.floor(offset)),
         }
     }
@@ -346,7 +352,7 @@ impl Log {
             views.push(SegmentView {
                 key: self.active_key(),
                 path: self.active.path().to_owned(),
-                floor: Floor::At(indexes.offsets().lookup(offset).position),
+                floor: Floor::Indexed(indexes.offsets().lookup(offset)),
                 readable: self.readable(self.active.base_offset(), self.active.size(), end),
             });
         }
@@ -463,7 +469,11 @@ impl Log {
         }
         let unwritten = self.unwritten(segment, in_file..end);
         assert_eq!(unwritten.end(), end, "unwritten bytes are in memory");
-        Readable { unwritten }
+        let segment_next = sealed.map_or(self.end().offset, |sealed| sealed.next_offset());
+        Readable {
+            unwritten,
+            segment_next,
+        }
     }
 
     /// The bytes from `start` to `end`, which have been appended since the last write was started.
@@ -481,8 +491,9 @@ impl Log {
 
     /// The segment that holds `offset`, its size, and where to start looking.
     fn segment_for(&self, offset: Offset) -> Option<(SegmentKey, FilePosition, Floor)> {
-        if let Some(floor) = self.active_floor(offset) {
-            return Some((self.active_key(), self.active.size(), Floor::At(floor)));
+        if offset >= self.active.base_offset() {
+            let floor = Floor::Indexed(self.active.indexes().offsets().lookup(offset));
+            return Some((self.active_key(), self.active.size(), floor));
         }
         let segment = self.sealed.find(offset)?;
         let floor = Floor::InIndexOf(segment.clone());

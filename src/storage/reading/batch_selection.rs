@@ -5,6 +5,7 @@ use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
 use crate::model::{FilePosition, Offset};
 use crate::record::header::RecordBatchHeader;
 use crate::storage::reading::byte_run::ByteRun;
+use crate::storage::reading::offset_order::OffsetOrder;
 use crate::storage::reading::read_steps::ReadSteps;
 
 /// What a reader asks for.
@@ -52,6 +53,18 @@ pub fn select(
     segment_end: FilePosition,
     steps: &mut ReadSteps,
 ) -> Selection {
+    select_in_order(run, wanted, segment_end, steps, None)
+}
+
+/// The same as [`select`]. With `order`, a batch with damaged offsets is never selected, and is reported if it may hold the wanted offset.
+/// All calls for one read share one `order`.
+pub(super) fn select_in_order(
+    run: &ByteRun,
+    wanted: Wanted,
+    segment_end: FilePosition,
+    steps: &mut ReadSteps,
+    mut order: Option<&mut OffsetOrder>,
+) -> Selection {
     let mut cursor = run.cursor();
     let mut position = run.start();
     let mut selected: Option<(FilePosition, FilePosition, Offset)> = None;
@@ -86,26 +99,63 @@ pub fn select(
             stop = Selection::Corrupt { position };
             break;
         }
+        if let Some(order) = &mut order {
+            let mut following = None;
+            let following_end = end.plus(RECORD_BATCH_HEADER_BYTES as u64);
+            if order.follows_gap(&header) && following_end <= segment_end {
+                let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
+                if !cursor.copy_at(end, &mut bytes) {
+                    stop = Selection::Needs {
+                        start: position,
+                        end: following_end,
+                    };
+                    break;
+                }
+                following = RecordBatchHeader::from_array(&bytes)
+                    .ok()
+                    .map(|next| next.base_offset);
+            }
+            let is_intact = order.fits(&header, following);
+            if !is_intact {
+                order.pass_damaged(position);
+            }
+            if let Some(damaged) = order.damaged() {
+                let hides_wanted = if is_intact {
+                    header.base_offset > wanted.offset
+                } else {
+                    end == segment_end
+                };
+                if hides_wanted || selected.is_some() {
+                    stop = Selection::Corrupt { position: damaged };
+                    break;
+                }
+            }
+            if !is_intact {
+                position = end;
+                continue;
+            }
+        }
         if header.base_offset >= wanted.below {
             break;
         }
-        if header.last_offset() < wanted.offset {
-            position = end;
-            continue;
+        if header.last_offset() >= wanted.offset {
+            let start = selected.map_or(position, |(start, ..)| start);
+            let fits = end.0 - start.0 <= wanted.max_bytes as u64;
+            if !fits && (selected.is_some() || !wanted.first_whole) {
+                break;
+            }
+            if end > run.end() {
+                stop = Selection::Needs {
+                    start: position,
+                    end,
+                };
+                break;
+            }
+            selected = Some((start, end, header.next_offset()));
         }
-        let start = selected.map_or(position, |(start, ..)| start);
-        let fits = end.0 - start.0 <= wanted.max_bytes as u64;
-        if !fits && (selected.is_some() || !wanted.first_whole) {
-            break;
+        if let Some(order) = &mut order {
+            order.pass_intact(&header);
         }
-        if end > run.end() {
-            stop = Selection::Needs {
-                start: position,
-                end,
-            };
-            break;
-        }
-        selected = Some((start, end, header.next_offset()));
         position = end;
     }
     match selected {
@@ -167,6 +217,64 @@ mod tests {
             next: Offset(next),
             goes_on: false,
         }
+    }
+
+    /// Selects as the disk reader does, starting with no bytes and reading only what the selection asks for.
+    fn select_from_disk(segment: &ByteRun, offset: i64, segment_next: i64) -> Selection {
+        let mut order = OffsetOrder::new(Offset(100), Offset(segment_next));
+        let mut run = ByteRun::starting_at(FilePosition(0));
+        loop {
+            let wanted = wanted(offset, 1 << 20, segment_next);
+            match select_in_order(
+                &run,
+                wanted,
+                segment.end(),
+                &mut ReadSteps::unbounded(),
+                Some(&mut order),
+            ) {
+                Selection::Needs { start, end } => run = segment.clone().cut(start, end),
+                selection => return selection,
+            }
+        }
+    }
+
+    #[test]
+    fn a_flipped_bit_in_a_base_offset_is_reported_and_hides_no_other_batch() {
+        for (damaged, bit) in (0..4).flat_map(|batch| (0..64).map(move |bit| (batch, bit))) {
+            let intact = [(100, 3), (103, 1), (104, 5), (109, 2)];
+            let ends = sizes(&run_of(&intact));
+            let mut bytes = run_of(&intact).to_contiguous().to_vec();
+            bytes[ends[damaged] as usize + bit / 8] ^= 1 << (bit % 8);
+            let mut segment = ByteRun::starting_at(FilePosition(0));
+            segment.push(Bytes::from(bytes));
+            for (batch, (base, count)) in intact.into_iter().enumerate() {
+                let expected = if batch == damaged {
+                    Selection::Corrupt {
+                        position: FilePosition(ends[batch]),
+                    }
+                } else {
+                    batches(ends[batch], ends[batch + 1], base + count as i64)
+                };
+                assert_eq!(
+                    select_from_disk(&segment, base, 111),
+                    expected,
+                    "bit {bit} of batch {damaged}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn gaps_from_compaction_are_not_damage() {
+        let segment = run_of(&[(105, 2), (120, 1), (130, 3)]);
+        let ends = sizes(&segment);
+        for (batch, offset, next) in [(0, 100, 107), (1, 107, 121), (2, 125, 133)] {
+            assert_eq!(
+                select_from_disk(&segment, offset, 140),
+                batches(ends[batch], ends[batch + 1], next)
+            );
+        }
+        assert_eq!(select_from_disk(&segment, 133, 140), Selection::Nothing);
     }
 
     #[test]

@@ -9,6 +9,7 @@ pub mod batch_selection;
 pub mod byte_run;
 mod descriptor_queue;
 pub mod newest_record;
+mod offset_order;
 pub mod open_files;
 pub mod read_ahead;
 pub mod read_steps;

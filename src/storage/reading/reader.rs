@@ -10,8 +10,9 @@ use crate::record::InflateBounds;
 use crate::record::header::{CrcCheck, RecordBatchHeader};
 use crate::record::records::{RecordReader, RecordsError};
 use crate::storage::log::{Floor, SegmentRead, SegmentView};
-use crate::storage::reading::batch_selection::{Selection, Wanted, select};
+use crate::storage::reading::batch_selection::{Selection, Wanted, select_in_order};
 use crate::storage::reading::byte_run::ByteRun;
+use crate::storage::reading::offset_order::OffsetOrder;
 use crate::storage::reading::read_ahead::{ReadAhead, SourceBlocks};
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::record_steps::inflate_next;
@@ -60,7 +61,15 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         wanted,
     } = read;
     let (file_end, readable_end) = (readable.unwritten.start(), readable.end());
-    let mut start = floor_of(&floor, wanted.offset).await?;
+    let (mut start, first) = match floor {
+        Floor::At(position) => (position, key.segment),
+        Floor::Indexed(entry) => (entry.position, entry.offset),
+        Floor::InIndexOf(segment) => {
+            let entry = segment.indexes().await?.floor_entry(wanted.offset);
+            (entry.position, entry.offset)
+        }
+    };
+    let mut order = OffsetOrder::new(first, readable.segment_next);
     let mut end = start.plus(
         wanted
             .max_bytes
@@ -77,7 +86,8 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         if end > file_end {
             run.append(readable.unwritten.clone().cut(run.end(), end));
         }
-        match select(&run, wanted, readable_end, &mut ReadSteps::unbounded()) {
+        let steps = &mut ReadSteps::unbounded();
+        match select_in_order(&run, wanted, readable_end, steps, Some(&mut order)) {
             Selection::Batches { start, end, .. } => {
                 let end = intact_end(&run, &blocks, start, end).await;
                 if end == start {
@@ -165,7 +175,7 @@ pub async fn find_by_time(
     let mut found = FoundByTime::default();
     for view in views {
         let mut next = match &view.floor {
-            Floor::At(_) => from,
+            Floor::At(_) | Floor::Indexed(_) => from,
             Floor::InIndexOf(segment) => {
                 segment.indexes().await?.floor_by_time(timestamp).max(from)
             }
@@ -244,11 +254,4 @@ async fn first_record_at(
         }
     }
     Ok(None)
-}
-
-async fn floor_of(floor: &Floor, offset: Offset) -> Result<FilePosition, FileError> {
-    match floor {
-        Floor::At(position) => Ok(*position),
-        Floor::InIndexOf(segment) => Ok(segment.indexes().await?.floor(offset)),
-    }
 }

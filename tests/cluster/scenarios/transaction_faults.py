@@ -3,6 +3,7 @@
 import struct
 
 from confluent_kafka import TopicPartition
+from harness import group_wire
 from harness.command_line import REFUSED, CommandLine
 from harness.group_wire import NONE
 from harness.local_cluster import WAIT_S, LocalCluster, until
@@ -11,16 +12,18 @@ from harness.replicated import states
 from .group_offsets import commit, committed
 from .transactions import SETTINGS, UNSTABLE_OFFSET_COMMIT, Writer, stable_offset
 
-BASE_OFFSET_BYTE, RECORD_BYTE = 4, 70
+# A byte of a batch, and the bits that are flipped in it.
+RECORD, HUGE_BASE_OFFSET, BASE_OFFSET_PLUS_512, NEGATIVE_BASE_OFFSET, NEGATIVE_DELTA = (70, 1), (4, 1), (6, 2), (0, 128), (23, 128)
 
 
-def restart_with_damaged_offsets(cluster, batch, byte):
+def restart_with_damaged_offsets(cluster, batch, flip):
+    byte, bits = flip
     cluster.script("stop", 1)
     segment = cluster.path(1, f"data/__consumer_offsets-0/{0:020}.log")
     content, position = bytearray(segment.read_bytes()), 0
     for _ in range(batch):
         position += 12 + struct.unpack_from(">i", content, position + 8)[0]
-    content[position + byte] ^= 1
+    content[position + byte] ^= bits
     segment.write_bytes(content)
     cluster.script("restart", 1)
 
@@ -31,8 +34,9 @@ def await_log(cluster, node, words):
 
 def a_damaged_marker_is_reported_and_changes_no_outcome(binary, folder):
     commit_marker, abort_marker = 1, 3
-    for batch, byte in [(commit_marker, RECORD_BYTE), (abort_marker, RECORD_BYTE), (abort_marker, BASE_OFFSET_BYTE)]:
-        with LocalCluster(binary, folder / f"{batch}-{byte}", 1, SETTINGS) as cluster:
+    flips = [NEGATIVE_DELTA, NEGATIVE_BASE_OFFSET, HUGE_BASE_OFFSET, RECORD]
+    for batch, flip in [*((abort_marker, flip) for flip in flips), (commit_marker, RECORD)]:
+        with LocalCluster(binary, folder / f"{batch}-{flip[0]}", 1, SETTINGS) as cluster:
             corelog = CommandLine(cluster)
             corelog.create_topic("t", "--partitions 2")
             writer = Writer(cluster, "writer")
@@ -43,10 +47,25 @@ def a_damaged_marker_is_reported_and_changes_no_outcome(binary, folder):
             writer.producer.begin_transaction()
             writer.producer.send_offsets_to_transaction([TopicPartition("t", 1, 5)], writer.group, WAIT_S)
             writer.commit()
-            restart_with_damaged_offsets(cluster, batch, byte)
+            restart_with_damaged_offsets(cluster, batch, flip)
             await_log(cluster, 1, "skipping damaged data while loading a coordinator")
             corelog.run("group describe g")
             assert stable_offset(cluster, 1) == (NONE, 1)
+
+
+def a_raised_base_offset_costs_a_coordinator_only_that_batch(binary, folder):
+    with LocalCluster(binary, folder, 1, SETTINGS) as cluster:
+        CommandLine(cluster).create_topic("t", "--partitions 1")
+        groups = [f"g{index}" for index in range(600)]
+        with group_wire.Wire(cluster.clients[1]) as wire:
+            until("the offsets topic exists", lambda: group_wire.find_coordinator(wire, "g")[0] == NONE)
+            commit(cluster, 1, groups[0], "t", 5)
+            # The log must be longer than one read of the load.
+            for group in groups[1:]:
+                assert group_wire.commit(wire, group, {"t": [(0, 5, -1, "x" * 4000)]})["t", 0] == NONE
+        restart_with_damaged_offsets(cluster, 3, BASE_OFFSET_PLUS_512)
+        assert [group for group in groups if committed(cluster, [1], group, "t") != 5] == ["g3"]
+        await_log(cluster, 1, "skipping damaged data while loading a coordinator")
 
 
 def damage_to_another_groups_commit_leaves_an_offset_pending(binary, folder):
@@ -55,7 +74,7 @@ def damage_to_another_groups_commit_leaves_an_offset_pending(binary, folder):
         Writer(cluster, "writer").begin("open", 1)
         for offset in (7, 8):
             commit(cluster, 1, "other", "t", offset)
-        restart_with_damaged_offsets(cluster, 1, RECORD_BYTE)
+        restart_with_damaged_offsets(cluster, 1, RECORD)
         assert committed(cluster, [1], "other", "t") == 8
         assert stable_offset(cluster, 1) == (UNSTABLE_OFFSET_COMMIT, -1)
 
@@ -119,6 +138,7 @@ def a_transaction_that_waits_for_a_broker_is_logged_and_not_taken_for_hanging(bi
 
 CHECKS = [
     a_damaged_marker_is_reported_and_changes_no_outcome,
+    a_raised_base_offset_costs_a_coordinator_only_that_batch,
     damage_to_another_groups_commit_leaves_an_offset_pending,
     consume_waits_for_the_pending_offsets_of_its_own_partitions_only,
     a_transaction_is_aborted_after_the_largest_timeout_was_lowered,

@@ -1,0 +1,58 @@
+//! Finds batches with damaged offsets during a read from disk.
+//!
+//! No checksum covers a base offset, and a read does not verify the batches that it skips. Damaged offsets would therefore look like a gap
+//! that compaction left. Unlike such a gap, they overlap a neighbouring batch or leave the segment's range.
+
+use crate::model::{FilePosition, Offset};
+use crate::record::header::RecordBatchHeader;
+
+/// What one read knows from the headers that it has passed.
+#[derive(Debug)]
+pub struct OffsetOrder {
+    /// The offset after the last intact batch.
+    base_min: Offset,
+    /// The next batch holds this offset, unless there is a gap.
+    expected: Offset,
+    segment_next: Offset,
+    /// The first damaged batch since the last intact one.
+    damaged: Option<FilePosition>,
+}
+
+impl OffsetOrder {
+    /// The first batch ends at `first` or later. All offsets of the segment are below `segment_next`.
+    pub fn new(first: Offset, segment_next: Offset) -> Self {
+        Self {
+            base_min: Offset(0),
+            expected: first,
+            segment_next,
+            damaged: None,
+        }
+    }
+
+    /// Whether [`Self::fits`] needs the base offset of the following batch.
+    pub fn follows_gap(&self, header: &RecordBatchHeader) -> bool {
+        header.base_offset > self.expected
+    }
+
+    pub fn fits(&self, header: &RecordBatchHeader, following: Option<Offset>) -> bool {
+        let is_too_low = header.base_offset < self.base_min || header.last_offset() < self.expected;
+        let is_too_high = self.follows_gap(header)
+            && header.next_offset() > following.unwrap_or(self.segment_next);
+        header.counts_fit() && !is_too_low && !is_too_high
+    }
+
+    pub fn pass_intact(&mut self, header: &RecordBatchHeader) {
+        self.base_min = header.next_offset();
+        self.expected = self.base_min;
+        self.damaged = None;
+    }
+
+    pub fn pass_damaged(&mut self, position: FilePosition) {
+        self.damaged.get_or_insert(position);
+    }
+
+    /// A damaged batch that may hold any offset below the next intact batch.
+    pub fn damaged(&self) -> Option<FilePosition> {
+        self.damaged
+    }
+}

@@ -71,7 +71,9 @@ impl Disks {
                     it.header.base_offset >= state.log_start && it.header.base_offset.0 < now.0
                 });
                 if state.is_electable(node) && !may_lack(node) {
-                    let compared = compare(world, load, topic, node, from);
+                    // A replica that was removed and added again between two checks has its batches at other positions.
+                    let compared = compare(world, load, topic, node, from)
+                        .or_else(|_| compare(world, load, topic, node, None));
                     load.journals.borrow().check()?;
                     let last = compared.map_err(|offset| format!("an electable copy lacks a record: {topic:?} at {offset} on node {node}, {state:?}"))?;
                     self.checked.extend(last.map(|it| (key, it)));

@@ -120,6 +120,8 @@ pub struct Log {
     tail: TailCache,
     epochs: LeaderEpochs,
     marks: LogMarks,
+    /// The log end when the log was opened. The bytes below it came from disk, even where memory holds them.
+    opened_at: LogMark,
 }
 
 impl Log {
@@ -171,6 +173,7 @@ impl Log {
             )
             .with_times(found.active_times),
             marks: LogMarks::new(appender.end()),
+            opened_at: end,
             appender,
             tail: TailCache::default(),
             epochs: found.epochs,

@@ -168,6 +168,32 @@ fn a_damaged_batch_in_a_closed_segment_is_found_by_verify_and_its_neighbours_are
     broker.stop();
 }
 
+#[test]
+fn a_damaged_batch_in_the_last_page_is_not_served_after_an_append() {
+    let small = |number: u8| batch_of(&[&[number; 20]]);
+    // In the base offset, and in the value.
+    for byte in [7, 70] {
+        let data = new_directory();
+        let broker = Broker::start(data.path(), &[]);
+        let mut client = broker.client();
+        create_topic(&mut client, "t", 1, &[]);
+        for number in 0..3 {
+            produce(&mut client, "t", small(number)).unwrap();
+        }
+        broker.stop();
+        flip_bit(&files(data.path(), ".log")[0], small(0).len() as u64 + byte);
+
+        let broker = Broker::start(data.path(), &[]);
+        let mut client = broker.client();
+        assert_eq!(produce(&mut client, "t", small(3)).unwrap(), 3);
+        assert!(fetch(&mut client, "t", 1).is_err());
+        for number in [0, 2, 3] {
+            expect_value(&mut client, "t", number.into(), &[number; 20]);
+        }
+        broker.stop();
+    }
+}
+
 /// Its last batch, or all of them.
 #[test]
 fn a_reader_goes_on_after_what_is_missing_at_the_end_of_a_closed_segment() {

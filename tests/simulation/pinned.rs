@@ -79,10 +79,21 @@ pub const ONCE_FAILED_WITH_COPIES: &[(u64, &str)] = &[
 ];
 
 /// The same of `--transactions`.
-pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[(
-    41_227_002,
-    "a replaced coordinator returned a fatal error without a leader check",
-)];
+pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
+    (
+        41_227_002,
+        "a replaced coordinator returned a fatal error without a leader check",
+    ),
+    (
+        83_001_582,
+        "a damaged batch in the log's last page was served from memory",
+    ),
+    (
+        83_002_654,
+        "the disk check used the positions of a removed replica",
+    ),
+    (83_006_571, "scrubbing missed damage in the log's last page"),
+];
 
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];

@@ -142,8 +142,7 @@ impl<R: Fn(&RecordBatchHeader, &Record<'_>) -> Result<(), Unreadable>> Loader<'_
             while let Ok(header) = RecordBatchHeader::parse(rest) {
                 let (batch, behind) = rest.split_at(header.size_bytes());
                 self.replay_batch(batch).await;
-                // A damaged base offset, which no checksum covers, must not lead back.
-                offset = offset.max(header.next_offset());
+                offset = header.next_offset();
                 rest = behind;
             }
         }

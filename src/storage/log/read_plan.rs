@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::io::planted::Planted;
 use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
+use crate::record::header::RecordBatchHeader;
 use crate::storage::cache::gather;
 use crate::storage::index::offset_index::OffsetIndexEntry;
 use crate::storage::index::segment_indexes::floor_by_time;
@@ -269,6 +270,10 @@ impl Log {
         wanted: Wanted,
         steps: &mut ReadSteps,
     ) -> Option<(ByteRun, Selection)> {
+        let is_from_disk = key.segment == self.opened_at.segment && start < self.opened_at.position;
+        if is_from_disk && !self.is_tail_page_intact(key, start) {
+            return None;
+        }
         let mut must_reach = start;
         let mut end = start
             .plus(wanted.max_bytes as u64)
@@ -286,6 +291,28 @@ impl Log {
                 selection => return Some((run, selection)),
             }
         }
+    }
+
+    /// Whether memory holds intact, consecutive batches from `start` to `opened_at`. The appender copied them from the segment's last page,
+    /// which recovery does not verify below the recovery point.
+    fn is_tail_page_intact(&self, key: SegmentKey, start: FilePosition) -> bool {
+        let end = self.opened_at.position;
+        let run = self.in_memory(key, start, end, end, &mut ReadSteps::unbounded());
+        let Some(run) = run.filter(|run| run.end() >= end) else {
+            return false;
+        };
+        let bytes = run.cut(start, end).to_contiguous();
+        let (mut rest, mut next) = (&bytes[..], None);
+        while let Ok(header) = RecordBatchHeader::parse(rest) {
+            let batch = rest.split_off(..header.size_bytes());
+            if !batch.is_some_and(|batch| header.crc_fits(batch))
+                || next.is_some_and(|next| next != header.base_offset)
+            {
+                return false;
+            }
+            next = Some(header.next_offset());
+        }
+        rest.is_empty() && next == Some(self.opened_at.offset)
     }
 
     /// The batch that holds `offset`, or the first after it, if that is below `below` and in memory.

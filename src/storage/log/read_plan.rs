@@ -88,6 +88,11 @@ impl Readable {
 /// The batch boundary at or before the wanted offset.
 pub enum Floor {
     At(FilePosition),
+    /// The end position and the next offset of a batch that was read.
+    AfterBatch {
+        end: FilePosition,
+        next: Offset,
+    },
     /// From the index of the active segment.
     Indexed(OffsetIndexEntry),
     /// To be looked up in the segment's index, which may have to be read first.
@@ -98,7 +103,7 @@ impl Floor {
     /// Reads the segment's index if it is not in memory. Returns whether it did.
     pub async fn load_index(&self) -> bool {
         match self {
-            Self::At(_) | Self::Indexed(_) => false,
+            Self::At(_) | Self::AfterBatch { .. } | Self::Indexed(_) => false,
             Self::InIndexOf(segment) => {
                 segment.indexes_in_memory().is_none() && segment.indexes().await.is_ok()
             }
@@ -108,7 +113,7 @@ impl Floor {
     /// Where it is, if that needs no file.
     fn in_memory(&self, offset: Offset) -> Option<FilePosition> {
         match self {
-            Self::At(position) => Some(*position),
+            Self::At(position) | Self::AfterBatch { end: position, .. } => Some(*position),
             Self::Indexed(entry) => Some(entry.position),
             Self::InIndexOf(segment) => segment.indexes_in_memory().map(|it| it.floor(offset)),
         }

@@ -102,7 +102,7 @@ pub(super) fn select_in_order(
         if let Some(order) = &mut order {
             let mut following = None;
             let following_end = end.plus(RECORD_BATCH_HEADER_BYTES as u64);
-            if order.follows_gap(&header) && following_end <= segment_end {
+            if order.may_be_too_high(&header) && following_end <= segment_end {
                 let mut bytes = [0; RECORD_BATCH_HEADER_BYTES];
                 if !cursor.copy_at(end, &mut bytes) {
                     stop = Selection::Needs {
@@ -221,7 +221,7 @@ mod tests {
 
     /// Selects as the disk reader does, starting with no bytes and reading only what the selection asks for.
     fn select_from_disk(segment: &ByteRun, offset: i64, segment_next: i64) -> Selection {
-        let mut order = OffsetOrder::new(Offset(100), Offset(segment_next));
+        let mut order = OffsetOrder::new(Offset(100), Offset(100)..Offset(segment_next));
         let mut run = ByteRun::starting_at(FilePosition(0));
         loop {
             let wanted = wanted(offset, 1 << 20, segment_next);
@@ -233,6 +233,9 @@ mod tests {
                 Some(&mut order),
             ) {
                 Selection::Needs { start, end } => run = segment.clone().cut(start, end),
+                Selection::Batches {
+                    start, end, next, ..
+                } => return batches(start.0, end.0, next.0),
                 selection => return selection,
             }
         }
@@ -261,6 +264,20 @@ mod tests {
                     "bit {bit} of batch {damaged}"
                 );
             }
+        }
+    }
+
+    #[test]
+    fn the_first_batch_of_a_read_is_damaged_if_it_is_off_by_one() {
+        // The batch held 100 to 104. It starts its segment, or has an index entry.
+        for (segment, first, base) in [(100, 100, 99), (100, 100, 101), (0, 104, 99), (0, 104, 101)]
+        {
+            let run = run_of(&[(base, 5), (105, 5)]);
+            let mut order = OffsetOrder::new(Offset(first), Offset(segment)..Offset(110));
+            let (wanted, steps) = (wanted(first, 1 << 20, 110), &mut ReadSteps::unbounded());
+            let selection = select_in_order(&run, wanted, run.end(), steps, Some(&mut order));
+            let position = FilePosition(0);
+            assert_eq!(selection, Selection::Corrupt { position });
         }
     }
 

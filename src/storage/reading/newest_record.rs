@@ -118,7 +118,10 @@ impl Shown<'_> {
                 rest = behind;
                 executor::yield_if_needed().await;
             }
-            floor = Floor::At(run.end());
+            floor = Floor::AfterBatch {
+                end: run.end(),
+                next,
+            };
         }
     }
 

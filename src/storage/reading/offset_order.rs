@@ -3,6 +3,8 @@
 //! No checksum covers a base offset, and a read does not verify the batches that it skips. Damaged offsets would therefore look like a gap
 //! that compaction left. Unlike such a gap, they overlap a neighbouring batch or leave the segment's range.
 
+use std::ops::Range;
+
 use crate::model::{FilePosition, Offset};
 use crate::record::header::RecordBatchHeader;
 
@@ -19,24 +21,24 @@ pub struct OffsetOrder {
 }
 
 impl OffsetOrder {
-    /// The first batch ends at `first` or later. All offsets of the segment are below `segment_next`.
-    pub fn new(first: Offset, segment_next: Offset) -> Self {
+    /// The first batch ends at `first` or later. It and the rest of the segment lie within `offsets`.
+    pub fn new(first: Offset, offsets: Range<Offset>) -> Self {
         Self {
-            base_min: Offset(0),
+            base_min: offsets.start,
             expected: first,
-            segment_next,
+            segment_next: offsets.end,
             damaged: None,
         }
     }
 
-    /// Whether [`Self::fits`] needs the base offset of the following batch.
-    pub fn follows_gap(&self, header: &RecordBatchHeader) -> bool {
-        header.base_offset > self.expected
+    /// Whether neither the previous batch nor the index confirms the offsets. [`Self::fits`] then needs the following base offset.
+    pub fn may_be_too_high(&self, header: &RecordBatchHeader) -> bool {
+        header.base_offset > self.base_min && header.last_offset() > self.expected
     }
 
     pub fn fits(&self, header: &RecordBatchHeader, following: Option<Offset>) -> bool {
         let is_too_low = header.base_offset < self.base_min || header.last_offset() < self.expected;
-        let is_too_high = self.follows_gap(header)
+        let is_too_high = self.may_be_too_high(header)
             && header.next_offset() > following.unwrap_or(self.segment_next);
         header.counts_fit() && !is_too_low && !is_too_high
     }

@@ -61,15 +61,16 @@ pub async fn read_batches(read: SegmentRead, ahead: &ReadAhead) -> Result<ByteRu
         wanted,
     } = read;
     let (file_end, readable_end) = (readable.unwritten.start(), readable.end());
-    let (mut start, first) = match floor {
-        Floor::At(position) => (position, key.segment),
-        Floor::Indexed(entry) => (entry.position, entry.offset),
+    let (mut start, base_min, first) = match floor {
+        Floor::At(position) => (position, key.segment, key.segment),
+        Floor::AfterBatch { end, next } => (end, next, next),
+        Floor::Indexed(entry) => (entry.position, key.segment, entry.offset),
         Floor::InIndexOf(segment) => {
             let entry = segment.indexes().await?.floor_entry(wanted.offset);
-            (entry.position, entry.offset)
+            (entry.position, key.segment, entry.offset)
         }
     };
-    let mut order = OffsetOrder::new(first, readable.segment_next);
+    let mut order = OffsetOrder::new(first, base_min..readable.segment_next);
     let mut end = start.plus(
         wanted
             .max_bytes
@@ -175,7 +176,7 @@ pub async fn find_by_time(
     let mut found = FoundByTime::default();
     for view in views {
         let mut next = match &view.floor {
-            Floor::At(_) | Floor::Indexed(_) => from,
+            Floor::At(_) | Floor::AfterBatch { .. } | Floor::Indexed(_) => from,
             Floor::InIndexOf(segment) => {
                 segment.indexes().await?.floor_by_time(timestamp).max(from)
             }
@@ -228,7 +229,10 @@ pub async fn find_by_time(
                 next = header.next_offset();
                 rest = behind;
             }
-            floor = Floor::At(run.end());
+            floor = Floor::AfterBatch {
+                end: run.end(),
+                next,
+            };
         }
     }
     Ok(found)

@@ -92,6 +92,10 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
         83_002_654,
         "the disk check used the positions of a removed replica",
     ),
+    (
+        83_007_752,
+        "the disk check missed a segment that was only in the journal",
+    ),
     (83_006_571, "scrubbing missed damage in the log's last page"),
 ];
 

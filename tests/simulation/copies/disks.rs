@@ -164,7 +164,7 @@ pub fn batches(
     from: Option<Stored>,
 ) -> Vec<Stored> {
     let (mut segment, mut position) = from.map_or_else(
-        || (segment_of(files, topic, start), 0),
+        || (segment_of(files, journaled, topic, start), 0),
         |it| (it.segment, it.position),
     );
     let (mut found, mut path) = (Vec::<Stored>::new(), segment_path(topic, segment));
@@ -194,12 +194,17 @@ pub fn segment_path(topic: Topic, base_offset: i64) -> PathBuf {
     format!("/data/{}-0/{base_offset:020}.log", topic.name()).into()
 }
 
-fn segment_of(files: &Files<'_>, topic: Topic, offset: i64) -> i64 {
+/// After a power loss, a new segment may exist only in the journal.
+fn segment_of(files: &Files<'_>, journaled: &[Journaled], topic: Topic, offset: i64) -> i64 {
     let paths = files.list(&segment_path(topic, 0).with_file_name(""));
-    let mut bases = paths
+    let bases = paths
         .iter()
         .filter_map(|it| it.file_name()?.to_str()?.strip_suffix(".log")?.parse().ok());
-    bases.rfind(|it| *it <= offset).unwrap_or(0)
+    bases
+        .chain(journaled.iter().map(|entry| entry.segment))
+        .filter(|base| *base <= offset)
+        .max()
+        .unwrap_or(0)
 }
 
 fn batch_at(

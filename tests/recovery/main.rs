@@ -10,7 +10,9 @@ mod writer;
 
 use corelog::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
 use corelog::record::encode::BatchBuilder;
-use corelog::storage::checkpoint::{CHECKPOINT_FILE, CheckpointDamage};
+use corelog::storage::checkpoint::{
+    CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint,
+};
 use corelog::storage::index::index_files;
 use corelog::storage::index::offset_index::{IndexDamage, SegmentEnd};
 use corelog::storage::leader_epochs::LEADER_EPOCHS_FILE;
@@ -312,6 +314,36 @@ fn a_log_that_lost_its_files_goes_on_behind_what_it_had() {
         (again.log_end_offset, again.cuts.len(), again.distrust),
         (end, 0, None)
     );
+}
+
+#[test]
+fn a_full_scan_keeps_a_compacted_segment_although_the_empty_active_segment_has_no_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let batches = [1, 4].map(|offset| {
+        let mut builder = BatchBuilder::new().base_offset(Offset(offset));
+        builder.push(TimestampMs(1), Some(b"key"), Some(b"value"), &[]);
+        builder.build()
+    });
+    let segment = dir.path().join(writer::log_name(Offset(0)));
+    std::fs::write(&segment, batches.concat()).unwrap();
+    // The missing producer snapshot forces the full scan.
+    let recovery_point = RecoveryPoint {
+        producer_count: 1,
+        ..RecoveryPoint::segment_start(Offset(5), LeaderEpoch::UNKNOWN)
+    };
+    let checkpoint = PartitionCheckpoint {
+        partition: partition(),
+        log_start_offset: Offset(0),
+        recovery_point,
+        high_watermark: recovery_point.mark(),
+    };
+    checkpoint.write(dir.path()).unwrap();
+    for is_first in [true, false] {
+        let recovered = recover(dir.path(), partition(), &RULES).unwrap();
+        assert_eq!(recovered.distrust.is_some(), is_first);
+        assert_eq!(recovered.log_end_offset, Offset(5));
+        assert_eq!(std::fs::read(&segment).unwrap(), batches.concat());
+    }
 }
 
 #[test]

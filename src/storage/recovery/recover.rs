@@ -263,7 +263,7 @@ impl Recovery<'_> {
 
     /// Reads from the recovery point if that can be trusted, else everything. The point comes back if it still holds.
     fn read_log(
-        &self,
+        &mut self,
         checkpoint: &Result<PartitionCheckpoint, CheckpointDamage>,
         epochs: Option<Result<LeaderEpochs, LeaderEpochsDamage>>,
     ) -> Result<(Replay, Option<RecoveryPoint>, Option<Distrust>), FileError> {
@@ -307,11 +307,31 @@ impl Recovery<'_> {
             .copied()
             .unwrap_or(lost_end);
         let start = RecoveryStart::at_segment(first_segment, self.rules);
-        Ok((
-            Replay::run(self.dir, start, &self.files, self.rules)?,
-            None,
-            Some(distrust),
-        ))
+        let mut replay = Replay::run(self.dir, start, &self.files, self.rules)?;
+        if let Ok(point) = point
+            && let Some(longer) = self.replay_to_empty_segment(&replay, point)?
+        {
+            replay = longer;
+        }
+        Ok((replay, None, Some(distrust)))
+    }
+
+    /// An empty active segment has no file if the roll ran out of space or descriptors. The last file is then a sealed segment, and may have
+    /// gaps from compaction. Returns the whole log if such a gap stopped `short`.
+    fn replay_to_empty_segment(
+        &mut self,
+        short: &Replay,
+        point: &RecoveryPoint,
+    ) -> Result<Option<Replay>, FileError> {
+        let is_empty = point.position == FilePosition::ZERO;
+        if !is_empty || short.end.next_offset >= point.segment || !short.unreachable.is_empty() {
+            return Ok(None);
+        }
+        let start = RecoveryStart::at_segment(short.first_segment(), self.rules);
+        self.files.segments.insert(point.segment, 0);
+        let replay = Replay::run(self.dir, start, &self.files, self.rules);
+        self.files.segments.remove(&point.segment);
+        Ok(Some(replay?).filter(|replay| replay.last_segment == point.segment))
     }
 
     /// What the segments in front of the first one that was read are; their index files are looked at only at their ends.

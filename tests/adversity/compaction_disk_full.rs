@@ -7,8 +7,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Buf;
 use corelog::record::header::RecordBatchHeader;
+use corelog::storage::checkpoint::CHECKPOINT_FILE;
 
-use crate::broker::Broker;
+use crate::broker::{Broker, new_directory, until};
 use crate::produce::{batch_of, create_topic, fetch, log_end, produce};
 use crate::small_disk::SmallDisk;
 use crate::wire::Client;
@@ -103,5 +104,35 @@ fn a_log_stays_whole_where_the_disk_has_no_room_to_compact_it_and_is_compacted_l
     // 20 records fill a segment: of the two sealed ones only the newest record stays, and the active one is whole.
     let left: Vec<i64> = (39..RECORD_COUNT).collect();
     assert_eq!(offsets(&mut client), left);
+    broker.stop();
+}
+
+#[test]
+fn a_log_compacted_after_a_roll_that_created_no_file_survives_the_loss_of_its_checkpoint() {
+    let data = new_directory();
+    let start = |dirty_ratio: u8| {
+        let ratio = format!("log.cleaner.min.cleanable.ratio={dirty_ratio}");
+        Broker::start(data.path(), &["log.cleaner.backoff.ms=100", &ratio])
+    };
+    let broker = start(1);
+    let mut client = broker.client();
+    let settings = [("cleanup.policy", "compact"), ("segment.ms", "1000")];
+    create_topic(&mut client, "t", 1, &settings);
+    for _ in 0..3 {
+        produce(&mut client, "t", batch_of(&[b"value"])).unwrap();
+    }
+    let active = data.path().join("t-0/00000000000000000003.log");
+    until("the segment is rolled", || active.exists());
+    broker.stop();
+    // A roll on a full disk leaves this state.
+    std::fs::remove_file(&active).unwrap();
+
+    let broker = start(0);
+    wait_for(&broker, RUNS);
+    broker.stop();
+    std::fs::remove_file(active.with_file_name(CHECKPOINT_FILE)).unwrap();
+
+    let broker = start(1);
+    assert_eq!(offsets(&mut broker.client()), [2]);
     broker.stop();
 }

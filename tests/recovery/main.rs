@@ -318,6 +318,24 @@ fn a_log_that_lost_its_files_goes_on_behind_what_it_had() {
 
 #[test]
 fn a_full_scan_keeps_a_compacted_segment_although_the_empty_active_segment_has_no_file() {
+    // The missing producer snapshot forces the full scan.
+    expect_compacted_segment_to_stay(RecoveryPoint {
+        producer_count: 1,
+        ..RecoveryPoint::segment_start(Offset(5), LeaderEpoch::UNKNOWN)
+    });
+}
+
+#[test]
+fn the_loss_of_the_active_segment_spares_the_compacted_segment_before_it() {
+    expect_compacted_segment_to_stay(RecoveryPoint {
+        offset: Offset(6),
+        position: FilePosition(80),
+        ..RecoveryPoint::segment_start(Offset(5), LeaderEpoch::UNKNOWN)
+    });
+}
+
+/// The only file has gaps, and ends at offset 5.
+fn expect_compacted_segment_to_stay(recovery_point: RecoveryPoint) {
     let dir = tempfile::tempdir().unwrap();
     let batches = [1, 4].map(|offset| {
         let mut builder = BatchBuilder::new().base_offset(Offset(offset));
@@ -326,11 +344,6 @@ fn a_full_scan_keeps_a_compacted_segment_although_the_empty_active_segment_has_n
     });
     let segment = dir.path().join(writer::log_name(Offset(0)));
     std::fs::write(&segment, batches.concat()).unwrap();
-    // The missing producer snapshot forces the full scan.
-    let recovery_point = RecoveryPoint {
-        producer_count: 1,
-        ..RecoveryPoint::segment_start(Offset(5), LeaderEpoch::UNKNOWN)
-    };
     let checkpoint = PartitionCheckpoint {
         partition: partition(),
         log_start_offset: Offset(0),

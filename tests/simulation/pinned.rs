@@ -99,6 +99,12 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
     (83_006_571, "scrubbing missed damage in the log's last page"),
 ];
 
+/// The same of `--transactions --single-broker`.
+pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[(
+    84_000_541,
+    "recovery truncated a compacted log whose active segment had no file",
+)];
+
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
 const WRONG_PRODUCER: &[&str] = &["is remembered up to", "content changed", "sequence"];

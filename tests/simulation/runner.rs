@@ -311,6 +311,10 @@ fn run_pinned(options: &Options) -> bool {
         & pass_again(
             pinned::ONCE_FAILED_WITH_TRANSACTIONS,
             &of(Kind::Transactions),
+        )
+        & pass_again(
+            pinned::ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS,
+            &of(Kind::SingleBrokerTransactions),
         );
     let planted = for_all(&Planted::ALL, |planted| {
         let (pinned_seed, _) = pinned::find_of(planted);

@@ -71,7 +71,13 @@ impl Swapper {
             return Err(CleaningError::Ended);
         }
         let index_tail = cleaned.index_tail();
+        let active = partition.replica.borrow().log().active().base_offset();
+        let is_last = group.next_offset() == active;
         let stored = turn.change(move |dir| {
+            // Recovery takes a gap in the last file for damage, and a roll may have failed to create the active segment's file.
+            if is_last {
+                partition_files::create_if_missing(dir, active)?;
+            }
             checkpoint::mark_compacted(dir)?;
             index_tail.write_with_suffix(dir, CLEANED_SUFFIX)
         });

@@ -121,6 +121,16 @@ pub fn link_deleted(dir: &Path, base_offset: Offset) -> Result<bool, FileError> 
     }
 }
 
+/// Creates an empty file for a segment that has none. The caller has exclusive use of the directory, and syncs it.
+pub fn create_if_missing(dir: &Path, base_offset: Offset) -> Result<(), FileError> {
+    let path = dir.join(SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string());
+    if !fs::try_exists(&path).map_err(FileError::of("look up", &path))? {
+        fault_point::growth(|| fs::File::options().write(true).create_new(true).open(&path))
+            .map_err(FileError::of("create", &path))?;
+    }
+    Ok(())
+}
+
 /// Where the log of a deleted segment is.
 pub fn deleted_log_path(dir: &Path, base_offset: Offset) -> PathBuf {
     let name = SegmentFileName::new(base_offset, SegmentFileKind::Log).to_string();

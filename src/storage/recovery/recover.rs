@@ -136,6 +136,9 @@ impl Recovery<'_> {
             let path = self.dir.to_owned();
             return Err(RecoveryError::LacksSynced { path, end });
         }
+        if lacks_synced {
+            error!(path = %self.dir.display(), %end, "the log ends before its recovery point; records were lost");
+        }
         let first_read = replay.first_segment();
         let Below {
             mut sealed,
@@ -316,15 +319,14 @@ impl Recovery<'_> {
         Ok((replay, None, Some(distrust)))
     }
 
-    /// An empty active segment has no file if the roll ran out of space or descriptors. The last file is then a sealed segment, and may have
-    /// gaps from compaction. Returns the whole log if such a gap stopped `short`.
+    /// The active segment's file may be lost, or a roll may have failed to create it. The last file is then a sealed segment, and may have
+    /// gaps from compaction. If such a gap stopped `short`, returns all sealed segments and an empty active one.
     fn replay_to_empty_segment(
         &mut self,
         short: &Replay,
         point: &RecoveryPoint,
     ) -> Result<Option<Replay>, FileError> {
-        let is_empty = point.position == FilePosition::ZERO;
-        if !is_empty || short.end.next_offset >= point.segment || !short.unreachable.is_empty() {
+        if short.end.next_offset >= point.segment || !short.unreachable.is_empty() {
             return Ok(None);
         }
         let start = RecoveryStart::at_segment(short.first_segment(), self.rules);

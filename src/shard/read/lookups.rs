@@ -250,8 +250,12 @@ impl Lookups {
         }
     }
 
+    /// Followers answer too: `kafka-transactions find-hanging --broker-id` asks about every replica of a broker.
     pub fn active_producers(&self, id: TopicPartition) -> ProducersReply {
-        let partition = self.table.led(id)?;
+        let partition = match self.table.led(id) {
+            Err(PartitionError::NotLeader) => self.table.get(id).ok_or(PartitionError::NotLeader),
+            other => other,
+        }?;
         let (replica, expiry) = (partition.replica.borrow(), self.context.producer_expiry());
         let mut active = replica.producers().active_producers();
         active.retain(|producer| {

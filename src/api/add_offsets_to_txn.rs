@@ -11,6 +11,7 @@ use crate::model::{TransactionFlow, TransactionalId};
 use crate::transaction::TransactionRequest;
 
 const PRODUCER_FENCED_FROM: i16 = 2;
+const ABORTABLE_FROM: i16 = 4;
 
 pub async fn handle(
     context: ApiContext,
@@ -18,7 +19,13 @@ pub async fn handle(
     version: i16,
 ) -> AddOffsetsToTxnResponse {
     let error = add(&context, &request).await.err();
-    let code = error.map_or(0, |error| code_for(error, version >= PRODUCER_FENCED_FROM));
+    let code = error.map_or(0, |error| match error {
+        // The Java client takes POLICY_VIOLATION as fatal here, and could not abort its transaction.
+        ResponseError::PolicyViolation if version >= ABORTABLE_FROM => {
+            ResponseError::TransactionAbortable.code()
+        }
+        _ => code_for(error, version >= PRODUCER_FENCED_FROM),
+    });
     AddOffsetsToTxnResponse::default().with_error_code(code)
 }
 

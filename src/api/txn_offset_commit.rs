@@ -116,6 +116,7 @@ fn commit_of(
 
 /// Gives the coordinator's results to the partitions that have no error yet.
 fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16) {
+    let mut is_over_limit = false;
     let partitions = response
         .topics
         .iter_mut()
@@ -129,13 +130,22 @@ fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16)
             Ok(other) => wrong_answer(other),
             Err(error) => Err(*error),
         };
+        is_over_limit |= result == Err(GroupError::CommitTooLarge);
         partition.error_code = match result {
             Ok(()) => 0,
-            Err(GroupError::NotInTransaction) if version >= ABORTABLE_FROM => {
+            // The Java client takes the older codes as fatal, and could not abort its transaction.
+            Err(GroupError::NotInTransaction | GroupError::CommitTooLarge)
+                if version >= ABORTABLE_FROM =>
+            {
                 ResponseError::TransactionAbortable.code()
             }
             Err(error) => error_code::of_group(error).code(),
         };
+    }
+    if is_over_limit {
+        tracing::warn!(
+            "refused a transactional offset commit: it exceeds a limit on offsets or on the memory for groups"
+        );
     }
 }
 
@@ -183,6 +193,12 @@ mod tests {
                 [47, 3, 47]
             );
         }
+    }
+
+    #[test]
+    fn a_commit_over_a_limit_is_abortable_for_clients_that_know_the_code() {
+        assert_eq!(answered(Err(GroupError::CommitTooLarge), 3), [28, 3, 28]);
+        assert_eq!(answered(Err(GroupError::CommitTooLarge), 4), [120, 3, 120]);
     }
 
     #[test]

@@ -203,8 +203,8 @@ pub enum CreatePartitionsError {
     #[error("topic '{0}' appears twice in the request")]
     Twice(String),
     #[error(
-        "the partition count of '{0}' cannot change, because it determines where each group's \
-         offsets are stored"
+        "the partition count of '{0}' cannot change, because it determines where the state of each \
+         group or transactional id is stored"
     )]
     Internal(String),
     #[error(

@@ -65,6 +65,8 @@ struct Entry {
     write: Option<TransactionWriteId>,
     /// What this entry counts as in `Coordinator::partition_count`.
     partition_count: usize,
+    /// A limit has refused an `Add` since the last change. The producer will abort, even if that `Add` was to open its transaction.
+    is_add_refused: bool,
 }
 
 #[derive(Debug)]
@@ -246,14 +248,15 @@ impl<T> Coordinator<T> {
             free_partition_count: (self.free_bytes(self.memory.bytes_max) / PARTITION_BYTES)
                 .max(PARTITIONS_RESERVED.saturating_sub(self.partition_count)),
         };
-        let Some(Entry { transaction, .. }) = self.entries.get_mut(id) else {
+        let Some(entry) = self.entries.get_mut(id) else {
             return match request {
                 TransactionRequest::Init(init) => self.create(init, wall),
                 TransactionRequest::Describe(_) => TransactionError::NotFound.into(),
                 _ => TransactionError::WrongProducerId.into(),
             };
         };
-        match *request {
+        let transaction = &mut entry.transaction;
+        let step = match *request {
             TransactionRequest::Init(ref init) => transaction.init(init, wall),
             TransactionRequest::Add {
                 producer,
@@ -276,14 +279,22 @@ impl<T> Coordinator<T> {
                 unused_id,
                 ..
             } => match flow {
-                TransactionFlow::Classic => transaction.end_classic(producer, outcome, wall),
+                TransactionFlow::Classic => {
+                    transaction.end_classic(producer, outcome, entry.is_add_refused, wall)
+                }
                 TransactionFlow::V2 => transaction.end_v2(producer, outcome, unused_id, wall),
             },
             TransactionRequest::Describe(_) => {
                 Step::Unchanged(Ok(TransactionAnswer::Described(transaction.describe())))
             }
             TransactionRequest::List => unreachable!("a list names no id"),
+        };
+        match step {
+            Step::Unchanged(Err(TransactionError::Limit(_))) => entry.is_add_refused = true,
+            Step::Changed(_) | Step::Aborted => entry.is_add_refused = false,
+            Step::Unchanged(_) | Step::Blocked => {}
         }
+        step
     }
 
     fn create(&mut self, request: &InitRequest, wall: TimestampMs) -> Step {
@@ -397,6 +408,7 @@ impl<T> Coordinator<T> {
         let entry = Entry {
             transaction,
             write: None,
+            is_add_refused: false,
             partition_count: 0,
         };
         self.id_bytes += bytes_of(id);

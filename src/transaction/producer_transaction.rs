@@ -190,6 +190,7 @@ impl ProducerTransaction {
         &mut self,
         producer: Producer,
         outcome: TransactionOutcome,
+        is_add_refused: bool,
         wall: TimestampMs,
     ) -> Step {
         if let Err(error) = self.check_current(producer) {
@@ -203,6 +204,10 @@ impl ProducerTransaction {
                 Step::Changed(answer)
             }
             Prepare(decided) | Complete(decided) if decided == outcome => {
+                Step::Unchanged(Ok(answer))
+            }
+            // The producer aborts a transaction that a limit kept from opening. An error would be fatal for librdkafka.
+            Empty | Complete(_) if is_add_refused && outcome == Abort => {
                 Step::Unchanged(Ok(answer))
             }
             Empty | Prepare(_) | Complete(_) => TransactionError::InvalidState.into(),

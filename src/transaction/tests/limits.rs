@@ -2,9 +2,9 @@
 
 use super::stage::*;
 use crate::model::TransactionFlow::Classic;
-use crate::model::TransactionOutcome::Commit;
+use crate::model::TransactionOutcome::{Abort, Commit};
 use crate::model::{TopicId, TopicPartition, TransactionalId};
-use crate::transaction::TransactionError::{self, InvalidId, InvalidTimeout};
+use crate::transaction::TransactionError::{self, InvalidId, InvalidState, InvalidTimeout};
 use crate::transaction::{InitRequest, Limit, Memory, TransactionRequest};
 
 fn init_of(id: &str) -> TransactionRequest {
@@ -119,4 +119,27 @@ fn expiry_reaches_more_ids_than_one_tick_checks() {
     stage.pass_ms(3_600_000);
     assert_eq!(stage.coordinator.id_count(), 0);
     assert_eq!(stage.coordinator.next_deadline(), None);
+}
+
+#[test]
+fn a_transaction_that_a_limit_kept_from_opening_can_be_aborted_but_a_committed_one_cannot() {
+    let (mut stage, producer) = Stage::at_epoch(0, &[("transaction.max.partitions", "1")]);
+    // The first round starts from `Empty`, the second from a commit.
+    for _ in 0..2 {
+        assert_eq!(stage.ask(end(producer, Abort, Classic)), Err(InvalidState));
+        let too_many = TransactionRequest::Add {
+            id: id(),
+            producer,
+            partitions: vec![partition(0), partition(1)],
+            flow: Classic,
+        };
+        stage.ask(too_many).unwrap_err();
+        for _attempt in 0..2 {
+            assert_eq!(stage.ask(end(producer, Abort, Classic)), granted(0, 0));
+        }
+        stage.ask(add(producer, 0, Classic)).unwrap();
+        stage.ask(add(producer, 1, Classic)).unwrap_err();
+        stage.ask(end(producer, Commit, Classic)).unwrap();
+        stage.complete();
+    }
 }

@@ -9,11 +9,13 @@ from harness.command_line import CHECK_FAILED, REFUSED, CommandLine
 from harness.group_wire import NONE, OFFSET_FETCH, Wire, array, int16, int32, int64, string
 from harness.local_cluster import WAIT_S, LocalCluster, until
 from harness.replicated import states
+from harness.schema_wire import SchemaWire, error_codes
 
 from .group_offsets import await_coordinator, committed
 
 TXN_OFFSET_COMMIT = 28
 INVALID_PRODUCER_EPOCH, INVALID_TXN_STATE, UNSTABLE_OFFSET_COMMIT = 47, 48, 88
+POLICY_VIOLATION, TRANSACTION_ABORTABLE = 44, 120
 SETTINGS = [
     "offsets.topic.num.partitions=1",
     "transaction.state.log.num.partitions=1",
@@ -98,6 +100,10 @@ def records_and_offsets_follow_their_transaction_through_a_failover(binary, fold
         assert corelog.json("transaction list --older-than 1h") == corelog.json("transaction list --hanging") == []
         corelog.fails("transaction abort --topic t:0 --start-offset 4 --yes", REFUSED, "does not hang")
         corelog.fails("transaction describe nobody", REFUSED, "TRANSACTIONAL_ID_NOT_FOUND")
+        for address in cluster.clients.values():
+            with SchemaWire(address) as wire:
+                answer = wire.ask("DescribeProducers", {"Topics": [{"Name": "t", "PartitionIndexes": [0]}]})
+            assert [it["CurrentTxnStartOffset"] for it in answer["Topics"][0]["Partitions"][0]["ActiveProducers"]] == [4], answer
 
         cluster.script("kill", coordinator)
         others = [node for node in cluster.clients if node != coordinator]
@@ -155,4 +161,35 @@ def a_hanging_transaction_is_found_and_aborted(binary, folder):
         until("the metric is 0 again", lambda: open_age_seconds(cluster, 1) == 0)
 
 
-CHECKS = [records_and_offsets_follow_their_transaction_through_a_failover, a_hanging_transaction_is_found_and_aborted]
+def a_producer_that_meets_a_limit_aborts_and_continues(binary, folder):
+    with LocalCluster(binary, folder, 1, [*SETTINGS, "transaction.max.open.per.coordinator=1"]) as cluster:
+        corelog = CommandLine(cluster)
+        corelog.create_topic("t", "--partitions 1")
+        first, second = Writer(cluster, "first"), Writer(cluster, "second")
+        first.begin("first", 1)
+        try:
+            second.begin("refused")
+            second.commit()
+            raise AssertionError("a second transaction was opened")
+        except KafkaException as error:
+            assert error.args[0].txn_requires_abort(), error
+        second.abort()
+
+        (idle,) = corelog.json("transaction describe second")
+        request = {"TransactionalId": "second", "ProducerId": idle["producer_id"], "ProducerEpoch": idle["producer_epoch"], "GroupId": "g"}
+        with SchemaWire(cluster.clients[1]) as wire:
+            codes = [code for version in (3, 4) for code in error_codes(wire.ask("AddOffsetsToTxn", request, version))]
+        assert codes == [POLICY_VIOLATION, TRANSACTION_ABORTABLE]
+
+        first.commit()
+        until("the commit is complete", lambda: corelog.json("transaction list --state completecommit"))
+        second.begin("second")
+        second.commit()
+        await_values(corelog, ["first", "second"])
+
+
+CHECKS = [
+    records_and_offsets_follow_their_transaction_through_a_failover,
+    a_hanging_transaction_is_found_and_aborted,
+    a_producer_that_meets_a_limit_aborts_and_continues,
+]

@@ -35,7 +35,7 @@ pub enum UnitCostsError {
         batch: Bytes,
     },
     #[error(
-        "run '{name}' missed its rate twice: the broker acknowledged {took_mb_per_s:.1} of {offered_mb_per_s:.1} MB/s; lower --rate"
+        "run '{name}' missed its rate in every attempt: the broker acknowledged {took_mb_per_s:.1} of {offered_mb_per_s:.1} MB/s; lower --rate"
     )]
     RateMissed {
         name: String,

@@ -18,6 +18,9 @@ const LINGER_MS: u64 = 10_000;
 /// A paced load below this share of its rate was more than the broker takes.
 const RATE_MET: f64 = 0.97;
 
+/// One stall of the disk can make a short run miss its rate. After this many misses the command fails with `RateMissed`.
+const RATE_ATTEMPTS_MAX: usize = 5;
+
 /// One such record with its framing fits a batch of 1 KiB.
 const DISK_WRITES_MESSAGE_BYTES: u64 = 900;
 
@@ -131,20 +134,21 @@ pub fn run_arguments(flags: &UnitCostsArgs, shape: &Shape) -> Result<RunArgs, Un
     Ok(run)
 }
 
-/// Runs it and takes out what it tells of the broker. A rate that was missed may have met a busy moment of the machine: it has a
-/// second try.
+/// Runs the load and extracts the broker's figures. A run that misses its rate is repeated.
 pub fn run(
     flags: &UnitCostsArgs,
     shape: &Shape,
     interrupt: &Interrupt,
 ) -> Result<(Stretch, Report), UnitCostsError> {
-    match run_once(flags, shape, interrupt) {
-        Err(UnitCostsError::RateMissed { .. }) => {
-            eprintln!("{}: missed its rate, repeating the run", shape.name);
-            run_once(flags, shape, interrupt)
+    for _ in 1..RATE_ATTEMPTS_MAX {
+        match run_once(flags, shape, interrupt) {
+            Err(UnitCostsError::RateMissed { .. }) => {
+                eprintln!("{}: missed its rate, repeating the run", shape.name);
+            }
+            done => return done,
         }
-        done => done,
     }
+    run_once(flags, shape, interrupt)
 }
 
 fn run_once(

@@ -1,6 +1,6 @@
 //! Reads, writes and syncs one O_DIRECT file.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -16,6 +16,7 @@ use crate::io::chunk::Chunk;
 use crate::io::executor;
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, DeviceFile, SimulatedOpen};
+use crate::io::turns::Turns;
 use crate::model::FilePosition;
 use crate::model::limits::PAGE_BYTES;
 
@@ -49,6 +50,8 @@ struct OpenFile {
     file: Handle,
     path: RefCell<PathBuf>,
     is_direct: bool,
+    syncs: Turns,
+    has_sync_failed: Cell<bool>,
 }
 
 enum Handle {
@@ -72,19 +75,21 @@ impl LogFile {
             let file = DeviceFile::open(path, open)
                 .await
                 .map_err(|error| failed(error.into()))?;
-            return Ok(Self(Rc::new(OpenFile {
-                file: Handle::Simulated(file),
-                path: RefCell::new(path.to_owned()),
-                is_direct: true,
-            })));
+            return Ok(Self::new(Handle::Simulated(file), path, true));
         }
         let file = dma_open::open(path, mode).await.map_err(failed)?;
         let is_direct = has_o_direct(&file).map_err(|error| failed(error.into()))?;
-        Ok(Self(Rc::new(OpenFile {
-            file: Handle::Real(file),
+        Ok(Self::new(Handle::Real(file), path, is_direct))
+    }
+
+    fn new(file: Handle, path: &Path, is_direct: bool) -> Self {
+        Self(Rc::new(OpenFile {
+            file,
             path: RefCell::new(path.to_owned()),
             is_direct,
-        })))
+            syncs: Turns::default(),
+            has_sync_failed: Cell::new(false),
+        }))
     }
 
     /// Whether O_DIRECT is really on. It is off on tmpfs and on file systems that refuse it.
@@ -225,14 +230,22 @@ impl LogFile {
         truncated.map_err(|error| DiskError::file(DiskOperation::Truncate, &self.path(), error))
     }
 
-    /// Everything whose write had completed before this call survives a power cut once it returns. Never call it
-    /// again after an error: the second call reports success for data that is gone.
+    /// Everything whose write had completed before this call survives a power cut once it returns.
+    ///
+    /// The kernel reports a failure to only one call, and success for the lost data to all others. So calls run one at a time, and all
+    /// fail after the first failure. That ends when the file is closed, so the caller must act on an error before it awaits anything.
+    /// Dropping the future early loses the error.
     pub async fn fdatasync(&self) -> Result<(), DiskError> {
+        let _turn = self.0.syncs.take().await;
         let synced = match &self.0.file {
+            _ if self.0.has_sync_failed.get() => {
+                Err(io::Error::from_raw_os_error(libc::EIO).into())
+            }
             Handle::Real(file) => file.fdatasync().await.map_err(Cause::from),
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => file.sync().await.map_err(Cause::from),
         };
+        self.0.has_sync_failed.set(synced.is_err());
         synced.map_err(|error| DiskError::file(DiskOperation::Sync, &self.path(), error))
     }
 

@@ -82,6 +82,10 @@ impl Swapper {
             index_tail.write_with_suffix(dir, CLEANED_SUFFIX)
         });
         if let Err(error) = stored.await {
+            // Before the clean-up, during which another sync of the directory could report success.
+            if error.is_of_the_device() && !partition.is_gone() {
+                self.context.log_dir().fail(&error);
+            }
             self.give_up_swap(partition, group, turn).await;
             return Err(error.into());
         }

@@ -297,6 +297,10 @@ impl Preparer {
         {
             Ok(prepared) => prepared,
             Err(error) => {
+                // Before the clean-up, during which another sync of the directory could report success.
+                if error.shortage().is_none() && !partition.is_gone() {
+                    self.context.log_dir().fail(&error);
+                }
                 self.context.files().close(key);
                 turn.change(move |_| {
                     if Planted::FailedRollStays.is_here() {

@@ -52,18 +52,18 @@ impl Sealer {
     async fn seal(&self, partition: &Rc<HostedPartition>, segment: ToSeal) {
         let turn = loop {
             // What takes long is done before the turn.
-            let synced = self.sync_full(&segment).await;
-            let Some(turn) = partition.directory.turn().await else {
-                return;
+            let error = match self.sync_full(&segment).await {
+                Err(error) => error,
+                Ok(()) => {
+                    let Some(turn) = partition.directory.turn().await else {
+                        return;
+                    };
+                    match self.cut(&segment, &turn).await {
+                        Ok(()) => break turn,
+                        Err(error) => error,
+                    }
+                }
             };
-            let cut = match synced {
-                Ok(()) => self.cut(&segment, &turn).await,
-                Err(error) => Err(error),
-            };
-            let Err(error) = cut else {
-                break turn;
-            };
-            drop(turn);
             if error.shortage().is_none() {
                 return self.replies.fail(partition, &error);
             }

@@ -437,6 +437,7 @@ pub fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::io::disk::LogFile;
     use crate::io::simulation::DiskFaults;
     use crate::shard::test_shard::TestShard;
 
@@ -480,6 +481,27 @@ mod tests {
             shard.configure(&partition, &[("flush.ms", "0")]).await;
             shard.parts.syncer.sync_what_is_due();
             partition.until(|it| synced(it) == 1).await.unwrap();
+        });
+    }
+
+    #[test]
+    fn a_failed_sync_also_fails_concurrent_and_later_syncs_of_its_segment() {
+        TestShard::run(async |shard| {
+            let partition = shard.create("t", &[]).await;
+            shard.produce(&partition, 100).await.unwrap();
+            let path = partition.replica.borrow().log().active().path().to_owned();
+            let file = LogFile::open(&path, OpenMode::Existing).await.unwrap();
+            shard.disk.set_faults(DiskFaults {
+                sync_fails: 1.0,
+                ..DiskFaults::default()
+            });
+            // The device fails only the first call.
+            let sync = async || {
+                file.fdatasync().await.unwrap_err();
+                shard.disk.set_faults(DiskFaults::default());
+            };
+            futures_lite::future::zip(sync(), sync()).await;
+            sync().await;
         });
     }
 

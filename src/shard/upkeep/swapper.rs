@@ -83,7 +83,7 @@ impl Swapper {
         });
         if let Err(error) = stored.await {
             // Before the clean-up, during which another sync of the directory could report success.
-            if error.is_of_the_device() && !partition.is_gone() {
+            if error.is_of_a_broken_disk() && !partition.is_gone() {
                 self.context.log_dir().fail(&error);
             }
             self.give_up_swap(partition, group, turn).await;

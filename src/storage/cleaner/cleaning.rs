@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use crate::io::chunk::ChunkPool;
 use crate::io::disk::{DiskError, DiskOperation};
-use crate::io::file_error::FileError;
+use crate::io::file_error::{FileError, SYNC_DIRECTORY};
 use crate::io::os_error::OsErrorKind;
 use crate::model::{FilePosition, Offset, ProducerId, TimestampMs};
 use crate::record::records::{RecordReader, RecordsError};
@@ -51,8 +51,10 @@ pub enum CleaningError {
 impl CleaningError {
     /// Whether nobody knows any more what the disk holds of what was written.
     pub fn is_device_failure(&self) -> bool {
-        let Self::Disk(error) = self else {
-            return false;
+        let error = match self {
+            Self::Disk(error) => error,
+            Self::File(error) => return error.operation == SYNC_DIRECTORY,
+            _ => return false,
         };
         let changes = !matches!(error.operation(), DiskOperation::Read | DiskOperation::Open);
         changes && error.kind() == OsErrorKind::Device
@@ -243,4 +245,20 @@ async fn read_keys(
         }
     }
     Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_directory_sync_is_a_device_failure_even_on_a_full_disk() {
+        let is_failure = |operation| {
+            let full = std::io::Error::from_raw_os_error(libc::ENOSPC);
+            CleaningError::File(FileError::of(operation, Path::new("t-0"))(full))
+                .is_device_failure()
+        };
+        assert!(is_failure(SYNC_DIRECTORY));
+        assert!(!is_failure("write"));
+    }
 }

@@ -53,7 +53,9 @@ pub fn judge(
         true => epochs
             .entries()
             .binary_search_by_key(&theirs.epoch, |it| it.epoch)
-            .is_ok(),
+            // Epochs that were rebuilt from the batches of a compacted log can start too late. The follower would then reject
+            // the previous epoch's fillers. Only the first entry moves with the log start offset.
+            .is_ok_and(|at| at == 0 || epochs.entries()[at].start_offset <= theirs.offset),
         false => theirs.offset == held.start,
     };
     match (is_electable || is_vouched_for) && (held.start..=held.end).contains(&theirs.offset) {
@@ -125,6 +127,15 @@ mod tests {
             verdict(end(1, 4), 4, false),
             Verdict::Cut(Cut::StartOver(Offset(5)))
         );
+    }
+
+    #[test]
+    fn a_follower_that_ends_before_the_leaders_start_of_its_epoch_starts_over() {
+        assert_eq!(
+            verdict(end(3, 19), 19, false),
+            Verdict::Cut(Cut::StartOver(Offset(5)))
+        );
+        assert_eq!(verdict(end(3, 20), 19, false), Verdict::Prefix);
     }
 
     #[test]

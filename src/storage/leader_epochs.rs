@@ -1,4 +1,5 @@
 use std::fmt::Write;
+use std::ops::RangeInclusive;
 use std::path::Path;
 
 use crate::model::{LeaderEpoch, Offset};
@@ -86,6 +87,28 @@ impl LeaderEpochs {
             start_offset,
         });
         true
+    }
+
+    /// Like `assign`, for a batch that recovery reads. Compaction may have removed an epoch's first batches, so the epoch starts somewhere
+    /// in `starts`: from the end of the previous batch to this batch's base offset.
+    ///
+    /// If `stored` does not have the start, the base offset is used. A start that is too early would make followers truncate committed
+    /// tombstones, and consumers report a truncation.
+    pub fn assign_recovered(
+        &mut self,
+        epoch: LeaderEpoch,
+        starts: RangeInclusive<Offset>,
+        stored: &Self,
+    ) {
+        let first = stored
+            .entries
+            .partition_point(|entry| entry.start_offset < *starts.start());
+        let fits =
+            |entry: &&EpochStart| starts.contains(&entry.start_offset) && entry.epoch <= epoch;
+        for entry in stored.entries[first..].iter().take_while(fits) {
+            self.assign(entry.epoch, entry.start_offset);
+        }
+        self.assign(epoch, *starts.end());
     }
 
     /// The largest epoch at or below `requested`, and where it ends (KIP-101, 279, 320):

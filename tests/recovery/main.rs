@@ -5,6 +5,7 @@
 
 mod abandoned;
 mod crash;
+mod epochs;
 mod verify;
 mod writer;
 

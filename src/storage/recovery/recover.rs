@@ -273,6 +273,7 @@ impl Recovery<'_> {
         let point = checkpoint
             .as_ref()
             .map(|checkpoint| &checkpoint.recovery_point);
+        let stored_epochs = epochs.clone().and_then(Result::ok).unwrap_or_default();
         let distrust = match point {
             Err(&damage) => damage.into(),
             Ok(point) => {
@@ -309,10 +310,10 @@ impl Recovery<'_> {
             .next()
             .copied()
             .unwrap_or(lost_end);
-        let start = RecoveryStart::at_segment(first_segment, self.rules);
+        let start = RecoveryStart::at_segment(first_segment, stored_epochs.clone(), self.rules);
         let mut replay = Replay::run(self.dir, start, &self.files, self.rules)?;
         if let Ok(point) = point
-            && let Some(longer) = self.replay_to_empty_segment(&replay, point)?
+            && let Some(longer) = self.replay_to_empty_segment(&replay, point, stored_epochs)?
         {
             replay = longer;
         }
@@ -325,11 +326,12 @@ impl Recovery<'_> {
         &mut self,
         short: &Replay,
         point: &RecoveryPoint,
+        stored_epochs: LeaderEpochs,
     ) -> Result<Option<Replay>, FileError> {
         if short.end.next_offset >= point.segment || !short.unreachable.is_empty() {
             return Ok(None);
         }
-        let start = RecoveryStart::at_segment(short.first_segment(), self.rules);
+        let start = RecoveryStart::at_segment(short.first_segment(), stored_epochs, self.rules);
         self.files.segments.insert(point.segment, 0);
         let replay = Replay::run(self.dir, start, &self.files, self.rules);
         self.files.segments.remove(&point.segment);

@@ -20,6 +20,8 @@ pub(in crate::storage) struct RecoveryStart {
     pub scan: ScanStart,
     pub indexes: IndexBuilder,
     pub epochs: LeaderEpochs,
+    /// In a full scan, the content of `leader-epoch-checkpoint`. It is used only where the batches agree with it.
+    pub stored_epochs: LeaderEpochs,
     pub producers: ProducerState,
     /// How many entries of `indexes` their files have.
     pub saved: IndexLengths,
@@ -131,18 +133,24 @@ impl RecoveryStart {
             indexes,
             saved,
             epochs,
+            stored_epochs: LeaderEpochs::default(),
             producers,
             producers_known_to: point.offset,
             index_damage,
         }))
     }
 
-    /// The start of the first segment, with nothing known.
-    pub fn at_segment(base_offset: Offset, rules: &RecoveryRules) -> Self {
+    /// The start of the first segment, for a full scan.
+    pub fn at_segment(
+        base_offset: Offset,
+        stored_epochs: LeaderEpochs,
+        rules: &RecoveryRules,
+    ) -> Self {
         Self {
             scan: ScanStart::of_segment(base_offset, LeaderEpoch::UNKNOWN),
             indexes: IndexBuilder::new(base_offset, rules.index_interval_bytes),
             epochs: LeaderEpochs::default(),
+            stored_epochs,
             producers: ProducerState::default(),
             saved: IndexLengths::default(),
             producers_known_to: base_offset,

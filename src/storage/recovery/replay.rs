@@ -49,6 +49,7 @@ impl Replay {
             mut indexes,
             mut saved,
             mut epochs,
+            stored_epochs,
             mut producers,
             producers_known_to,
             ..
@@ -68,9 +69,12 @@ impl Replay {
             let next_segment = following.peek().copied();
             let size_bytes = files.segments.get(&scan.segment).copied().unwrap_or(0);
             let (mut markers, mut markers_read) = (None, Ok(()));
+            let mut previous_end = scan.next_offset;
             let on_batch = |header: &RecordBatchHeader, position: FilePosition| {
                 indexes.on_batch(header.last_offset(), header.newest_record(), position);
-                epochs.assign(header.leader_epoch, header.base_offset);
+                let starts = previous_end..=header.base_offset;
+                epochs.assign_recovered(header.leader_epoch, starts, &stored_epochs);
+                previous_end = header.next_offset();
                 if header.base_offset >= producers_known_to {
                     producers.record_replayed(header, rules.now_ns);
                     if header.attributes.is_transactional() && markers_read.is_ok() {

@@ -101,6 +101,18 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
         83_013_581,
         "a segment was synced again after the sealer's sync had failed",
     ),
+    (
+        83_026_956,
+        "a full scan moved an epoch's start to the end of a compaction gap",
+    ),
+    (
+        83_021_039,
+        "the disk check gave cached catch-up no time to be written",
+    ),
+    (
+        83_016_139,
+        "the health check did not wait for a target whose disk had been full",
+    ),
 ];
 
 /// The same of `--transactions --single-broker`.

@@ -1,10 +1,11 @@
 //! What the segments and journals hold, read past their brokers. Every copy that may be elected has every batch that was confirmed
 //! or shown: so logs are equal below the high watermark, and nothing unconfirmed is shown; and there are `min.insync.replicas` such copies,
 //! or such as were until they lost power. A compacted log is left to its consumers. With `write.caching`, a running broker has
-//! `flush.ms` to write a batch.
+//! `flush.ms` to write a batch, unless the batch or a later one is transactional.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use corelog::io::simulation::{Files, NodeId as Host, World};
 use corelog::metadata::Partition;
@@ -32,6 +33,8 @@ pub struct Stored {
 pub struct Disks {
     /// Of each electable copy, the last batch that was found as it must be. A check goes on from there, and so also finds that one cut off.
     checked: BTreeMap<(usize, NodeId), Stored>,
+    /// A replica that has just caught up has `flush.ms` to write its cached batches, however old they are.
+    electable_since: BTreeMap<(usize, NodeId), Duration>,
     /// What was known and who was electable at the last check.
     seen: [(i64, i32); 2],
     /// The least `min.insync.replicas` that each topic has had: a leader may not know of a later one yet.
@@ -65,15 +68,21 @@ impl Disks {
             }
             self.checked
                 .retain(|(of, node), _| *of != topic as usize || state.replicas.contains(node));
+            self.electable_since
+                .retain(|(of, node), _| *of != topic as usize || state.is_electable(*node));
             for &node in &state.replicas {
                 let key = (topic as usize, node);
                 let from = self.checked.remove(&key).filter(|it| {
                     it.header.base_offset >= state.log_start && it.header.base_offset.0 < now.0
                 });
-                if state.is_electable(node) && !may_lack(node) {
+                if !state.is_electable(node) {
+                    continue;
+                }
+                let since = *self.electable_since.entry(key).or_insert(load.now());
+                if !may_lack(node) {
                     // A replica that was removed and added again between two checks has its batches at other positions.
-                    let compared = compare(world, load, topic, node, from)
-                        .or_else(|_| compare(world, load, topic, node, None));
+                    let compared = compare_from(world, load, topic, node, since, from)
+                        .or_else(|_| compare_from(world, load, topic, node, since, None));
                     load.journals.borrow().check()?;
                     let last = compared.map_err(|offset| format!("an electable copy lacks a record: {topic:?} at {offset} on node {node}, {state:?}"))?;
                     self.checked.extend(last.map(|it| (key, it)));
@@ -120,6 +129,16 @@ pub fn compare(
     load: &Load,
     topic: Topic,
     node: NodeId,
+) -> Result<Option<Stored>, i64> {
+    compare_from(world, load, topic, node, Duration::ZERO, None)
+}
+
+fn compare_from(
+    world: &World,
+    load: &Load,
+    topic: Topic,
+    node: NodeId,
+    electable_since: Duration,
     from: Option<Stored>,
 ) -> Result<Option<Stored>, i64> {
     let start = from
@@ -135,10 +154,16 @@ pub fn compare(
     });
     let mut stored = stored.into_iter();
     let is_caching = load.is_caching(topic).get() && world.is_alive(host);
-    load.history(topic)
-        .borrow()
+    let history = load.history(topic).borrow();
+    let transactional = history.from(start).filter(|(_, it)| it.is_transactional);
+    let never_cached_to = transactional.last().map_or(start, |(_, it)| it.next);
+    history
         .from(start)
-        .take_while(|(_, known)| !is_caching || known.since + SYNCED_AFTER < load.now())
+        .take_while(|(offset, known)| {
+            !is_caching
+                || *offset < never_cached_to
+                || known.since.max(electable_since) + SYNCED_AFTER < load.now()
+        })
         .try_fold(None, |_, (offset, known)| {
             stored
                 .find(|it| it.header.base_offset.0 == offset)

@@ -20,6 +20,7 @@ pub struct Known {
     pub id: BatchId,
     pub next: i64,
     pub since: Duration,
+    pub is_transactional: bool,
 }
 
 #[derive(Default)]
@@ -71,6 +72,7 @@ impl History {
             id,
             next,
             since: now,
+            is_transactional: header.attributes.is_transactional(),
         });
     }
 

@@ -498,6 +498,8 @@ impl Scenario {
         let mut is_done = false;
         while !is_done {
             let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
+            // It also starts again if a reassignment's target may have refused leadership all the time because its disk was full.
+            let may_refuse = |node| self.may_count_as_full_until.get(&node) >= Some(&until);
             self.stage
                 .expect("every follower catches up", RECOVERS_WITHIN_MS, |stage| {
                     stage.start_all();
@@ -507,7 +509,7 @@ impl Scenario {
                     }
                     let before = missing_count;
                     missing_count = batches_missing_on_new_replicas(stage, load);
-                    (1..before).contains(&missing_count)
+                    (1..before).contains(&missing_count) || is_moving_to(load, may_refuse)
                 })?;
         }
         if !self.harmed.take().is_empty() {
@@ -542,17 +544,23 @@ fn is_healthy(stage: &mut Stage, load: &Load) -> bool {
         && load.moves.in_flight_count.get() == 0
         && stage.is_whole()
         && WHOLE_TOPICS.into_iter().all(|topic| {
-            let has_all =
-                |node: &NodeId| disks::compare(&stage.world, load, topic, *node, None).is_ok();
+            let has_all = |node: &NodeId| disks::compare(&stage.world, load, topic, *node).is_ok();
             load.state(topic).replicas.iter().all(has_all)
         })
+}
+
+fn is_moving_to(load: &Load, is_meant: impl Fn(NodeId) -> bool) -> bool {
+    load.image()
+        .topics()
+        .flat_map(|it| &it.partitions)
+        .any(|it| it.is_reassigning() && it.target_replicas().iter().copied().all(&is_meant))
 }
 
 fn batches_missing_on_new_replicas(stage: &Stage, load: &Load) -> usize {
     let mut count = 0;
     for topic in WHOLE_TOPICS {
         for &node in &load.state(topic).adding {
-            if let Err(offset) = disks::compare(&stage.world, load, topic, node, None) {
+            if let Err(offset) = disks::compare(&stage.world, load, topic, node) {
                 count += load.history(topic).borrow().from(offset).count();
             }
         }

@@ -151,7 +151,7 @@ impl Scenario {
                 .last()
                 .map_or(0, |(_, it)| it.next);
             let kept_by = |node: &NodeId| {
-                disks::compare(world, load, topic, *node, None)
+                disks::compare(world, load, topic, *node)
                     .err()
                     .unwrap_or(i64::MAX)
             };

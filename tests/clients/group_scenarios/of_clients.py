@@ -172,15 +172,17 @@ def shares(scene, client, assignor):
 
 def static_restart(scene, client):
     topic = scene.topic("t", 4)
-    leader = scene.member(client, [topic], instance="one", session_ms=60_000)
+    # With a cooperative assignor the shares look settled before the leader has reported the second round, which changes nothing for it.
+    options = {"assignor": "range", "session_ms": 60_000}
+    leader = scene.member(client, [topic], instance="one", **options)
     settled([leader], topic.places())
-    follower = scene.member(client, [topic], instance="two", session_ms=60_000)
+    follower = scene.member(client, [topic], instance="two", **options)
     settled([leader, follower], topic.places())
     # A leader of franz-go's that restarts may compare its topics with others before it knows any, and then asks for a rebalance itself.
     restarts, stays = (follower, leader) if client.name == "franz-go" else (leader, follower)
     share, quiet = restarts.owned, len(lines_of_ownership(stays))
     restarts.kill9()
-    again = scene.member(client, [topic], instance=restarts.options["instance"], session_ms=60_000)
+    again = scene.member(client, [topic], instance=restarts.options["instance"], **options)
     again.wait_for(lambda: again.owned == share, f"its share {sorted(share)}")
     topic.send(80)
     topic.wait_until_handled([again, stays])

@@ -5,20 +5,24 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rustls::ClientConfig;
 use rustls::pki_types::CertificateDer;
-use ureq::Agent;
-use ureq::tls::{Certificate, RootCerts, TlsConfig};
+
+use super::tls::{client_config_trusting, http_agent};
 
 /// Errors leave out the URL, which may contain a password.
 pub struct Download(Source);
 
 enum Source {
     File(PathBuf),
-    Http { url: String, agent: Agent },
+    Http {
+        url: String,
+        tls: Option<Arc<ClientConfig>>,
+    },
 }
 
 impl Download {
-    /// `roots` are the authorities that are trusted for `https:`; `None` means those of the system.
+    /// `roots` are the entries of the trust store for `https:`; `None` means those of the system.
     pub fn new(url: &str, roots: Option<Vec<CertificateDer<'static>>>) -> io::Result<Self> {
         let (scheme, rest) = url.split_once(':').unwrap_or_default();
         let roots = match scheme.to_ascii_lowercase().as_str() {
@@ -26,32 +30,18 @@ impl Download {
                 let path = rest.strip_prefix("//").unwrap_or(rest);
                 return Ok(Self(Source::File(path.into())));
             }
-            "http" => Vec::new(),
-            "https" => roots.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
+            "http" => None,
+            "https" => roots,
             _ => return Err(io::Error::other("expected a file:, http: or https: URL")),
         };
         if !ureq::http::Uri::try_from(url).is_ok_and(|uri| uri.host().is_some()) {
             return Err(io::Error::other("the URL is invalid"));
         }
-        let roots = roots
-            .iter()
-            .map(|root| Certificate::from_der(root).to_owned());
-        let provider = rustls::crypto::aws_lc_rs::default_provider();
-        let tls = TlsConfig::builder()
-            .root_certs(RootCerts::Specific(Arc::new(roots.collect())))
-            .unversioned_rustls_crypto_provider(Arc::new(provider))
-            .build();
-        // Only the configured address is contacted: no redirect and no proxy from the environment.
-        let config = Agent::config_builder()
-            .tls_config(tls)
-            .proxy(None)
-            .max_redirects(0)
-            .max_idle_connections(0)
-            .http_status_as_error(false)
-            .build();
+        let tls = roots.map(client_config_trusting).transpose();
+        let tls = tls.map_err(io::Error::other)?;
         Ok(Self(Source::Http {
             url: url.to_owned(),
-            agent: config.into(),
+            tls,
         }))
     }
 
@@ -62,9 +52,9 @@ impl Download {
     pub fn read(&self, bytes_max: u64, timeout: Duration) -> io::Result<Vec<u8>> {
         let reader: Box<dyn Read> = match &self.0 {
             Source::File(path) => Box::new(std::fs::File::open(path)?),
-            Source::Http { url, agent } => {
-                let request = agent.get(url).config().timeout_global(Some(timeout));
-                let response = request.build().call().map_err(io::Error::other)?;
+            Source::Http { url, tls } => {
+                let request = http_agent(tls.clone(), timeout).get(url);
+                let response = request.call().map_err(io::Error::other)?;
                 if response.status() != 200 {
                     let status = response.status();
                     return Err(io::Error::other(format!("the server answered {status}")));

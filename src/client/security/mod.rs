@@ -8,7 +8,6 @@
 
 mod error;
 mod flags;
-mod http;
 mod login;
 mod properties;
 #[cfg(test)]
@@ -23,7 +22,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::ClientConfig;
 
-use crate::io::tls::client_config;
+use crate::io::tls::{client_config, http_agent};
 use crate::model::{Secret, SecurityProtocol};
 
 pub use error::{SecurityConfigError, SecurityFailure};
@@ -76,7 +75,7 @@ impl Security {
 
     /// An HTTP client that uses no proxy, and for https the same trust store and client certificate as the broker connections.
     pub fn http_agent(&self, timeout: std::time::Duration) -> ureq::Agent {
-        http::agent(self.https.clone(), timeout)
+        http_agent(self.https.clone(), timeout)
     }
 
     /// The value of an `Authorization` header with the SASL credentials, if there are any.

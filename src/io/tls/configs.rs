@@ -4,20 +4,17 @@
 
 use std::sync::Arc;
 
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{self, CryptoProvider, WebPkiSupportedAlgorithms, aws_lc_rs};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::server::{NoServerSessionStorage, ParsedCertificate, WebPkiClientVerifier};
+use rustls::client::Resumption;
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
+use rustls::pki_types::CertificateDer;
+use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
-use rustls::{
-    ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme,
-    SupportedCipherSuite, SupportedProtocolVersion,
-};
+use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocolVersion};
 
-use super::error::TlsError;
+use super::error::{StoreProblem, TlsError};
 use super::stores;
+use super::trust::{ClientVerifier, ServerVerifier, Trust};
 use crate::model::{ClientAuth, TlsSettings};
 
 const SUITES_ARE_CHECKED: &str = "a cipher suite exists for one of the versions";
@@ -27,12 +24,26 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
     Materials::load(settings)?.client_config(settings)
 }
 
+/// For a client with default settings whose trust store holds `certificates`.
+pub(in crate::io) fn client_config_trusting(
+    certificates: Vec<CertificateDer<'static>>,
+) -> Result<Arc<ClientConfig>, TlsError> {
+    let settings = TlsSettings::default();
+    let trust = Trust::of(certificates).ok_or(TlsError::Store {
+        store: "trust store".into(),
+        problem: StoreProblem::NoCertificate,
+    })?;
+    let mut materials = Materials::load(&settings)?;
+    materials.trust = Some(Arc::new(trust));
+    materials.client_config(&settings)
+}
+
 /// What the settings name, loaded and checked.
 pub(super) struct Materials {
     provider: Arc<CryptoProvider>,
     versions: Vec<&'static SupportedProtocolVersion>,
     pub key: Option<Arc<CertifiedKey>>,
-    pub roots: Option<Arc<RootCertStore>>,
+    pub trust: Option<Arc<Trust>>,
 }
 
 impl Materials {
@@ -45,12 +56,12 @@ impl Materials {
             .key_store
             .as_ref()
             .map(|store| stores::certified_key(store, &provider));
-        let roots = settings.trust_store.as_ref().map(stores::roots);
+        let trust = settings.trust_store.as_ref().map(stores::trust);
         Ok(Self {
             provider: Arc::new(provider),
             versions,
             key: key.transpose()?.map(Arc::new),
-            roots: roots.transpose()?.map(Arc::new),
+            trust: trust.transpose()?.map(Arc::new),
         })
     }
 
@@ -59,13 +70,9 @@ impl Materials {
         let verifier = if client_auth == ClientAuth::None {
             WebPkiClientVerifier::no_client_auth()
         } else {
-            let roots = self.roots.clone().ok_or(TlsError::NoTrustStore)?;
-            let mut verifier =
-                WebPkiClientVerifier::builder_with_provider(roots, self.provider.clone());
-            if client_auth == ClientAuth::Requested {
-                verifier = verifier.allow_unauthenticated();
-            }
-            verifier.build().expect("a trust store is not empty")
+            let trust = self.trust.clone().ok_or(TlsError::NoTrustStore)?;
+            let is_required = client_auth == ClientAuth::Required;
+            Arc::new(ClientVerifier::new(trust, is_required, &self.provider))
         };
         let mut config = ServerConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)
@@ -79,18 +86,16 @@ impl Materials {
     }
 
     pub fn client_config(&self, settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsError> {
-        let roots = self.roots.clone().map_or_else(system_roots, Ok)?;
+        let verifier = ServerVerifier {
+            trust: self.trust.clone().map_or_else(system_trust, Ok)?,
+            verifies_host_name: settings.verifies_host_name,
+            algorithms: self.provider.signature_verification_algorithms,
+        };
         let builder = ClientConfig::builder_with_provider(self.provider.clone())
             .with_protocol_versions(&self.versions)
-            .expect(SUITES_ARE_CHECKED);
-        let builder = if settings.verifies_host_name {
-            builder.with_root_certificates(roots)
-        } else {
-            let algorithms = self.provider.signature_verification_algorithms;
-            builder
-                .dangerous()
-                .with_custom_certificate_verifier(Arc::new(AnyHostName { roots, algorithms }))
-        };
+            .expect(SUITES_ARE_CHECKED)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::new(verifier));
         let mut config = match self.key.clone() {
             Some(key) => builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(key))),
             None => builder.with_no_client_auth(),
@@ -100,13 +105,9 @@ impl Materials {
     }
 }
 
-fn system_roots() -> Result<Arc<RootCertStore>, TlsError> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
-    if roots.is_empty() {
-        return Err(TlsError::NoSystemRoots);
-    }
-    Ok(Arc::new(roots))
+fn system_trust() -> Result<Arc<Trust>, TlsError> {
+    let trust = Trust::of(rustls_native_certs::load_native_certs().certs);
+    trust.map(Arc::new).ok_or(TlsError::NoSystemRoots)
 }
 
 /// Both lists say what is allowed, so an entry that rustls lacks is left out.
@@ -149,54 +150,4 @@ fn cipher_suites(
         return Err(TlsError::NoCipherSuite(names.join(", ")));
     }
     Ok(suites)
-}
-
-/// Checks everything about a server's certificate except the host name.
-#[derive(Debug)]
-struct AnyHostName {
-    roots: Arc<RootCertStore>,
-    algorithms: WebPkiSupportedAlgorithms,
-}
-
-impl ServerCertVerifier for AnyHostName {
-    fn verify_server_cert(
-        &self,
-        certificate: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        _host: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, rustls::Error> {
-        let certificate = ParsedCertificate::try_from(certificate)?;
-        verify_server_cert_signed_by_trust_anchor(
-            &certificate,
-            &self.roots,
-            intermediates,
-            now,
-            self.algorithms.all,
-        )?;
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls12_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signature: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, rustls::Error> {
-        crypto::verify_tls13_signature(message, certificate, signature, &self.algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.algorithms.supported_schemes()
-    }
 }

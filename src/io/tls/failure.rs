@@ -4,6 +4,8 @@ use std::time::Duration;
 
 use rustls::{AlertDescription, CertificateError, Error, InvalidMessage};
 
+use super::trust::IssuerIsNoCa;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureCause {
     /// The other side does not speak TLS.
@@ -127,6 +129,7 @@ fn of_certificate(error: &CertificateError) -> TlsFailure {
             format!("is for another host: {error} (only subject alternative names count, not the common name)"),
         ),
         E::InvalidPurpose | E::InvalidPurposeContext { .. } => (BadCertificate, format!("has the wrong extended key usage: {error}")),
+        E::Other(other) if other.0.is::<IssuerIsNoCa>() => (UnknownCa, IssuerIsNoCa.to_string()),
         // rustls passes these on only as opaque errors.
         E::Other(other) if format!("{other:?}").contains("UnsupportedCertVersion") => (
             BadCertificate,

@@ -11,6 +11,7 @@ mod error;
 mod failure;
 mod failure_log;
 pub mod handshake_threads;
+mod http;
 mod pem;
 mod principal_rules;
 mod server;
@@ -18,11 +19,15 @@ mod stores;
 mod subject;
 #[cfg(test)]
 mod tests;
+mod trust;
 
 pub use configs::client_config;
+pub(super) use configs::client_config_trusting;
 pub use error::{StoreProblem, TlsError};
 pub use failure::{FailureCause, TlsFailure, explain};
 pub use handshake_threads::HandshakePriority;
+#[doc(hidden)]
+pub use http::agent as http_agent;
 pub use server::ServerTls;
 pub use stores::trusted_certificates;
 pub use subject::CertificateFacts;

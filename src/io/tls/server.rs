@@ -69,7 +69,7 @@ impl InUse {
         Ok(Self {
             server: materials.server_config(settings.client_auth)?,
             client: materials
-                .roots
+                .trust
                 .is_some()
                 .then(|| materials.client_config(settings))
                 .transpose()?,

@@ -6,13 +6,13 @@ use std::path::Path;
 
 use p12_keystore::Pkcs12Archive;
 use p12_keystore::error::Error as Pkcs12Error;
-use rustls::RootCertStore;
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::sign::CertifiedKey;
 
 use super::error::{StoreProblem, TlsError};
 use super::failure::explain;
+use super::trust::Trust;
 use super::{der, pem};
 use crate::model::{KeyStore, Secret, TlsSettings, TrustStore};
 
@@ -49,13 +49,9 @@ pub(super) fn certified_key(
     })
 }
 
-pub(super) fn roots(store: &TrustStore) -> Result<RootCertStore, TlsError> {
-    let mut roots = RootCertStore::empty();
-    roots.add_parsable_certificates(trusted_certificates(store)?);
-    if roots.is_empty() {
-        return Err(in_trust_store(store, StoreProblem::NoCertificate));
-    }
-    Ok(roots)
+pub(super) fn trust(store: &TrustStore) -> Result<Trust, TlsError> {
+    Trust::of(trusted_certificates(store)?)
+        .ok_or_else(|| in_trust_store(store, StoreProblem::NoCertificate))
 }
 
 /// Reads the store, so it blocks.

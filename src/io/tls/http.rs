@@ -13,11 +13,11 @@ use ureq::unversioned::transport::{
     Transport, TransportAdapter,
 };
 
-use crate::io::tls::{client_config, explain};
+use super::{client_config, explain};
 use crate::model::TlsSettings;
 
 /// Without `tls`, https trusts the system's certificates. Redirects are not followed, and every status is a response.
-pub(super) fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> ureq::Agent {
+pub fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> ureq::Agent {
     let config = ureq::Agent::config_builder()
         .timeout_global(Some(timeout))
         .proxy(None)

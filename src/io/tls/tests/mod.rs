@@ -1,3 +1,7 @@
+//! Stores, handshakes and encrypted connections.
+
+mod trust;
+
 use std::io::IoSlice;
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,0 +1,178 @@
+//! Which certificates a trust store admits, as a client's, as a server's, and as that of an OAuth issuer.
+
+use std::io::{Read, Write};
+use std::net::TcpListener;
+
+use rcgen::{
+    BasicConstraints, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyUsagePurpose, date_time_ymd,
+};
+
+use super::*;
+use crate::io::download::Download;
+
+struct Party {
+    params: CertificateParams,
+    identity: Identity,
+    /// The certificates of its issuers, as PEM.
+    chain: String,
+}
+
+fn issue(name: &str, by: Option<&Party>, adjust: impl FnOnce(&mut CertificateParams)) -> Party {
+    let mut params = CertificateParams::new(["localhost".to_owned()]).unwrap();
+    params.distinguished_name.push(DnType::CommonName, name);
+    params.is_ca = IsCa::ExplicitNoCa;
+    adjust(&mut params);
+    let key = KeyPair::generate().unwrap();
+    let certificate = match by {
+        Some(by) => params.signed_by(&key, &Issuer::from_params(&by.params, &by.identity.key)),
+        None => params.self_signed(&key),
+    };
+    let certificate = certificate.unwrap();
+    Party {
+        params,
+        identity: Identity { certificate, key },
+        chain: by.map_or_else(String::new, |by| by.identity.certificate.pem() + &by.chain),
+    }
+}
+
+fn as_ca(params: &mut CertificateParams) {
+    params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+}
+
+fn settings(own: &Party, trusted: &[&Party]) -> TlsSettings {
+    let trusted = trusted.iter().map(|party| party.identity.certificate.pem());
+    TlsSettings {
+        key_store: Some(KeyStore::Inline {
+            chain: own.identity.certificate.pem() + &own.chain,
+            key: Secret::new(own.identity.key.serialize_pem()),
+            key_password: None,
+        }),
+        trust_store: Some(TrustStore::Inline(trusted.collect())),
+        client_auth: ClientAuth::Required,
+        ..TlsSettings::default()
+    }
+}
+
+fn handshake(client: &TlsSettings, server: TlsSettings) -> Result<(), TlsFailure> {
+    let server = ServerTls::load("SSL", server).unwrap();
+    let client = client_config(client).unwrap();
+    block_on(async { connected(&server, client, "localhost").await.map(drop) })
+}
+
+fn download(from: &Party, trusted: &[&Party]) -> std::io::Result<Vec<u8>> {
+    let settings = TlsSettings {
+        client_auth: ClientAuth::None,
+        ..settings(from, trusted)
+    };
+    let roots = trusted_certificates(settings.trust_store.as_ref().unwrap()).unwrap();
+    let config = ServerTls::load("HTTPS", settings).unwrap().config();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    let server = std::thread::spawn(move || {
+        let session = rustls::ServerConnection::new(config).unwrap();
+        let mut stream = rustls::StreamOwned::new(session, listener.accept().unwrap().0);
+        if stream.read(&mut [0; 4096]).is_ok() {
+            let response = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\n{}";
+            stream.write_all(response).unwrap();
+        }
+    });
+    let download = Download::new(&format!("https://localhost:{port}/"), Some(roots)).unwrap();
+    let document = download.read(2, Duration::from_secs(60));
+    server.join().unwrap();
+    document
+}
+
+/// The causes of refusal, empty if `party` is admitted in every role. Asserts that all roles agree.
+fn refusals(party: &Party, trusted: &[&Party]) -> Vec<String> {
+    let ca = issue("ca of the other side", None, as_ca);
+    let other = issue("other side", Some(&ca), |_| {});
+    let (own, other) = (settings(party, &[&ca]), settings(&other, trusted));
+    let mut verdicts = vec![download(party, trusted).err().map(|e| e.to_string())];
+    let mut note = |verdict: Result<(), TlsFailure>| {
+        verdicts.push(verdict.err().map(|failure| failure.message));
+    };
+    for client_auth in [ClientAuth::Required, ClientAuth::Requested] {
+        let mut server = other.clone();
+        server.client_auth = client_auth;
+        note(handshake(&own, server));
+    }
+    for verifies_host_name in [true, false] {
+        let mut client = other.clone();
+        client.verifies_host_name = verifies_host_name;
+        note(handshake(&client, own.clone()));
+    }
+    let agree = verdicts.iter().all(Option::is_some) || verdicts.iter().all(Option::is_none);
+    assert!(agree, "{verdicts:?}");
+    verdicts.into_iter().flatten().collect()
+}
+
+#[track_caller]
+fn assert_admitted(party: &Party, trusted: &[&Party]) {
+    assert_eq!(refusals(party, trusted), [""; 0]);
+}
+
+#[track_caller]
+fn assert_refused(party: &Party, trusted: &[&Party], cause: &str) {
+    let refusals = refusals(party, trusted);
+    let has_cause = refusals.iter().all(|refusal| refusal.contains(cause));
+    assert!(!refusals.is_empty() && has_cause, "{refusals:?}");
+}
+
+#[test]
+fn an_entry_that_is_no_ca_admits_itself_and_nothing_that_it_signs() {
+    let (company, unrelated) = (issue("company", None, as_ca), issue("ca", None, as_ca));
+    for alice in [
+        issue("alice", None, |_| {}),
+        issue("alice", None, |params| params.is_ca = IsCa::NoCa),
+        issue("alice", Some(&company), |_| {}),
+    ] {
+        for trusted in [&[&alice][..], &[&unrelated, &alice]] {
+            let admin = issue("admin", Some(&alice), |_| {});
+            assert_refused(&admin, trusted, "not a CA");
+            let own_ca = issue("own ca", Some(&alice), as_ca);
+            assert_refused(&issue("admin", Some(&own_ca), |_| {}), trusted, "");
+            assert_refused(&issue("alice", Some(&alice), |_| {}), trusted, "");
+            assert_refused(&issue("bob", Some(&company), |_| {}), trusted, "not signed");
+            assert_admitted(&alice, trusted);
+        }
+    }
+}
+
+#[test]
+fn a_ca_admits_what_it_signs_unless_its_key_usage_forbids_signing() {
+    let with_usage = |usages: &[KeyUsagePurpose]| {
+        issue("ca", None, |params| {
+            as_ca(params);
+            params.key_usages = usages.to_vec();
+        })
+    };
+    let pinned = issue("alice", None, |_| {});
+    for ca in [with_usage(&[]), with_usage(&[KeyUsagePurpose::KeyCertSign])] {
+        let intermediate = issue("intermediate", Some(&ca), as_ca);
+        assert_admitted(&issue("bob", Some(&intermediate), |_| {}), &[&pinned, &ca]);
+    }
+    let ca = with_usage(&[KeyUsagePurpose::DigitalSignature]);
+    assert_refused(&issue("bob", Some(&ca), |_| {}), &[&ca], "not a CA");
+}
+
+#[test]
+fn a_trusted_certificate_still_needs_valid_dates_the_right_usage_and_the_host_name() {
+    let expired = issue("a", None, |params| {
+        params.not_after = date_time_ymd(2001, 1, 1)
+    });
+    assert_refused(&expired, &[&expired], "expired");
+    let early = issue("a", None, |params| {
+        params.not_before = date_time_ymd(3001, 1, 1)
+    });
+    assert_refused(&early, &[&early], "not valid yet");
+    let for_code = issue("a", None, |params| {
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::CodeSigning];
+    });
+    assert_refused(&for_code, &[&for_code], "extended key usage");
+    let elsewhere = issue("a", None, |params| {
+        params.subject_alt_names = vec![rcgen::SanType::DnsName("other".try_into().unwrap())];
+    });
+    let both = settings(&elsewhere, &[&elsewhere]);
+    let failure = handshake(&both, both.clone()).unwrap_err();
+    assert_eq!(failure.cause, FailureCause::WrongHost);
+}

@@ -27,7 +27,6 @@ use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 use crate::admin::{AdminError, AdminServer, Phase, Readiness};
-use crate::config::{BrokerConfig, HostPort};
 use crate::controller::ControllerError;
 use crate::io::answer::Answer;
 use crate::io::dir;
@@ -38,10 +37,11 @@ use crate::io::net::{self, NetError};
 use crate::io::page_toucher;
 use crate::io::periodic_thread::PeriodicThread;
 use crate::io::tls::TlsError;
-use crate::metrics::MetricsRegistry;
 use crate::server::connection_rules::RulesError;
 use crate::storage::cache::CacheBudget;
 use crate::storage::journal::stored::JournalError;
+use corelog_base::config::{BrokerConfig, HostPort};
+use corelog_base::metrics::MetricsRegistry;
 
 use bootstrap_name::SharedBootstrapName;
 use core_plan::CorePlan;

@@ -18,12 +18,12 @@ use super::server::AdminError;
 use super::viewer::Viewer;
 use super::worker::Worker;
 use crate::authorizer::{Operation, Resource};
-use crate::config::{ADMIN_TLS_NAME, AuthorizerConfig, BrokerConfig};
 use crate::controller::ClusterWatch;
 use crate::io::tls::ServerTls;
 use crate::metadata::MetadataImage;
-use crate::model::{Principal, TimestampMs};
 use crate::sasl::Authenticator;
+use corelog_base::config::{ADMIN_TLS_NAME, AuthorizerConfig, BrokerConfig};
+use corelog_base::model::{Principal, TimestampMs};
 
 /// A failed login is answered this late, which limits the rate of guesses.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);

@@ -16,8 +16,8 @@ use tokio::time::{Sleep, sleep};
 use tokio_rustls::{Accept, TlsAcceptor};
 
 use crate::io::tls::{ServerTls, TlsFailure};
-use crate::model::Principal;
-use crate::model::limits::ADMIN_CONNECTIONS_MAX;
+use corelog_base::model::Principal;
+use corelog_base::model::limits::ADMIN_CONNECTIONS_MAX;
 
 /// How long one connection to the admin listener may last, whatever it does. Then it is closed.
 const ADMIN_CONNECTION_LIFETIME_MS: u64 = 10_000;

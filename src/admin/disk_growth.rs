@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::metrics::{Counter, Gauge, MetricsRegistry};
+use corelog_base::metrics::{Counter, Gauge, MetricsRegistry};
 
 /// How far back the growth looks.
 const WINDOW: Duration = Duration::from_secs(300);
@@ -51,7 +51,7 @@ impl DiskGrowth {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::ShardId;
+    use corelog_base::model::ShardId;
 
     #[test]
     fn the_growth_covers_the_last_minutes_and_starts_when_every_shard_has_counted() {

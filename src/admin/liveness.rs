@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::metrics::{Counter, MetricsRegistry};
-use crate::model::ShardId;
+use corelog_base::metrics::{Counter, MetricsRegistry};
+use corelog_base::model::ShardId;
 
 /// How often the figures are looked at.
 pub(super) const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);

@@ -16,7 +16,7 @@ use prometheus_client::metrics::gauge::ConstGauge;
 
 use super::disk_growth::DiskGrowth;
 use super::process::ProcessFigures;
-use crate::metrics::{
+use corelog_base::metrics::{
     ApiFigures, Counter, Deletion, Gauge, LOG_LINES_DROPPED, LOG_LINES_SUPPRESSED, Latency,
     LatencyHistogram, MetricsRegistry, ShardFigures, Stage,
 };
@@ -438,8 +438,8 @@ fn seconds(ns: u64) -> f64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::DirectorySpace;
-    use crate::model::ShardId;
+    use corelog_base::metrics::DirectorySpace;
+    use corelog_base::model::ShardId;
     use prometheus_client::encoding::prometheus_text;
     use prometheus_client::registry::Registry;
 

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use crate::client::security::{Security, read_properties};
-use crate::config::BrokerConfig;
-use crate::model::SecurityProtocol;
 use crate::sasl::jaas;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::SecurityProtocol;
 
 /// Blocks. It reads the files on each call, so that renewed certificates and passwords apply without a restart.
 pub(super) fn security(config: &BrokerConfig) -> Result<Security, String> {

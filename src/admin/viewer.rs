@@ -4,10 +4,10 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use crate::authorizer::{Authorizer, Operation, Resource};
-use crate::config::AuthorizerConfig;
 use crate::health::ClusterState;
 use crate::metadata::{Acls, MetadataImage};
-use crate::model::Principal;
+use corelog_base::config::AuthorizerConfig;
+use corelog_base::model::Principal;
 
 /// No topic can have this name.
 const HIDDEN_TOPIC: &str = "(hidden)";

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
-use crate::model::limits::ADMIN_CONNECTIONS_MAX;
+use corelog_base::model::limits::ADMIN_CONNECTIONS_MAX;
 
 /// After a page the worker rests this many times as long as the page took, so it uses at most a quarter of a core.
 const REST_FACTOR: u32 = 3;

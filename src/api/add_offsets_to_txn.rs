@@ -6,9 +6,9 @@ use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 use crate::api::context::ApiContext;
 use crate::api::transaction_coordinator::{ask, code_for, producer};
 use crate::api::{error_code, internal_topics};
-use crate::model::internal_topic::OFFSETS_TOPIC;
-use crate::model::{TransactionFlow, TransactionalId};
 use crate::transaction::TransactionRequest;
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
+use corelog_base::model::{TransactionFlow, TransactionalId};
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 const ABORTABLE_FROM: i16 = 4;

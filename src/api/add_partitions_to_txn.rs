@@ -12,9 +12,9 @@ use crate::api::error_code;
 use crate::api::gate::Operation;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::transaction_coordinator::{ask, code_for, producer};
-use crate::model::internal_topic::is_internal;
-use crate::model::{PartitionIndex, TopicPartition, TransactionFlow, TransactionalId};
 use crate::transaction::TransactionRequest;
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{PartitionIndex, TopicPartition, TransactionFlow, TransactionalId};
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 

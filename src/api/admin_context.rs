@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use crate::api::gate::Gate;
-use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::metadata::MetadataImage;
-use crate::model::NodeId;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::NodeId;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
 /// against a controller without shards.

@@ -15,9 +15,9 @@ use crate::api::admin_context::AdminContext;
 use crate::api::error_code;
 use crate::api::text::message;
 use crate::controller::{ControllerCommand, NotStored, Reassignment};
-use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
-use crate::model::{NodeId, PartitionIndex};
-use crate::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
+use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use corelog_base::model::{NodeId, PartitionIndex};
+use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 
 /// Responds when the reassignments have started. They complete later.
 pub async fn handle(

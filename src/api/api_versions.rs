@@ -10,7 +10,7 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::admin_context::AdminContext;
 use crate::api::transaction_coordinator::are_available;
 use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::protocol::api_versions;
+use corelog_base::protocol::api_versions;
 
 /// From this version on a client says what it is.
 const CLIENT_NAMED_FROM: i16 = 3;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use kafka_protocol::messages::BrokerId;
 
 use crate::api::admin_context::AdminContext;
-use crate::config::HostPort;
 use crate::metadata::{MetadataImage, Nodes, Partition, Registration};
-use crate::model::NodeId;
+use corelog_base::config::HostPort;
+use corelog_base::model::NodeId;
 
 pub struct Brokers<'a> {
     image: Arc<MetadataImage>,

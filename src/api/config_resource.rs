@@ -4,7 +4,7 @@ use kafka_protocol::ResponseError;
 
 use crate::api::gate::{Gate, Operation, Resource};
 use crate::controller::ConfigResource;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// Kafka's numbers of what can have settings.
 pub const TOPIC: i8 = 2;

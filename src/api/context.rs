@@ -8,11 +8,11 @@ use std::sync::Arc;
 use crate::api::fetch_session_cache::ConnectionSession;
 use crate::api::gate::GateState;
 use crate::api::throttle::Throttle;
-use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
 use crate::metadata::{MetadataImage, Topic};
-use crate::model::{NodeId, Principal, TopicId};
 use crate::shard::runtime::Shard;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{NodeId, Principal, TopicId};
 
 use super::admin_context::AdminContext;
 use crate::controller::ControllerClient;

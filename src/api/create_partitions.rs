@@ -13,7 +13,7 @@ use crate::api::error_code;
 use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::text::message;
 use crate::controller::{ControllerCommand, NewPartitions};
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 pub async fn handle(
     context: impl AdminContext,

@@ -12,10 +12,10 @@ use crate::api::admin_context::AdminContext;
 use crate::api::error_code;
 use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::text::{message, text};
-use crate::config::BrokerConfig;
 use crate::controller::{ControllerCommand, NewTopic, NewTopicLayout};
 use crate::metadata::Topic;
-use crate::model::{NodeId, PartitionIndex, TopicId};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{NodeId, PartitionIndex, TopicId};
 
 /// From this version on the answer describes the topic.
 const DETAILS_FROM: i16 = 5;
@@ -198,7 +198,7 @@ mod tests {
             if version >= 5 {
                 assert_eq!((result.num_partitions, result.replication_factor), (3, 1));
                 let configs = result.configs.unwrap();
-                assert_eq!(configs.len(), crate::config::TOPIC_SETTINGS.len());
+                assert_eq!(configs.len(), corelog_base::config::TOPIC_SETTINGS.len());
             }
             assert_eq!(
                 result.topic_id,

@@ -10,9 +10,9 @@ use crate::api::context::ApiContext;
 use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::model::internal_topic::is_internal;
-use crate::model::{Offset, PartitionIndex};
 use crate::shard::command::{Command, DeleteBefore};
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{Offset, PartitionIndex};
 
 /// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;

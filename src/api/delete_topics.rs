@@ -11,7 +11,7 @@ use crate::api::error_code;
 use crate::api::gate::{DENIED, Operation, Resource};
 use crate::api::text::{message, name_of};
 use crate::controller::{ControllerCommand, TopicSelector};
-use crate::model::TopicId;
+use corelog_base::model::TopicId;
 
 /// From this version on topics are named by name or by id, and answered with both.
 const TOPIC_ID_FROM: i16 = 6;

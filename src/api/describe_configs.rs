@@ -13,10 +13,10 @@ use crate::api::admin_context::AdminContext;
 use crate::api::config_resource::{authorize, config_resource};
 use crate::api::gate::{DENIED, Operation};
 use crate::api::text::{message, text};
-use crate::config::{BrokerConfig, DescribedSetting};
 use crate::controller::ConfigResource;
 use crate::metadata::MetadataImage;
-use crate::model::TopicName;
+use corelog_base::config::{BrokerConfig, DescribedSetting};
+use corelog_base::model::TopicName;
 
 /// From this version on the answer names types, and documentation where it is asked for.
 const TYPES_FROM: i16 = 3;
@@ -136,7 +136,7 @@ mod tests {
     use super::*;
     use crate::api::config_resource::{BROKER, BROKER_LOGGER, TOPIC};
     use crate::api::test_context::{TestContext, read_back, run, string};
-    use crate::config::{BROKER_SETTINGS, TOPIC_SETTINGS};
+    use corelog_base::config::{BROKER_SETTINGS, TOPIC_SETTINGS};
     use kafka_protocol::protocol::StrBytes;
 
     fn resource(resource_type: i8, name: &str, keys: Option<&[&str]>) -> DescribeConfigsResource {

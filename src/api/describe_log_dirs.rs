@@ -13,8 +13,8 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::admin_context::AdminContext;
 use crate::api::context::ApiContext;
 use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::model::{PartitionIndex, TopicPartition};
 use crate::shard::command::Command;
+use corelog_base::model::{PartitionIndex, TopicPartition};
 
 pub fn dispatch(
     context: &ApiContext,

@@ -10,9 +10,9 @@ use crate::api::context::ApiContext;
 use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::model::PartitionIndex;
 use crate::shard::command::Command;
 use crate::storage::producers::producer_state::ActiveProducer;
+use corelog_base::model::PartitionIndex;
 
 pub fn dispatch(
     context: &ApiContext,

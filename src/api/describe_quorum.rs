@@ -17,8 +17,8 @@ use crate::api::text::{message, text};
 use crate::controller::ClusterView;
 use crate::health::METADATA_AGE_MAX;
 use crate::metadata::{Member, Seat};
-use crate::model::TimestampMs;
-use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use corelog_base::model::TimestampMs;
+use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
 
 const DIRECTORIES_FROM: i16 = 2;
 

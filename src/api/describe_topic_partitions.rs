@@ -17,8 +17,8 @@ use crate::api::brokers::offline_replicas;
 use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::text::{name_of, text};
 use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
-use crate::model::internal_topic::is_internal;
-use crate::model::{NodeId, TopicName};
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{NodeId, TopicName};
 
 pub async fn handle(
     context: impl AdminContext,

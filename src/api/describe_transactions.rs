@@ -15,8 +15,8 @@ use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::text;
 use crate::api::transaction_coordinator::{ask_each, wrong_answer};
 use crate::io::random::KeyedSet;
-use crate::model::TransactionalId;
 use crate::transaction::{DescribedTransaction, TransactionAnswer, TransactionRequest};
+use corelog_base::model::TransactionalId;
 
 pub fn dispatch(
     context: &ApiContext,

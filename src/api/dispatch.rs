@@ -23,7 +23,7 @@ use crate::api::{
     add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
 };
 use crate::api::{sasl_session, scram_credentials};
-use crate::protocol::request::Request;
+use corelog_base::protocol::request::Request;
 
 /// A request that has taken its place in the order of effects.
 pub struct Dispatch {
@@ -194,7 +194,7 @@ pub fn dispatch(
 
 /// What answers an ApiVersions request of a version that is not served.
 pub fn unsupported_api_versions(correlation_id: i32) -> (RequestId, Dispatch) {
-    let reply = crate::protocol::api_versions::unsupported(correlation_id);
+    let reply = corelog_base::protocol::api_versions::unsupported(correlation_id);
     let reply = reply.map(|bytes| Reply {
         pieces: vec![bytes],
         ..Reply::default()

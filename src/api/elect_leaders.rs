@@ -12,7 +12,7 @@ use crate::api::error_code;
 use crate::api::text::{message, text};
 use crate::controller::{ControllerCommand, Election, ElectionError, NotStored};
 use crate::io::executor;
-use crate::model::{PartitionIndex, TopicPartition};
+use corelog_base::model::{PartitionIndex, TopicPartition};
 
 /// How long leaders have to hand over, unless the request allows less, and how often that is looked at. After it: REQUEST_TIMED_OUT.
 const HAND_OVER_AWAITED: Duration = Duration::from_secs(10);

@@ -7,8 +7,8 @@ use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as Wire
 use crate::api::context::ApiContext;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::transaction_coordinator::{ask_for_producer, code_for, producer};
-use crate::model::{TransactionFlow, TransactionOutcome, TransactionalId};
 use crate::transaction::TransactionRequest;
+use corelog_base::model::{TransactionFlow, TransactionOutcome, TransactionalId};
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 const EPOCH_BUMP_FROM: i16 = 5;

@@ -4,7 +4,6 @@ use std::slice;
 
 use kafka_protocol::ResponseError;
 
-use crate::config::ConfigError;
 use crate::controller::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
     LayoutError, LevelError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
@@ -12,10 +11,11 @@ use crate::controller::{
 };
 use crate::group::GroupError;
 use crate::partition::replica::ProducerRefusal;
-use crate::record::InvalidBatch;
 use crate::shard::command::PartitionError;
 use crate::shard::verification::VerifyRefusal;
 use crate::transaction::TransactionError;
+use corelog_base::config::ConfigError;
+use corelog_base::record::InvalidBatch;
 
 /// The controller is stopping with this broker; a client looks for another controller and tries again.
 pub const CONTROLLER_GONE: ResponseError = ResponseError::NotController;

@@ -25,13 +25,13 @@ use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::reply_budget::REPLY_GRANT_BYTES_MIN;
 use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use crate::io::executor;
-use crate::metrics::{Gauge, ShardMetrics, Stage};
-use crate::model::ShardId;
-use crate::protocol::response;
 use crate::shard::command::{
     Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
 };
 use crate::shard::long_poll::LongPoll;
+use corelog_base::metrics::{Gauge, ShardMetrics, Stage};
+use corelog_base::model::ShardId;
+use corelog_base::protocol::response;
 
 /// What one partition of a fetch counts as at the least if it has brought any record.
 const REPLY_PARTITION_BYTES_MIN: usize = 64 * 1024;
@@ -477,12 +477,12 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::model::Offset;
+    use corelog_base::model::Offset;
 
     fn answer(records_bytes: usize) -> Option<ReadReply> {
         let records = Bytes::from(vec![0; records_bytes]);
         Some(Ok(ReadDone {
-            last_stable_offset: crate::model::Offset::ZERO,
+            last_stable_offset: corelog_base::model::Offset::ZERO,
             aborted: Vec::new(),
             high_watermark: Offset::ZERO,
             log_start: Offset::ZERO,
@@ -519,7 +519,7 @@ mod tests {
 
     #[test]
     fn a_fetch_whose_client_leaves_while_it_waits_is_counted_no_more() {
-        let registry = crate::metrics::MetricsRegistry::new(1);
+        let registry = corelog_base::metrics::MetricsRegistry::new(1);
         let metrics = registry.shard(ShardId(0));
         let waiting = || metrics.figures().gauge(Gauge::FetchesWaiting);
         let poll = WaitingFetch::new(metrics.clone());

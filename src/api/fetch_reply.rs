@@ -11,12 +11,12 @@ use crate::api::fetch_session_cache::NO_SESSION_ID;
 use crate::api::gate::Operation;
 use crate::api::leader_hints::LeaderHints;
 use crate::api::reply::{Reply, RequestId};
-use crate::model::{PartitionIndex, TopicId, TopicPartition};
-use crate::protocol::fetch_response::{
+use crate::shard::command::{PartitionError, ReadReply};
+use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
+use corelog_base::protocol::fetch_response::{
     self, AbortedTransaction, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
 };
-use crate::protocol::response;
-use crate::shard::command::{PartitionError, ReadReply};
+use corelog_base::protocol::response;
 
 /// Clients of older versions do not expect OFFSET_NOT_AVAILABLE in a fetch response (KIP-392).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;

@@ -9,9 +9,11 @@ use kafka_protocol::protocol::StrBytes;
 use crate::api::context::ApiContext;
 use crate::api::gate::Operation;
 use crate::metadata::Topic;
-use crate::model::{IsolationLevel, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
-use crate::protocol::fetch_response;
 use crate::shard::command::{ReadClient, ReadItem};
+use corelog_base::model::{
+    IsolationLevel, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition,
+};
+use corelog_base::protocol::fetch_response;
 
 /// From this version on topics are named by id.
 pub const TOPIC_IDS_FROM: i16 = 13;

@@ -27,12 +27,12 @@ use crate::api::fetch_selection::{Consumer, Position, Selection, room_bytes};
 use crate::api::owners::{Asked, ByOwner};
 use crate::io::clock::Monotonic;
 use crate::metadata::Acls;
-use crate::metrics::Counter;
-use crate::model::{Offset, PartitionIndex, TopicId};
-use crate::protocol::fetch_response::{FetchedPartition, FetchedTopic};
 use crate::shard::command::{Command, ReadItem, WatchItem};
 use crate::shard::long_poll::LongPoll;
 use crate::shard::session_watch::{SessionChanges, Watch};
+use corelog_base::metrics::Counter;
+use corelog_base::model::{Offset, PartitionIndex, TopicId};
+use corelog_base::protocol::fetch_response::{FetchedPartition, FetchedTopic};
 
 /// What a partition of a session counts as, plus the length of its topic's name. It covers the entry, the two trees, the watch and the
 /// owner's waiter, with the spare capacity of each.

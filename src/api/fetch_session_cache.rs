@@ -26,7 +26,7 @@ use kafka_protocol::messages::fetch_request::FetchRequest;
 use crate::api::fetch_selection::TOPIC_IDS_FROM;
 use crate::api::fetch_session::{SessionPartitions, memory_bytes_max};
 use crate::io::clock::Monotonic;
-use crate::metrics::{Counter, Gauge, ShardMetrics};
+use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 
 /// The session id of a fetch without a session.
 pub const NO_SESSION_ID: i32 = 0;
@@ -333,8 +333,8 @@ mod tests {
     use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 
     use super::*;
-    use crate::metrics::MetricsRegistry;
-    use crate::model::ShardId;
+    use corelog_base::metrics::MetricsRegistry;
+    use corelog_base::model::ShardId;
 
     const NOT_FOUND: Result<i32, ResponseError> = Err(ResponseError::FetchSessionIdNotFound);
 

@@ -18,7 +18,7 @@ use crate::api::internal_topics;
 use crate::api::text::{message, text};
 use crate::api::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
 use crate::metadata::Topic;
-use crate::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 /// From this version on the key says what it is of; before it is a group's.
 const KEY_TYPE_FROM: i16 = 1;

@@ -13,9 +13,9 @@ use crate::api::gate::{Gate, Operation, Resource};
 use crate::group::{GroupAnswer, GroupError, GroupId, GroupRequest, InstanceId};
 use crate::io::random::KeyedSet;
 use crate::metadata::MetadataImage;
-use crate::model::internal_topic::OFFSETS_TOPIC;
-use crate::model::{TopicId, TopicName};
 use crate::shard::command::{Command, GroupItem, GroupReply};
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
+use corelog_base::model::{TopicId, TopicName};
 
 /// Asks the coordinator of one group, now; the answer comes with the future.
 pub fn ask(

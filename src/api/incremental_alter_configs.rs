@@ -11,8 +11,8 @@ use crate::api::admin_context::AdminContext;
 use crate::api::config_changes::{self, ChangeRefusal};
 use crate::api::store_changes;
 use crate::api::text::message;
-use crate::config::{AlterOperation, Alteration};
 use crate::controller::SettingsChange;
+use corelog_base::config::{AlterOperation, Alteration};
 
 pub async fn handle(
     context: impl AdminContext,

@@ -10,8 +10,8 @@ use crate::api::context::ApiContext;
 use crate::api::transaction_coordinator::{
     LEVEL_TOO_LOW, allocate_producer_id, are_available, ask_for_producer, code_for,
 };
-use crate::model::{ProducerEpoch, ProducerId, TransactionalId};
 use crate::transaction::{InitRequest, Producer, TransactionRequest};
+use corelog_base::model::{ProducerEpoch, ProducerId, TransactionalId};
 
 /// From this version on a producer may name the id and epoch that it has.
 const PRESENT_ID_FROM: i16 = 3;

@@ -6,10 +6,10 @@ use kafka_protocol::ResponseError;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::error_code;
-use crate::config::BrokerConfig;
 use crate::controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
 use crate::metadata::Topic;
-use crate::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 
 /// The internal topic `name` as the broker creates it.
 pub fn as_created(name: &str, config: &BrokerConfig) -> NewTopic {

@@ -4,8 +4,8 @@ use kafka_protocol::ResponseError;
 
 use crate::api::context::ApiContext;
 use crate::api::text::text;
-use crate::model::TopicPartition;
-use crate::protocol::fetch_response::{CurrentLeader, NodeEndpoint};
+use corelog_base::model::TopicPartition;
+use corelog_base::protocol::fetch_response::{CurrentLeader, NodeEndpoint};
 
 /// Those of one response.
 pub struct LeaderHints<'a> {

@@ -11,8 +11,8 @@ use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::read_client;
 use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::model::{LeaderEpoch, PartitionIndex, TimestampMs};
 use crate::shard::command::{Command, ListOffsetsItem, OffsetAt};
+use corelog_base::model::{LeaderEpoch, PartitionIndex, TimestampMs};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
 use crate::api::admin_context::AdminContext;
 use crate::api::text::name_of;
 use crate::metadata::Topic;
-use crate::model::{NodeId, PartitionIndex};
+use corelog_base::model::{NodeId, PartitionIndex};
 
 /// Lists the reassignments in progress, of all partitions if the request names no topics. Unknown partitions are left out, as in Kafka.
 pub async fn handle(

@@ -18,8 +18,8 @@ use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::api::text::text;
 use crate::api::transaction_coordinator::{list, wrong_answer};
 use crate::io::executor;
-use crate::model::TimestampMs;
 use crate::transaction::{ListedTransaction, TransactionAnswer, TransactionState};
+use corelog_base::model::TimestampMs;
 
 /// These bound the time for one match. A larger pattern gets INVALID_REGULAR_EXPRESSION.
 const PATTERN_BYTES_MAX: usize = 1024;

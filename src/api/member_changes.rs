@@ -12,7 +12,7 @@ use crate::api::error_code;
 use crate::api::text::message;
 use crate::controller::{ControllerCommand, MemberChange};
 use crate::metadata::DirectoryId;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// The request's listeners are not needed: a node tells the cluster itself where it listens.
 pub async fn add_voter(

@@ -17,7 +17,6 @@ use crate::api::error_code;
 use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::internal_topics;
 use crate::api::text::{name_of, text};
-use crate::config::BrokerConfig;
 use crate::controller::{
     ControllerCommand, CreateTopicError, ELECTION_EXPECTED_WITHIN, NewTopic, NewTopicLayout,
     NotFollowed, NotStored,
@@ -25,8 +24,9 @@ use crate::controller::{
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
-use crate::model::internal_topic::is_internal;
-use crate::model::{NodeId, TopicId, TopicName};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{NodeId, TopicId, TopicName};
 
 /// From this version on null asks for all topics, and an empty list for none; before, an empty list asks for all.
 const NULL_IS_ALL_FROM: i16 = 1;
@@ -365,7 +365,7 @@ fn describe(index: i32, partition: &Partition) -> MetadataResponsePartition {
 mod tests {
     use super::*;
     use crate::api::test_context::{TestContext, read_back, run, string};
-    use crate::model::internal_topic::OFFSETS_TOPIC;
+    use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 
     fn named(name: &str) -> MetadataRequestTopic {
         MetadataRequestTopic::default().with_name(Some(WireTopicName(string(name))))

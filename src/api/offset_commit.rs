@@ -17,8 +17,8 @@ use crate::group::{
     CommitRequest, Generation, GroupAnswer, GroupId, GroupRequest, MemberId, OffsetToCommit,
 };
 use crate::metadata::{MetadataImage, Topic};
-use crate::model::{LeaderEpoch, Offset, PartitionIndex};
 use crate::shard::command::GroupReply;
+use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex};
 
 /// From this version on an offset has a leader epoch.
 const LEADER_EPOCH_FROM: i16 = 6;

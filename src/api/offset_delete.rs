@@ -12,7 +12,7 @@ use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::group_coordinator::{ask, code_of, wrong_answer};
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::group::{DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest};
-use crate::model::PartitionIndex;
+use corelog_base::model::PartitionIndex;
 
 /// A topic of the request, and why it was not given to the coordinator.
 struct TopicPlaces {

@@ -19,8 +19,8 @@ use crate::group::{
     GroupRequest, TopicPartitions,
 };
 use crate::metadata::MetadataImage;
-use crate::model::{PartitionIndex, TopicName};
 use crate::shard::command::GroupReply;
+use corelog_base::model::{PartitionIndex, TopicName};
 
 /// From this version on several groups are asked about, and each has its answer.
 const GROUPS_FROM: i16 = 8;
@@ -338,7 +338,7 @@ mod tests {
     use crate::api::admin_context::AdminContext;
     use crate::api::test_context::{TestContext, read_back, string};
     use crate::group::GroupError;
-    use crate::model::{LeaderEpoch, Offset, TopicId};
+    use corelog_base::model::{LeaderEpoch, Offset, TopicId};
 
     fn fetched(topic: &str, index: i32, offset: Option<i64>) -> FetchedOffset {
         FetchedOffset {

@@ -10,8 +10,8 @@ use crate::api::context::ApiContext;
 use crate::api::gate::Operation;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::model::{LeaderEpoch, PartitionIndex};
 use crate::shard::command::{Command, EpochEndItem};
+use corelog_base::model::{LeaderEpoch, PartitionIndex};
 
 pub fn dispatch(
     context: &ApiContext,

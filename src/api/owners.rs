@@ -7,12 +7,12 @@ use kafka_protocol::ResponseError;
 use crate::api::context::ApiContext;
 use crate::api::error_code;
 use crate::metadata::Topic;
-use crate::model::PartitionIndex;
 use crate::shard::command::PartitionError;
+use corelog_base::model::PartitionIndex;
 
-use crate::model::{ShardId, TopicPartition};
 use crate::shard::call::Call;
 use crate::shard::router::Router;
+use corelog_base::model::{ShardId, TopicPartition};
 
 /// The items of a request, by owner. Within an owner they keep the request's order.
 pub struct ByOwner<T> {

@@ -18,14 +18,16 @@ use crate::api::gate::{Gate, Operation, Resource};
 use crate::api::leader_hints::LeaderHints;
 use crate::api::owners::ByOwner;
 use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::model::internal_topic::is_internal;
-use crate::model::{PartitionIndex, TopicId, TopicPartition, TransactionFlow, TransactionalId};
 use crate::partition::leader::Acks;
-use crate::record::compression::Codec;
-use crate::record::header::RecordBatchHeader;
 use crate::shard::command::{
     AppendDone, AppendItem, AppendReply, AppendRequest, Command, ProducerTransaction,
 };
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::{
+    PartitionIndex, TopicId, TopicPartition, TransactionFlow, TransactionalId,
+};
+use corelog_base::record::compression::Codec;
+use corelog_base::record::header::RecordBatchHeader;
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;
@@ -221,7 +223,7 @@ fn respond(
     id: RequestId,
     acks: i16,
     topics: Vec<TopicSlots>,
-) -> Result<Reply, crate::protocol::response::ResponseError> {
+) -> Result<Reply, corelog_base::protocol::response::ResponseError> {
     let mut codes = Vec::new();
     let throttle_time_ms = context.throttle.time_ms(&context.shard);
     let mut response = ProduceResponse::default().with_throttle_time_ms(throttle_time_ms);

@@ -3,8 +3,8 @@
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
 use crate::api::context::ApiContext;
-use crate::model::{IsolationLevel, NodeId};
 use crate::shard::command::ReadClient;
+use corelog_base::model::{IsolationLevel, NodeId};
 
 /// The replica id with which tools such as `kafka-replica-verification` read from any replica.
 const DEBUGGING_REPLICA_ID: i32 = -2;

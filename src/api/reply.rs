@@ -7,8 +7,8 @@ use bytes::Bytes;
 use kafka_protocol::protocol::Encodable;
 
 use crate::api::reply_budget::HeldReply;
-use crate::protocol::request::Request;
-use crate::protocol::response::{self, ResponseError};
+use corelog_base::protocol::request::Request;
+use corelog_base::protocol::response::{self, ResponseError};
 
 /// The encoded response to one request, length prefix first; its pieces are sent one behind the other. Empty for a request that asks
 /// for no response (produce with acks=0).

@@ -22,14 +22,14 @@ use crate::api::api_versions;
 use crate::api::context::ApiContext;
 use crate::api::reply::{Reply, RequestId};
 use crate::api::text::message;
-use crate::config::SaslSettings;
 use crate::controller::ScramChange;
 use crate::io::clock::Monotonic;
 use crate::io::worker_pool::WorkerPool;
-use crate::metrics::Counter;
-use crate::model::{Principal, ScramCredential, ScramMechanism};
-use crate::protocol::request::Request;
 use crate::sasl::{Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step};
+use corelog_base::config::SaslSettings;
+use corelog_base::metrics::Counter;
+use corelog_base::model::{Principal, ScramCredential, ScramMechanism};
+use corelog_base::protocol::request::Request;
 
 /// Password and token checks that may wait for a worker. At the limit the connection is closed without an error code, so that the
 /// client retries.

@@ -18,8 +18,8 @@ use crate::api::error_code;
 use crate::api::text::{message, text};
 use crate::controller::{ControllerCommand, ScramChange};
 use crate::io::executor;
-use crate::model::{ScramCredential, ScramMechanism};
 use crate::sasl::scram;
+use corelog_base::model::{ScramCredential, ScramMechanism};
 
 type Refusal = (ResponseError, &'static str);
 

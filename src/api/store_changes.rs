@@ -6,10 +6,10 @@ use kafka_protocol::ResponseError;
 
 use crate::api::admin_context::AdminContext;
 use crate::api::config_changes::ChangeRefusal;
-use crate::config::{AlterOperation, AlterScope, listener_override};
 use crate::controller::{ConfigChange, ConfigResource};
 use crate::io::blocking;
 use crate::io::tls::ServerTls;
+use corelog_base::config::{AlterOperation, AlterScope, listener_override};
 
 /// Turns each change whose stores do not load into a refusal. The planner refuses whatever else is wrong.
 pub async fn check(

@@ -9,11 +9,11 @@ use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use crate::api::admin_context::AdminContext;
 use crate::api::gate::{Gate, Operation, Resource, Rights};
-use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
 use crate::io::mesh::ForeignSendError;
 use crate::metadata::{ClusterLevel, MetadataImage};
+use corelog_base::config::BrokerConfig;
 
 #[derive(Clone)]
 pub struct TestContext {

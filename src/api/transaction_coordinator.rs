@@ -9,10 +9,10 @@ use crate::api::coordinator_calls::{ask_items, items_of_all};
 use crate::api::error_code;
 use crate::controller::ControllerCommand;
 use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::model::internal_topic::TRANSACTION_STATE_TOPIC;
-use crate::model::{ProducerEpoch, ProducerId};
 use crate::shard::command::{Command, TransactionItem, TransactionReply};
 use crate::transaction::{Producer, TransactionAnswer, TransactionError, TransactionRequest};
+use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use corelog_base::model::{ProducerEpoch, ProducerId};
 
 /// The refusal below the cluster level of transactions. Every client takes this code as final. With COORDINATOR_NOT_AVAILABLE some would
 /// retry for a minute and others forever.

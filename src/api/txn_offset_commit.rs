@@ -17,11 +17,11 @@ use crate::group::{
     OffsetToCommit, OffsetTransaction,
 };
 use crate::metadata::MetadataImage;
-use crate::model::{
+use crate::shard::command::GroupReply;
+use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionalId,
 };
-use crate::shard::command::GroupReply;
 
 const ABORTABLE_FROM: i16 = 4;
 const V2_FLOW_FROM: i16 = 5;

@@ -15,11 +15,11 @@ use crate::api::context::ApiContext;
 use crate::api::owners::Questions;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::metadata::ClusterLevel;
-use crate::model::{
+use crate::shard::command::{Command, MarkerItem, MarkerSender};
+use corelog_base::model::{
     CoordinatorEpoch, Marker, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionOutcome,
 };
-use crate::shard::command::{Command, MarkerItem, MarkerSender};
 
 pub fn dispatch(
     context: &ApiContext,

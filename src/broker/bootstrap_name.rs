@@ -4,8 +4,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::config::{ClusterConfig, HostPort};
 use crate::io::net;
+use corelog_base::config::{ClusterConfig, HostPort};
 
 #[derive(Debug, thiserror::Error)]
 #[error(

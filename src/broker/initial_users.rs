@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::config::{BrokerConfig, INITIAL_USERS_FILE, parse_properties};
 use crate::controller::{ControllerCommand, ScramChange};
 use crate::io::answer::answer;
 use crate::io::{executor, fs};
 use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::model::ScramMechanism;
 use crate::sasl::scram;
 use crate::server::connection_rules::ConnectionRules;
+use corelog_base::config::{BrokerConfig, INITIAL_USERS_FILE, parse_properties};
+use corelog_base::model::ScramMechanism;
 
 use super::controller_executor::ControllerExecutor;
 

@@ -7,9 +7,9 @@ use crate::io::file_error::FileError;
 use crate::io::reached::Reached;
 use crate::io::{dir, fs};
 use crate::metadata::{MetadataImage, Partition};
-use crate::model::{NodeId, TopicPartition};
 use crate::storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
 use crate::storage::directory::partition_directory::{Identity, PartitionDirectory};
+use corelog_base::model::{NodeId, TopicPartition};
 
 /// Directories that are removed some time after the start.
 #[derive(Debug, Default)]

@@ -14,17 +14,17 @@
 
 use std::path::PathBuf;
 
-use crate::config::BrokerConfig;
 use crate::io::memory_limit::MemoryLimit;
 use crate::io::net::TLS_BYTES_PER_CONNECTION;
-use crate::metrics::BudgetPart;
-use crate::model::limits::{
+use crate::shard::memory_share::MemoryShare;
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::BudgetPart;
+use corelog_base::model::limits::{
     FETCH_SESSION_BYTES_PER_SHARD_MAX, GROUP_BYTES_PER_PARTITION_MAX, INFLATE_WINDOWS_PER_SHARD,
     INFLATED_BATCH_BYTES_MAX, READ_MEMORY_BYTES_PER_EXECUTOR, RECV_BUF_BYTES_MIN,
     REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
     TOUCHED_AHEAD_BYTES_MIN,
 };
-use crate::shard::memory_share::MemoryShare;
 
 /// Free chunks that one shard keeps at hand; more goes back to the allocator.
 const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;
@@ -136,7 +136,7 @@ pub struct MemoryBudget {
      lower the cores config",
     limit.bytes / MIB,
     told_source(limit),
-    crate::model::counted(shard_count, "shard"),
+    corelog_base::model::counted(shard_count, "shard"),
     needed_bytes.div_ceil(MIB)
 )]
 pub struct TooLittleMemory {

@@ -11,10 +11,10 @@ use crate::io::clock::Clock;
 use crate::io::executor;
 use crate::io::mesh::ForeignSendError;
 use crate::metadata::MetadataImage;
-use crate::metrics::MetricsRegistry;
-use crate::model::ShardId;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{Command, Message, MetadataApplied};
+use corelog_base::metrics::MetricsRegistry;
+use corelog_base::model::ShardId;
 
 use super::shard_lanes::ShardLanes;
 
@@ -144,7 +144,7 @@ mod tests {
     use crate::io::mesh::foreign_lane;
     use crate::io::simulation::run_alone;
     use crate::metadata::ClusterId;
-    use crate::metrics::Gauge;
+    use corelog_base::metrics::Gauge;
 
     #[test]
     fn a_shard_that_takes_nothing_is_a_metric_and_holds_no_reply_up_for_ever() {

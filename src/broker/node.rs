@@ -8,7 +8,6 @@ use std::sync::Arc;
 
 use crate::admin::{Phase, Readiness};
 use crate::api::fetch_session_cache::SessionSlots;
-use crate::config::{BrokerConfig, HostPort, SHARD_COUNT};
 use crate::controller::{
     ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog, ScramChange,
     write_meta_properties,
@@ -21,12 +20,13 @@ use crate::io::executor::{self, Core, ExecutorThread};
 use crate::io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
 use crate::io::net::{self, BoundListener, NetError};
 use crate::metadata::{DirectoryId, MetadataImage, Registration};
-use crate::metrics::MetricsRegistry;
-use crate::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
-use crate::model::{BrokerEpoch, ShardId};
 use crate::quota::Budgets;
 use crate::server::connection_rules::ConnectionRules;
 use crate::storage::cache::CacheBudget;
+use corelog_base::config::{BrokerConfig, HostPort, SHARD_COUNT};
+use corelog_base::metrics::MetricsRegistry;
+use corelog_base::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
+use corelog_base::model::{BrokerEpoch, ShardId};
 
 use crate::shard::lifecycle::created_replicas::CreatedReplicas;
 use crate::shard::lifecycle::opening;

@@ -11,7 +11,6 @@ use std::time::Duration;
 
 use futures_lite::future;
 
-use crate::config::BrokerConfig;
 use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life, ScramChange};
 use crate::io::answer::{Answer, AnswerSender, answer};
 use crate::io::executor;
@@ -20,12 +19,13 @@ use crate::io::planted::Planted;
 use crate::metadata::{
     Acl, Loss, MetadataImage, Partition, Petition, Registration, SecurityRecord, Wish,
 };
-use crate::metrics::MetricsRegistry;
-use crate::model::TopicPartition;
-use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{Command, Message};
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::MetricsRegistry;
+use corelog_base::model::TopicPartition;
+use corelog_base::model::limits::DRAIN_MS;
 
 use super::StopError;
 use super::controller_executor::ControllerExecutor;

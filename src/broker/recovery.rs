@@ -5,15 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::admin::{Phase, Readiness};
-use crate::config::BrokerConfig;
 use crate::io::parallel;
 use crate::metadata::{Loss, MetadataImage};
-use crate::model::TopicPartition;
 use crate::shard::command::UnopenedPartition;
 use crate::shard::lifecycle::created_replicas::CreatedReplicas;
 use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
 use crate::shard::log_dir::LogDir;
 use crate::storage::recovery::recover::Recovered;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::TopicPartition;
 
 /// Recovery mostly waits for the disk, so even a small machine uses this many threads.
 const THREADS_MIN: usize = 8;

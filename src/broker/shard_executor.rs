@@ -9,7 +9,6 @@ use crate::api::context::ApiContext;
 use crate::api::fetch_session_cache::{SessionCache, SessionSlots};
 use crate::api::gate::GateState;
 use crate::api::throttle::Throttle;
-use crate::config::BrokerConfig;
 use crate::controller::ControllerClient;
 use crate::controller::{ClusterWatch, ControllerCommand};
 use crate::io::answer::AnswerSender;
@@ -21,10 +20,6 @@ use crate::io::mesh::{ForeignReceiver, ForeignSender, MeshSeat};
 use crate::io::net::BoundListener;
 use crate::io::{blocking, executor};
 use crate::metadata::MetadataImage;
-use crate::metrics::{Gauge, MetricsRegistry};
-use crate::model::Principal;
-use crate::model::ShardId;
-use crate::model::limits::DRAIN_MS;
 use crate::peer::ShardStream;
 use crate::quota::Budgets;
 use crate::server::accept::Server;
@@ -38,6 +33,11 @@ use crate::shard::router::Router;
 use crate::shard::runtime::{PartitionsAtStart, Shard};
 use crate::storage::cache::CacheBudget;
 use crate::storage::journal::rings::PreparedRing;
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::{Gauge, MetricsRegistry};
+use corelog_base::model::Principal;
+use corelog_base::model::ShardId;
+use corelog_base::model::limits::DRAIN_MS;
 
 /// Everything that a shard's thread is given.
 pub struct ShardSeat {

@@ -4,11 +4,11 @@ use std::time::Duration;
 
 use super::StartError;
 use crate::admin::AdminError;
-use crate::config::{ADMIN_TLS_NAME, BrokerConfig};
 use crate::controller::ClusterWatch;
 use crate::io::periodic_thread::PeriodicThread;
 use crate::io::tls::{ServerTls, handshake_threads};
 use crate::peer::PeerTransport;
+use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig};
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{ApiKey, FindCoordinatorRequest, MetadataRequest};
 
-use crate::model::{IsolationLevel, NodeId};
+use corelog_base::model::{IsolationLevel, NodeId};
 
 use super::connection::{ClientOptions, Connection};
 use super::error::{ClientError, ErrorCode};

@@ -12,9 +12,9 @@ use super::error::ClientError;
 use super::metadata::{TopicMetadata, TopicPartition};
 use super::nodes::{DescribedCluster, HEARD_AT_JITTER_MS_MAX};
 use super::reassignments::Reassignment;
-use crate::config::TopicConfig;
 use crate::health::{ClusterState, PartitionState, TopicState};
-use crate::model::NodeId;
+use corelog_base::config::TopicConfig;
+use corelog_base::model::NodeId;
 
 /// A voter is down if the controller heard from it this much earlier than from the most recent node. Comparing two timestamps of one
 /// response keeps the client's clock out of it.

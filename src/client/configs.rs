@@ -9,7 +9,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{
 };
 use kafka_protocol::messages::{ApiKey, DescribeConfigsRequest, IncrementalAlterConfigsRequest};
 
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};

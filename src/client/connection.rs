@@ -14,7 +14,7 @@ use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{ApiKey, ApiVersionsRequest, RequestHeader, ResponseHeader};
 use kafka_protocol::protocol::{Decodable, Encodable, Request, StrBytes};
 
-use crate::protocol::shape;
+use corelog_base::protocol::shape;
 
 use super::error::{ClientError, ErrorCode};
 use super::response_shapes::spoken;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{ApiKey, DeleteRecordsRequest};
 use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{TopicPartition, by_topic, topic_name};
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 impl Cluster {
     /// Deletes each partition's records before its offset, and calls `deleted` with each new log start offset. After an error, some

@@ -6,8 +6,8 @@ use std::time::Duration;
 use kafka_protocol::error::ResponseError;
 use kafka_protocol::messages::ApiKey;
 
-use crate::model::NodeId;
-use crate::protocol::shape::ShapeError;
+use corelog_base::model::NodeId;
+use corelog_base::protocol::shape::ShapeError;
 
 use super::security::SecurityFailure;
 

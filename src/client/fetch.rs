@@ -9,10 +9,10 @@ use bytes::Bytes;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::{ApiKey, BrokerId, FetchRequest};
 
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{Offset, ProducerId};
-use crate::record::records::{Record, RecordReader};
-use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{Offset, ProducerId};
+use corelog_base::record::records::{Record, RecordReader};
+use corelog_base::record::{InflateBounds, RecordBatchHeader, TimestampType};
 
 use super::cluster::Cluster;
 use super::error::{ClientError, ErrorCode};
@@ -314,9 +314,9 @@ fn whole_batch(bytes: &[u8]) -> Result<Option<&[u8]>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::Codec;
-    use crate::record::encode::BatchBuilder;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::Codec;
+    use corelog_base::record::encode::BatchBuilder;
 
     fn fetched(from: i64, records: Vec<u8>) -> Fetched {
         Fetched {
@@ -393,7 +393,7 @@ mod tests {
     fn records_behind_removed_offsets_go_on_at_the_batchs_end() {
         let mut bytes = batch(0, Codec::None, &["a"]);
         bytes[23..27].copy_from_slice(&9i32.to_be_bytes());
-        crate::record::encode::seal(&mut bytes);
+        corelog_base::record::encode::seal(&mut bytes);
         assert_eq!(values(&fetched(5, bytes)), (Vec::new(), Ok(Offset(10))));
     }
 }

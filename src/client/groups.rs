@@ -20,7 +20,7 @@ use kafka_protocol::messages::{
     ListGroupsRequest, OffsetCommitRequest, OffsetDeleteRequest, OffsetFetchRequest,
 };
 
-use crate::model::{IsolationLevel, Offset};
+use corelog_base::model::{IsolationLevel, Offset};
 
 use super::cluster::Cluster;
 use super::connection::Connection;

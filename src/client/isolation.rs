@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use crate::model::{IsolationLevel, Offset, ProducerId};
-use crate::record::RecordBatchHeader;
+use corelog_base::model::{IsolationLevel, Offset, ProducerId};
+use corelog_base::record::RecordBatchHeader;
 
 /// The `IsolationLevel` field of Fetch and ListOffsets.
 pub fn wire_code(isolation: IsolationLevel) -> i8 {
@@ -58,9 +58,9 @@ impl TransactionFilter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{ProducerEpoch, Sequence, TimestampMs};
-    use crate::record::encode::BatchBuilder;
-    use crate::record::header::Attributes;
+    use corelog_base::model::{ProducerEpoch, Sequence, TimestampMs};
+    use corelog_base::record::encode::BatchBuilder;
+    use corelog_base::record::header::Attributes;
 
     const PLAIN: i16 = 0;
     const DATA: i16 = 0x10;

@@ -9,7 +9,7 @@ use super::error::ClientError;
 use super::groups::Group;
 use super::metadata::TopicPartition;
 use super::offsets::OffsetAt;
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// The end offset of each partition that exists. `None`: the partition has no leader.
 pub type Ends = BTreeMap<TopicPartition, Option<Offset>>;

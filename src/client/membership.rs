@@ -13,7 +13,7 @@ use kafka_protocol::messages::{
     SyncGroupRequest,
 };
 
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 use super::cluster::{Cluster, Topics};
 use super::consumer_protocol::{

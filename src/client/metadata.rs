@@ -10,7 +10,7 @@ use kafka_protocol::messages::{MetadataResponse, TopicName};
 use kafka_protocol::protocol::StrBytes;
 use uuid::Uuid;
 
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 use super::error::ErrorCode;
 

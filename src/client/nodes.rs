@@ -15,8 +15,8 @@ use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{host_and_port, topic_name};
 use crate::metadata::DirectoryId;
-use crate::model::internal_topic::CLUSTER_METADATA_TOPIC;
-use crate::model::{NodeId, TimestampMs};
+use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use corelog_base::model::{NodeId, TimestampMs};
 
 /// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
 pub(crate) const HEARD_AT_JITTER_MS_MAX: i64 = 700;

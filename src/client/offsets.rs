@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::{ApiKey, BrokerId, ListOffsetsRequest};
 
-use crate::model::{IsolationLevel, Offset, TimestampMs};
+use corelog_base::model::{IsolationLevel, Offset, TimestampMs};
 
 use super::cluster::Cluster;
 use super::connection::Connection;

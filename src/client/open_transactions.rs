@@ -11,7 +11,7 @@ use kafka_protocol::messages::{
     ApiKey, DescribeProducersRequest, ProducerId as WireProducerId, WriteTxnMarkersRequest,
 };
 
-use crate::model::{CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
+use corelog_base::model::{CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::cluster::{Cluster, Topics};
 use super::connection::Connection;

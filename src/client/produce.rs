@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     ApiKey, InitProducerIdRequest, ProduceRequest, ProducerId as WireProducerId,
 };
 
-use crate::model::{Offset, ProducerEpoch, ProducerId};
+use corelog_base::model::{Offset, ProducerEpoch, ProducerId};
 
 use super::cluster::Cluster;
 use super::connection::Connection;

@@ -13,8 +13,8 @@ use kafka_protocol::messages::{
 use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{TopicPartition, by_topic, topic_name};
-use crate::model::NodeId;
-use crate::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
+use corelog_base::model::NodeId;
+use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
 
 /// Longer lists are sent in several requests, which keeps each metadata change small.
 const PARTITIONS_PER_REQUEST_MAX: usize = 1000;

@@ -15,7 +15,7 @@ mod users;
 
 use kafka_protocol::messages::ApiKey;
 
-use crate::protocol::field::{
+use corelog_base::protocol::field::{
     BOOL, Field, INT8, INT16, INT32, INT64, Kind, UUID, array, field, one,
 };
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::log_dirs::LogDirs;
 use super::metadata::TopicPartition;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// The sizes in bytes of each partition's replicas, on the brokers that answered.
 #[derive(Debug, Default)]

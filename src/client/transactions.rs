@@ -8,7 +8,7 @@ use kafka_protocol::messages::{
     ListTransactionsRequest, TransactionalId,
 };
 
-use crate::model::{NodeId, ProducerEpoch, ProducerId, TimestampMs};
+use corelog_base::model::{NodeId, ProducerEpoch, ProducerId, TimestampMs};
 
 use super::cluster::Cluster;
 use super::connection::Connection;

@@ -60,7 +60,7 @@ impl ControllerClient {
 mod tests {
     use super::*;
     use crate::io::mesh::foreign_lane;
-    use crate::model::ProducerId;
+    use corelog_base::model::ProducerId;
     use futures_lite::future::block_on;
     use std::thread;
 

@@ -7,9 +7,9 @@ use super::error::{
     LevelError, MemberError, NotStored, ProducerIdError, ReassignmentError, SecurityChangeError,
 };
 use super::followed::Followed;
-use crate::config::Alteration;
 use crate::metadata::{Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, Topic};
-use crate::model::{
+use corelog_base::config::Alteration;
+use corelog_base::model::{
     BrokerEpoch, NodeId, PartitionIndex, ProducerId, ScramCredential, ScramMechanism, TopicId,
     TopicPartition,
 };

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::config::HostPort;
 use crate::io::clock::Monotonic;
 use crate::metadata::{Member, Nodes};
-use crate::model::NodeId;
-use crate::model::limits::MEMBERS_MAX;
 use crate::peer::{Heartbeat, Identity, Refusal};
+use corelog_base::config::HostPort;
+use corelog_base::model::NodeId;
+use corelog_base::model::limits::MEMBERS_MAX;
 
 /// A process that was heard from within this time counts as running, and keeps its node id if another process claims the id.
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
@@ -225,7 +225,7 @@ impl Contacts {
 mod tests {
     use super::*;
     use crate::metadata::{DirectoryId, LevelSupport};
-    use crate::model::BrokerEpoch;
+    use corelog_base::model::BrokerEpoch;
 
     fn process(node: u16, incarnation: u128) -> Identity {
         let address = HostPort {

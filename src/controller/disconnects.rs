@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::Nodes;
-use crate::model::{BrokerEpoch, NodeId};
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 /// How soon after a disconnect a partition leader election is expected. Includes the time to elect a new controller first.
 pub const ELECTION_EXPECTED_WITHIN: Duration = Duration::from_millis(750);

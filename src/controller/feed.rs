@@ -20,8 +20,8 @@ use crate::controller::followed::FOLLOW_METADATA_MS;
 use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
 use crate::metadata::{MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion};
-use crate::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
-use crate::model::{ShardId, TopicId, TopicName};
+use corelog_base::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
+use corelog_base::model::{ShardId, TopicId, TopicName};
 
 /// The maximum number of replies that wait for the shards. At the limit, the oldest reply times out early.
 const WAITING_REPLIES_MAX: usize = 16 * 1024;
@@ -262,7 +262,7 @@ mod tests {
     use crate::controller::NotFollowed;
     use crate::io::answer::{Answer, answer};
     use crate::metadata::{ClusterId, ImageVersion, Partition};
-    use crate::model::NodeId;
+    use corelog_base::model::NodeId;
 
     const NOW: Monotonic = Monotonic::ZERO;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::model::TopicId;
+use corelog_base::model::TopicId;
 
 /// How long a reply waits for the shards to apply its change before it reports REQUEST_TIMED_OUT. The change is already stored by then, and
 /// a late shard still applies it, in order.

@@ -14,8 +14,8 @@ use super::quorum::Quorum;
 use super::witnesses::Witnesses;
 use crate::io::clock::Monotonic;
 use crate::metadata::{ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
-use crate::model::NodeId;
 use crate::peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
+use corelog_base::model::NodeId;
 
 /// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its
 /// new partitions.

@@ -10,8 +10,8 @@ use std::time::Duration;
 use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
 use crate::metadata::{ImageVersion, Nodes};
-use crate::model::NodeId;
 use crate::peer::Heard;
+use corelog_base::model::NodeId;
 
 /// The length of a lease as a percentage of the session timeout. The remainder allows for clock drift.
 const LEASE_PERCENT: u64 = 90;

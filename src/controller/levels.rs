@@ -9,8 +9,8 @@ use super::error::LevelError;
 use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
 use crate::metadata::{ClusterLevel, LevelSupport, MetadataRecord, NodeRecord, Nodes};
-use crate::model::NodeId;
 use crate::peer::{Identity, Refusal};
+use corelog_base::model::NodeId;
 
 /// What the running members have announced. Empty at the newest level, which cannot rise.
 #[derive(Clone, Debug, Default)]
@@ -106,8 +106,8 @@ mod tests {
     use super::*;
     use crate::controller::contacts::PRESENCE;
     use crate::metadata::{ClusterId, DirectoryId, MetadataImage, Registration, Seat};
-    use crate::model::BrokerEpoch;
     use crate::peer::Heartbeat;
+    use corelog_base::model::BrokerEpoch;
 
     const OLD: LevelSupport = LevelSupport::UNANNOUNCED;
     const NEW: LevelSupport = LevelSupport::of_this_release(None);
@@ -128,7 +128,7 @@ mod tests {
             incarnation: node as u128,
             last_epoch: BrokerEpoch(0),
             epoch: None,
-            address: crate::config::HostPort::parse(&format!("host:{node}")).unwrap(),
+            address: corelog_base::config::HostPort::parse(&format!("host:{node}")).unwrap(),
             may_vote: true,
             levels,
         }

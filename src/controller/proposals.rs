@@ -8,8 +8,8 @@ use std::time::Duration;
 use crate::io::checksum_frame::checksum;
 use crate::io::clock::Monotonic;
 use crate::metadata::ImageVersion;
-use crate::model::NodeId;
 use crate::peer::Proposal;
+use corelog_base::model::NodeId;
 
 /// How long the other nodes wait for the node at the head of the queue to replan. A node that misses its turn is assumed to have a slow
 /// disk and gets longer turns.

@@ -8,8 +8,8 @@ use super::healing::HealingWatch;
 use super::lease::Grant;
 use crate::io::tls::ServerTls;
 use crate::metadata::{DirectoryId, MetadataImage};
-use crate::model::NodeId;
 use crate::peer::{LeaderReport, MemberProgress, PeerTransport, RefusalCounts};
+use corelog_base::model::NodeId;
 
 #[derive(Clone, Debug)]
 pub struct ClusterView {

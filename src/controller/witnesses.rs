@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::Nodes;
-use crate::model::NodeId;
-use crate::model::limits::MEMBERS_MAX;
+use corelog_base::model::NodeId;
+use corelog_base::model::limits::MEMBERS_MAX;
 
 #[derive(Default)]
 pub(super) struct Witnesses {

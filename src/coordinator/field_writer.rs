@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes};
 
-use crate::protocol::varint;
+use corelog_base::protocol::varint;
 
 /// Builds a key or a value. Each field is encoded as in Kafka's protocol.
 pub struct FieldWriter {

@@ -22,7 +22,7 @@ use glommio::io::DmaBuffer;
 use super::net::{NetError, Reader};
 use super::page_allocator;
 use super::pool::{Lease, Memory, Pool};
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
 /// Page-aligned memory from the plain heap.
 struct PageMemory(DmaBuffer);

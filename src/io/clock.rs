@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// A moment of the clock that never jumps; counts from the making of its `Clock`. Time-outs and sessions use this
 /// one.

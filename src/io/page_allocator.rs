@@ -16,7 +16,7 @@ use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
-use crate::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
+use corelog_base::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
 
 use blocks::{Block, Blocks, ORDER_MAX};
 use region::{HUGE_PAGE_BYTES, huge_page_of};

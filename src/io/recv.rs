@@ -8,7 +8,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use super::pool::{Lease, Memory, Pool};
-use crate::model::limits::RECV_BUF_BYTES_MIN;
+use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
 
 /// ... up to this one. A larger request gets a buffer of exactly its size, which is not kept.
 const RECV_BUF_BYTES_MAX: usize = 8 * 1024 * 1024;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::partition::Partition;
 use super::topic::Topic;
-use crate::model::{NodeId, TopicPartition};
+use corelog_base::model::{NodeId, TopicPartition};
 
 /// The differences between an image and an earlier image. A shard applies them to follow the metadata.
 #[derive(Clone, Debug, Default)]

@@ -16,9 +16,9 @@ use super::scram_credentials::ScramCredentials;
 use super::security::SecurityTables;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
-use crate::config::{BrokerConfig, ConfigError, Overrides};
 use crate::io::planted::Planted;
-use crate::model::{
+use corelog_base::config::{BrokerConfig, ConfigError, Overrides};
+use corelog_base::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
 };
 

@@ -4,8 +4,8 @@
 use std::fmt;
 
 use super::cluster_id::ClusterId;
-use crate::config::HostPort;
-use crate::model::NodeId;
+use corelog_base::config::HostPort;
+use corelog_base::model::NodeId;
 
 /// A random id, generated when a data directory is created. A node with a new directory is a different voter, because it has forgotten its
 /// votes (KIP-853).

@@ -7,8 +7,8 @@ use super::member::{Member, Seat};
 use super::partition::Loss;
 use super::record::MetadataRecord;
 use super::registration::Registration;
-use crate::model::limits::MEMBERS_MAX;
-use crate::model::{BrokerEpoch, NodeId};
+use corelog_base::model::limits::MEMBERS_MAX;
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Nodes {

@@ -16,7 +16,7 @@ use super::nodes::Nodes;
 use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
 use crate::io::planted::Planted;
-use crate::model::{LeaderEpoch, NodeId, Offset};
+use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {

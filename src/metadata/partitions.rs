@@ -114,7 +114,7 @@ impl fmt::Debug for Partitions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::NodeId;
+    use corelog_base::model::NodeId;
 
     fn numbered(number: usize) -> Partition {
         Partition::new(vec![NodeId(number as i32)])

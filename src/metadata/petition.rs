@@ -3,7 +3,7 @@
 
 use super::nodes::Nodes;
 use super::partition::{Candidate, LogEnd, Loss, Partition};
-use crate::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartition};
+use corelog_base::model::{BrokerEpoch, LeaderEpoch, NodeId, Offset, TopicPartition};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Petition {
@@ -144,7 +144,7 @@ impl IsrChange {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{PartitionIndex, TopicId};
+    use corelog_base::model::{PartitionIndex, TopicId};
 
     const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 

@@ -13,7 +13,7 @@
 use super::nodes::Nodes;
 use super::partition::{Loss, Partition};
 use crate::io::planted::Planted;
-use crate::model::{AssignmentEpoch, LeaderEpoch, NodeId, Offset};
+use corelog_base::model::{AssignmentEpoch, LeaderEpoch, NodeId, Offset};
 
 /// What a partition remembers of its reassignments. The archived layout is part of the file format.
 #[derive(

@@ -3,9 +3,9 @@
 
 use super::member::DirectoryId;
 use super::partition::Loss;
-use crate::config::HostPort;
 use crate::io::planted::Planted;
-use crate::model::{BrokerEpoch, NodeId};
+use corelog_base::config::HostPort;
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Registration {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::delta::TopicChange;
 use super::topic::Topic;
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// No map has an entry of 0, so equal images have equal counts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -91,7 +91,7 @@ fn add<K: Ord + Copy>(counts: &mut BTreeMap<K, usize>, key: K, step: isize) {
 #[cfg(test)]
 mod tests {
     use crate::metadata::{ClusterId, MetadataImage, MetadataRecord, Partition, PartitionRecord};
-    use crate::model::NodeId;
+    use corelog_base::model::NodeId;
 
     fn on(replicas: &[i32]) -> PartitionRecord {
         (&Partition::new(replicas.iter().copied().map(NodeId).collect())).into()

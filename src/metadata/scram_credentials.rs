@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::model::{ScramCredential, ScramMechanism};
+use corelog_base::model::{ScramCredential, ScramMechanism};
 
 /// Every user in the table has at least one credential.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use super::acls::Acls;
 use super::client_quotas::{ClientQuotas, QuotaEntity, QuotaValue};
 use super::record::MetadataRecord;
 use super::scram_credentials::ScramCredentials;
-use crate::model::{ScramCredential, ScramMechanism};
+use corelog_base::model::{ScramCredential, ScramMechanism};
 
 /// Each record applies to every image: adding what exists or removing what is absent changes nothing.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]

@@ -2,9 +2,9 @@
 
 use super::partition::Partition;
 use super::partitions::Partitions;
-use crate::config::Overrides;
-use crate::model::internal_topic::offsets_partition_of;
-use crate::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
+use corelog_base::config::Overrides;
+use corelog_base::model::internal_topic::offsets_partition_of;
+use corelog_base::model::{PartitionIndex, TopicId, TopicName, TopicPartition};
 
 /// The metadata of one topic.
 #[derive(Clone, Debug, PartialEq, Eq)]

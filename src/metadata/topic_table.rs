@@ -8,7 +8,7 @@ use rustc_hash::FxHashMap;
 
 use super::delta::TopicChange;
 use super::topic::Topic;
-use crate::model::{TopicId, TopicName};
+use corelog_base::model::{TopicId, TopicName};
 
 const BUCKET_COUNT: usize = 128;
 

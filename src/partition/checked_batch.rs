@@ -2,8 +2,8 @@
 
 use bytes::Bytes;
 
-use crate::record::ValidBatch;
-use crate::record::header::RecordBatchHeader;
+use corelog_base::record::ValidBatch;
+use corelog_base::record::header::RecordBatchHeader;
 
 /// A batch that has passed every check that does not depend on the log, with its bytes.
 #[derive(Debug)]

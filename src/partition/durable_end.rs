@@ -1,6 +1,6 @@
 //! Tracks the durable end of a log. `flush.messages` decides whether an ack waits for the write or for the sync.
 
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// The durable end of a replica, which is the offset that a follower acknowledges to its leader. It never moves backwards.
 ///

@@ -6,8 +6,8 @@ use std::time::Duration;
 use crate::io::clock::Monotonic;
 use crate::io::planted::Planted;
 use crate::metadata::{IsrChange, Nodes};
-use crate::model::{BrokerEpoch, NodeId, Offset};
 use crate::partition::leader::Leadership;
+use corelog_base::model::{BrokerEpoch, NodeId, Offset};
 
 /// The high watermark also waits for a follower in state `Out` that lags by at most this long. Otherwise a busy leader could stay ahead of
 /// the follower forever.

@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::model::{LogMark, Offset};
+use corelog_base::model::{LogMark, Offset};
 
 /// How many ends of uncommitted batches are tracked. At the limit, a new batch is merged with the previous batch, and both count as
 /// committed once the new batch is.
@@ -67,7 +67,7 @@ pub fn bytes_between(before: LogMark, now: LogMark) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::FilePosition;
+    use corelog_base::model::FilePosition;
 
     fn mark(segment: i64, position: u64, offset: i64) -> LogMark {
         LogMark {

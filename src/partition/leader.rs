@@ -2,9 +2,9 @@
 
 use crate::io::clock::Monotonic;
 use crate::metadata::Partition;
-use crate::model::{LeaderEpoch, NodeId, Offset};
 use crate::partition::followers::Followers;
 use crate::partition::pending_acks::PendingAcks;
+use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 
 /// The leader's inputs from the metadata and the topic config.
 #[derive(Clone, Copy, Debug)]

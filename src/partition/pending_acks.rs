@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// The queue is ordered by offset, like the appends. Its length is bounded by the requests in flight, which are limited per connection and
 /// per shard.

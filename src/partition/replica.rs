@@ -4,9 +4,6 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::LogEnd;
-use crate::model::{
-    CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
-};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::durable_end::DurableEnd;
 use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
@@ -18,6 +15,9 @@ use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::{Admission, Ahead, Extent, Log};
 use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
 use crate::storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
+use corelog_base::model::{
+    CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
+};
 
 mod transactions;
 
@@ -81,18 +81,18 @@ pub enum Outcome {
 pub enum ProducerRefusal {
     /// DUPLICATE_SEQUENCE_NUMBER
     #[error("sequence {0} is a duplicate that is too old for its offset to be known")]
-    DuplicateForgotten(crate::model::Sequence),
+    DuplicateForgotten(corelog_base::model::Sequence),
     /// OUT_OF_ORDER_SEQUENCE_NUMBER
     #[error("out-of-order sequence {given}, expected {expected}")]
     OutOfOrder {
-        given: crate::model::Sequence,
-        expected: crate::model::Sequence,
+        given: corelog_base::model::Sequence,
+        expected: corelog_base::model::Sequence,
     },
     /// INVALID_PRODUCER_EPOCH
     #[error("producer epoch {given} is fenced by epoch {current}")]
     Fenced {
-        given: crate::model::ProducerEpoch,
-        current: crate::model::ProducerEpoch,
+        given: corelog_base::model::ProducerEpoch,
+        current: corelog_base::model::ProducerEpoch,
     },
     /// TRANSACTION_COORDINATOR_FENCED
     #[error("coordinator epoch {given} is fenced by epoch {current}")]

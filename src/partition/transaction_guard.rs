@@ -4,12 +4,12 @@
 //! transaction before its first batch (KIP-890), and the append checks that no marker has arrived since the verification began.
 
 use crate::io::planted::Planted;
-use crate::model::{
-    CoordinatorEpoch, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
-};
 use crate::partition::replica::ProducerRefusal;
 use crate::storage::transactions::transaction_state::{
     OPEN_TRANSACTIONS_PER_PARTITION_MAX, TransactionState,
+};
+use corelog_base::model::{
+    CoordinatorEpoch, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
 };
 
 /// Permits the batches of one producer epoch to be appended in one leader epoch.

@@ -18,7 +18,7 @@ use crate::io::descriptors::DescriptorShare;
 use crate::io::mesh::ForeignSender;
 use crate::io::net::{Closer, Connection, Listener, Reader, Writer};
 use crate::io::{archive, executor};
-use crate::model::limits::SHORTAGE_RETRY_MS;
+use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 
 /// The pieces of unfinished messages, of all connections together. The connection that brings more is closed.
 const UNFINISHED_BYTES_MAX: usize = 128 * 1024 * 1024;

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use crate::model::TopicPartition;
+use corelog_base::model::TopicPartition;
 
 /// A report lists at most this many replicas, and gives one upper bound for all others.
 const LISTED_REPLICAS_MAX: usize = 256;
@@ -55,7 +55,7 @@ impl DiskReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{PartitionIndex, TopicId};
+    use corelog_base::model::{PartitionIndex, TopicId};
 
     #[test]
     fn large_replicas_have_their_size_and_small_ones_an_upper_bound() {

@@ -15,7 +15,7 @@ use super::stream::{SILENCE_MAX, StreamEnd};
 use crate::io::chunk::OpenChunk;
 use crate::io::executor;
 use crate::io::net::{Reader, Writer};
-use crate::metrics::{Counter, ShardMetrics};
+use corelog_base::metrics::{Counter, ShardMetrics};
 
 /// Each end says something at least this often.
 const PULSE: Duration = Duration::from_millis(250);

@@ -11,12 +11,12 @@
 use std::net::IpAddr;
 
 use super::refusal::Refusal;
-use crate::config::HostPort;
 use crate::io::archive;
 use crate::metadata::{
     ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, Seat,
 };
-use crate::model::{BrokerEpoch, NodeId};
+use corelog_base::config::HostPort;
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 /// The longest name of a host (RFC 1035).
 const HOST_BYTES_MAX: usize = 255;

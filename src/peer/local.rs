@@ -7,7 +7,7 @@ use super::hello::Identity;
 use super::message::PeerMessage;
 use super::refusal::Refusal;
 use super::transport::PeerTransport;
-use crate::config::HostPort;
+use corelog_base::config::HostPort;
 
 /// Whose message it is.
 #[derive(Clone, Debug)]

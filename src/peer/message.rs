@@ -3,9 +3,9 @@
 
 use super::disk_report::DiskReport;
 use super::refusal::Refusal;
-use crate::config::HostPort;
 use crate::metadata::{ClusterLevel, ImageVersion};
-use crate::model::{BrokerEpoch, NodeId};
+use corelog_base::config::HostPort;
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum PeerMessage {

@@ -12,12 +12,12 @@ use super::message::PeerMessage;
 use super::refusal::RefusalCounts;
 use super::shard_stream::ShardStream;
 use super::transport::PeerTransport;
-use crate::config::HostPort;
 use crate::io::clock::Monotonic;
 use crate::io::executor::{self, Task};
 use crate::io::mesh::ForeignSender;
 use crate::io::net::BoundListener;
 use crate::io::turns::Turns;
+use corelog_base::config::HostPort;
 
 /// A link that has not been used for so long is closed.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
@@ -114,9 +114,9 @@ mod tests {
     use crate::io::net::bind;
     use crate::io::simulation::run_alone;
     use crate::metadata::{ClusterId, DirectoryId, LevelSupport};
-    use crate::metrics::MetricsRegistry;
-    use crate::model::{BrokerEpoch, NodeId, ShardId};
     use crate::peer::{StreamEnd, Target};
+    use corelog_base::metrics::MetricsRegistry;
+    use corelog_base::model::{BrokerEpoch, NodeId, ShardId};
 
     #[test]
     fn a_shard_accepts_a_connection_from_every_shard_of_a_large_cluster_but_not_without_limit() {

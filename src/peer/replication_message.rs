@@ -9,7 +9,7 @@
 //! The frame's checksum does not cover the batches, because each batch has its own CRC. The rkyv layout of these types is the wire format.
 
 use crate::metadata::LogEnd;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 
 /// The most items in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;

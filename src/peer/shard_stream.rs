@@ -7,12 +7,12 @@ use super::hello::{Hello, Identity, Target};
 use super::refusal::RefusalCounts;
 use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, write_verdict};
 use super::transport::PeerTransport;
-use crate::config::HostPort;
 use crate::io::blocking;
 use crate::io::descriptors::DescriptorPlace;
 use crate::io::executor::timeout;
 use crate::io::net::{self, Accepted, Connection};
-use crate::metrics::ShardMetrics;
+use corelog_base::config::HostPort;
+use corelog_base::metrics::ShardMetrics;
 
 /// A connection on its way to the shard that its hello has named; that is read, and not answered.
 pub struct ShardStream {

@@ -12,7 +12,7 @@
 use super::frame::PIECE_BYTES;
 use super::refusal::Refusal;
 use crate::io::archive;
-use crate::model::{LeaderEpoch, TopicPartition};
+use corelog_base::model::{LeaderEpoch, TopicPartition};
 
 /// The most partitions in one request. A transaction with more partitions on one shard sends several requests.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 512;
@@ -180,7 +180,7 @@ mod tests {
     use std::collections::VecDeque;
 
     use super::*;
-    use crate::model::{PartitionIndex, TopicId};
+    use corelog_base::model::{PartitionIndex, TopicId};
 
     const PARTITION: TopicPartition = TopicPartition {
         topic: TopicId::ZERO,

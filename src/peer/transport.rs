@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::refusal::Refusal;
 use super::stream::{SILENCE_MAX, StreamEnd};
-use crate::config::PeerTlsConfig;
 use crate::io::executor::timeout;
 use crate::io::net::Connection;
 use crate::io::tls::{
     CertificateFacts, FailureCause, HandshakePriority, ServerTls, TlsError, TlsFailure,
 };
+use corelog_base::config::PeerTlsConfig;
 
 /// The default is plaintext. Clones share the certificates.
 #[derive(Clone, Debug, Default)]
@@ -160,7 +160,7 @@ fn matches(pattern: &str, text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TlsSettings;
+    use corelog_base::model::TlsSettings;
 
     #[test]
     fn only_the_own_subject_listed_principals_and_super_users_that_can_serve_are_nodes() {

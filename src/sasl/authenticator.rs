@@ -6,7 +6,7 @@ use super::key_source::KeySource;
 use super::mechanism::Mechanism;
 use super::plain::PlainUsers;
 use super::scram;
-use crate::model::{Principal, ScramCredential, ScramMechanism, TimestampMs};
+use corelog_base::model::{Principal, ScramCredential, ScramMechanism, TimestampMs};
 
 /// Finds the stored credential of a user.
 pub trait ScramLookup: Fn(&str, ScramMechanism) -> Option<ScramCredential> {}

@@ -10,7 +10,7 @@ use serde_json::Value;
 use super::authenticator::Identity;
 use super::failure::TokenError;
 use super::key_set::KeySet;
-use crate::model::{Principal, TimestampMs};
+use corelog_base::model::{Principal, TimestampMs};
 
 /// A larger token is refused before it is parsed.
 const TOKEN_BYTES_MAX: usize = 64 * 1024;

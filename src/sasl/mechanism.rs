@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::ScramMechanism;
+use corelog_base::model::ScramMechanism;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mechanism {

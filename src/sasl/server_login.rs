@@ -5,7 +5,7 @@ use super::failure::LoginFailure;
 use super::mechanism::Mechanism;
 use super::scram::server::Challenged;
 use super::{oauth_bearer, plain};
-use crate::model::{Principal, TimestampMs};
+use corelog_base::model::{Principal, TimestampMs};
 
 /// A login that waits for the client's next message. Each step consumes it, so a finished exchange cannot be continued.
 pub struct ServerLogin(State);

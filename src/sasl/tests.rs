@@ -10,9 +10,9 @@ use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::config::BrokerConfig;
 use crate::io::random::test_seed;
-use crate::model::{ScramCredential, ScramMechanism, TimestampMs};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{ScramCredential, ScramMechanism, TimestampMs};
 
 const NOW: TimestampMs = TimestampMs(1_000_000);
 const USER: &str = "a=b,c";

@@ -13,9 +13,6 @@ use crate::io::descriptors::{DescriptorPlace, DescriptorShare};
 use crate::io::executor::{self, Task};
 use crate::io::net::{Accepted, Listener};
 use crate::io::recv::RecvPool;
-use crate::metrics::{Counter, Gauge};
-use crate::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
-use crate::model::{Principal, SecurityProtocol};
 use crate::server::admission::Admission;
 use crate::server::connection::{self, ConnectionEnd};
 use crate::server::connection_rules::ConnectionRules;
@@ -25,6 +22,9 @@ use crate::server::login::Login;
 use crate::server::pending_logins::PendingLogins;
 use crate::server::roster::{Roster, SweepLimits};
 use crate::shard::runtime::Shard;
+use corelog_base::metrics::{Counter, Gauge};
+use corelog_base::model::limits::REPLY_BYTES_PER_CONNECTION_MAX;
+use corelog_base::model::{Principal, SecurityProtocol};
 
 /// How long a listener accepts nothing after the system was short of something for it.
 const ACCEPT_PAUSE_MS: u64 = 100;

@@ -66,10 +66,10 @@ mod tests {
     use crate::api::reply_budget::ShardReplies;
     use crate::io::executor::{Core, sleep, spawn, spawn_local, yield_now};
     use crate::io::mesh::seats;
-    use crate::model::ShardId;
-    use crate::model::limits::MESH_QUEUE_MESSAGES_MAX;
     use crate::server::in_flight::ShardQuota;
     use crate::shard::command::Message;
+    use corelog_base::model::ShardId;
+    use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
     /// Each connection has received one buffer of small requests, all of them for a shard that is busy.
     #[test]

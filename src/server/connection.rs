@@ -17,8 +17,6 @@ use crate::api::throttle::QuotaExhausted;
 use crate::io::executor;
 use crate::io::net::{Connection, NetError, Reader, Writer};
 use crate::io::recv::RecvPool;
-use crate::metrics::Gauge;
-use crate::protocol::request::{Request, RequestError};
 use crate::server::admission::Admission;
 use crate::server::frame_receiver::{FrameReceiver, ReceiveError, Received};
 use crate::server::in_flight::Unfinished;
@@ -27,6 +25,8 @@ use crate::server::pace::Pace;
 use crate::server::response_order::{Completed, Dispatched, ResponseOrder};
 use crate::server::roster::{Entry, Presence, Sending};
 use crate::shard::send_turns::{PIECE_BYTES, SendTurns};
+use corelog_base::metrics::Gauge;
+use corelog_base::protocol::request::{Request, RequestError};
 
 /// How long replies may still be sent on a connection whose client sends nothing more. What is then not answered never is.
 const REPLIES_AFTER_END_MS: u64 = 30_000;
@@ -42,7 +42,7 @@ pub enum ConnectionEnd {
     #[error(transparent)]
     Request(#[from] RequestError),
     #[error(transparent)]
-    Response(#[from] crate::protocol::response::ResponseError),
+    Response(#[from] corelog_base::protocol::response::ResponseError),
     #[error("cannot decode the request: {0}")]
     Decode(dispatch::DecodeError),
     #[error(transparent)]
@@ -176,7 +176,7 @@ async fn receive(
             .set(receiver.is_inside_frame().then_some(now));
         presence.idle_since.set(None);
         for frame in frames {
-            let frame_bytes = frame.len() + crate::protocol::frame::SIZE_PREFIX_BYTES;
+            let frame_bytes = frame.len() + corelog_base::protocol::frame::SIZE_PREFIX_BYTES;
             let (size, request) = match Request::decode(&frame) {
                 Ok(request) => (dispatch::reply_size(request.key), Ok(request)),
                 Err(RequestError::UnknownApiVersions { correlation_id, .. }) => {

@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::config::BrokerConfig;
 use crate::io::clock::Monotonic;
 use crate::metadata::{ClientQuotas, QuotaEntity, QuotaName};
 use crate::server::rate::Rate;
+use corelog_base::config::BrokerConfig;
 
 const IP_QUOTA_KEY: &str = "connection_creation_rate";
 

@@ -4,13 +4,13 @@ use std::io;
 use std::sync::{Arc, OnceLock};
 
 use crate::api::sasl_session::ListenerLogin;
-use crate::config::{BrokerConfig, ConfigError};
 use crate::controller::ScramChange;
 use crate::io::descriptors::DescriptorShare;
 use crate::io::worker_pool::WorkerPool;
 use crate::sasl::{Authenticator, SetupError};
 use crate::server::connection_rates::ConnectionRates;
 use crate::server::per_ip::{ConnectionsPerIp, UnresolvedOverride};
+use corelog_base::config::{BrokerConfig, ConfigError};
 
 /// Password and token checks get one thread for this many shards, and at least one.
 const SHARDS_PER_LOGIN_WORKER: usize = 4;

@@ -6,9 +6,9 @@ use std::time::Duration;
 use crate::io::executor::timeout;
 use crate::io::net::Connection;
 use crate::io::tls::{HandshakePriority, ServerTls, TlsFailure};
-use crate::model::Principal;
 use crate::server::pending_logins::PendingLogins;
 use crate::shard::runtime::Shard;
+use corelog_base::model::Principal;
 
 /// Returns the principal of the client's certificate. `None`: the handshake has failed, and that is counted and logged.
 pub async fn run(

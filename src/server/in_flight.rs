@@ -8,7 +8,7 @@ use std::rc::Rc;
 use futures_lite::future;
 
 use crate::io::event::Event;
-use crate::model::limits::{
+use corelog_base::model::limits::{
     REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
 };
 

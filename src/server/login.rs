@@ -17,13 +17,13 @@ use crate::io::clock::Monotonic;
 use crate::io::descriptors::DescriptorPlace;
 use crate::io::executor;
 use crate::io::net::{Closer, Reader, Writer};
-use crate::model::Principal;
-use crate::protocol::frame::{self, SIZE_PREFIX_BYTES};
-use crate::protocol::request::{Request, RequestError};
 use crate::sasl::ServerLogin;
 use crate::server::connection::ConnectionEnd;
 use crate::server::frame_receiver::ReceiveError;
 use crate::server::pending_logins::{PendingLogins, SMALL_FRAME_BYTES_MAX};
+use corelog_base::model::Principal;
+use corelog_base::protocol::frame::{self, SIZE_PREFIX_BYTES};
+use corelog_base::protocol::request::{Request, RequestError};
 
 /// The longest login has five frames: ApiVersions twice, SaslHandshake, and SCRAM's two messages. At the limit the connection is closed.
 const FRAME_COUNT_MAX: usize = 10;

@@ -9,8 +9,8 @@ use crate::api::sasl_session::LoginError;
 use crate::io::clock::Monotonic;
 use crate::io::descriptors::{DescriptorPlace, DescriptorShare};
 use crate::io::net::Closer;
-use crate::metrics::Counter;
 use crate::server::rate::Rate;
+use corelog_base::metrics::Counter;
 
 /// Connections of one shard that have not logged in. At the limit the oldest is closed, so that idle sockets cannot lock clients out.
 const PENDING_COUNT_MAX: usize = 1024;

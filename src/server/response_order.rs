@@ -10,8 +10,8 @@ use std::task::Poll;
 use crate::api::reply::{PendingReply, Reply, RequestId};
 use crate::io::clock::Monotonic;
 use crate::io::event::Event;
-use crate::protocol::response::ResponseError;
 use crate::server::admission::Admitted;
+use corelog_base::protocol::response::ResponseError;
 
 /// A dispatched request.
 pub struct Dispatched {

@@ -280,7 +280,7 @@ mod tests {
             let (connection, _peer) = connection().await;
             let replies = ShardReplies::default().connection();
             let roster = Roster::default();
-            let clock = Clock::manual(crate::model::TimestampMs(0));
+            let clock = Clock::manual(corelog_base::model::TimestampMs(0));
             let entry = roster.enter(connection.closer(), replies, seconds(0));
             let presence = &entry.presence;
             let late = clock.monotonic();

@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use rustc_hash::FxHashSet;
 
 use crate::io::event::Signal;
-use crate::model::TopicPartition;
+use corelog_base::model::TopicPartition;
 
 #[derive(Default)]
 pub struct Attention {

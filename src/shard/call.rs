@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker};
 use slab::Slab;
 
 use crate::io::answer::{Answer, AnswerSender, answer};
-use crate::model::ShardId;
+use corelog_base::model::ShardId;
 
 /// The place in its caller's table of a call that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

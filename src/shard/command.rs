@@ -12,13 +12,8 @@ use crate::io::clock::Monotonic;
 use crate::io::disk::DiskError;
 use crate::io::file_error::FileError;
 use crate::metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
-use crate::model::{
-    IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
-    TransactionFlow, TransactionalId,
-};
 use crate::partition::leader::Acks;
 use crate::partition::replica::{NotLeader, ProducerRefusal};
-use crate::record::InvalidBatch;
 use crate::shard::call::{CallSlot, ReplyTo};
 use crate::shard::disk_guard::Room;
 use crate::shard::long_poll::LongPoll;
@@ -29,6 +24,11 @@ use crate::storage::reading::reader::ReadError;
 use crate::storage::transactions::aborted_index::AbortedTransaction;
 pub use crate::transaction::TransactionReply;
 use crate::transaction::TransactionRequest;
+use corelog_base::model::{
+    IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
+    TransactionFlow, TransactionalId,
+};
+use corelog_base::record::InvalidBatch;
 
 /// What travels over the mesh.
 #[derive(Debug)]

@@ -6,15 +6,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::config::BrokerConfig;
 use crate::controller::{ClusterWatch, ControllerClient};
 use crate::io::chunk::ChunkPool;
 use crate::io::clock::Clock;
 use crate::metadata::{MetadataImage, Partition};
-use crate::metrics::{Counter, Gauge, ShardMetrics};
-use crate::model::{NodeId, ShardId, TimestampMs, TopicPartition};
 use crate::partition::followers::Followers;
-use crate::record::InflateBounds;
 use crate::shard::attention::Attention;
 use crate::shard::disk_scheduler::DiskScheduler;
 use crate::shard::follower_reads::FollowerReads;
@@ -30,6 +26,10 @@ use crate::storage::cache::{Cache, CacheBudget};
 use crate::storage::producers::producer_state::Expiry;
 use crate::storage::reading::open_files::OpenFiles;
 use crate::storage::reading::read_ahead::ReadAhead;
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
+use corelog_base::model::{NodeId, ShardId, TimestampMs, TopicPartition};
+use corelog_base::record::InflateBounds;
 
 /// What a shard is made of besides its partitions.
 pub struct ShardSetup {

@@ -16,13 +16,13 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::config::{DiskRates, ThrottleSide};
 use crate::io::clock::{Clock, Monotonic};
 use crate::io::executor;
 use crate::io::reached::Reached;
 use crate::shard::log_dir::LogDir;
 use crate::shard::paid_until::Background;
 use crate::shard::slots::{Slot, Slots};
+use corelog_base::config::{DiskRates, ThrottleSide};
 
 /// Write-back of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
 const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;
@@ -216,7 +216,7 @@ impl DiskScheduler {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
+    use corelog_base::model::TimestampMs;
 
     const MB: u64 = 1_000_000;
 

@@ -6,10 +6,10 @@ use std::time::Duration;
 use crate::io::clock::Monotonic;
 use crate::io::reached::Reached;
 use crate::io::{disk, executor};
-use crate::metrics::{Counter, Gauge};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::parts::Parts;
+use corelog_base::metrics::{Counter, Gauge};
 
 /// How often a shard looks after its partitions.
 const HOUSEKEEPING_MS: u64 = 100;

@@ -54,4 +54,4 @@ pub mod upkeep;
 pub mod verification;
 mod write;
 
-pub use crate::model::placement;
+pub use corelog_base::model::placement;

@@ -248,8 +248,8 @@ impl Parts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
     use crate::shard::test_shard::{TestShard, stored_checkpoint};
+    use corelog_base::model::Offset;
 
     #[test]
     fn a_stop_confirms_what_was_appended_and_leaves_nothing_to_recover() {

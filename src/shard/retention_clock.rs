@@ -21,7 +21,7 @@
 use std::time::Duration;
 
 use crate::io::clock::Monotonic;
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// How far the wall clock may go apart from the monotonic one between two looks, which are `HOUSEKEEPING_MS` apart. More is a jump.
 const CLOCK_STEP_MS_MAX: i64 = 60_000;

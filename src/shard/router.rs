@@ -1,11 +1,11 @@
 //! Routes commands to the core that owns a partition, and routes the replies back. The router knows partitions only by id.
 
 use crate::io::mesh::Outbox;
-use crate::model::{ShardId, TopicPartition};
 use crate::shard::call::{Call, CallSlot, CallTable, ReplyTo};
 use crate::shard::command::Message;
 use crate::shard::placement;
 use crate::shard::reply_group::{Complete, ReplySlot};
+use corelog_base::model::{ShardId, TopicPartition};
 
 pub struct Router {
     me: ShardId,

@@ -5,13 +5,10 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::config::BrokerConfig;
 use crate::io::clock::Clock;
 use crate::io::planted::Planted;
 use crate::io::{executor, exercise};
 use crate::metadata::MetadataImage;
-use crate::metrics::ShardMetrics;
-use crate::model::{ShardId, TopicPartition};
 use crate::peer::{ShardStream, Target};
 use crate::shard::call::{Call, ReplyTo};
 use crate::shard::command::{Command, Message, PartitionError, UnopenedPartition};
@@ -30,6 +27,9 @@ use crate::shard::sampler::serve_samples;
 use crate::shard::send_turns::SendTurns;
 use crate::shard::upkeep::disk_watch::DiskWatch;
 use crate::shard::write::high_watermark_saver::HighWatermarkSaver;
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::ShardMetrics;
+use corelog_base::model::{ShardId, TopicPartition};
 
 /// What a start found of the partitions that a shard owns.
 #[derive(Default)]

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use crate::io::executor;
 use crate::metadata::Partition;
-use crate::metrics::{LeaderSample, ReplicaSample, ShardMetrics, ShardSample};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::parts::Parts;
+use corelog_base::metrics::{LeaderSample, ReplicaSample, ShardMetrics, ShardSample};
 
 /// Runs as long as the shard does. `parts` is weak because the metrics hold this task's waker and outlive the shard.
 pub async fn serve_samples(metrics: ShardMetrics, parts: Weak<Parts>) {
@@ -65,9 +65,9 @@ fn sample_leader(partition: &HostedPartition, context: &ShardContext) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Traffic;
-    use crate::model::Offset;
     use crate::shard::test_shard::{TestShard, batch, sequenced};
+    use corelog_base::metrics::Traffic;
+    use corelog_base::model::Offset;
 
     async fn traffic(shard: &TestShard) -> Vec<Traffic> {
         let sampled = sample(&shard.parts).await.traffic;

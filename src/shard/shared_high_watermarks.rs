@@ -6,8 +6,8 @@ use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
 use crate::io::file_error::FileError;
-use crate::model::TopicPartition;
 use crate::storage::high_watermarks::{self, HighWatermarks, StoredHighWatermark};
+use corelog_base::model::TopicPartition;
 
 /// The lock is taken about once a second by each shard, and is never held during I/O.
 #[derive(Debug, Default)]

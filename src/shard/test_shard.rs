@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::config::BrokerConfig;
 use crate::controller::{ClusterWatch, ControllerClient};
 use crate::io::clock::{Clock, Monotonic};
 use crate::io::simulation::{TestDisk, run_alone};
@@ -17,13 +16,7 @@ use crate::io::{dir, executor, fs, mesh, random};
 use crate::metadata::{
     ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Partition,
 };
-use crate::metrics::{MetricsRegistry, ShardFigures};
-use crate::model::{
-    LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId, TopicPartition,
-};
 use crate::partition::leader::Acks;
-use crate::record::encode::BatchBuilder;
-use crate::record::header::RecordBatchHeader;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     AppendItem, AppendRequest, MetadataApplied, PartitionError, ReadBounds, ReadItem, ReadRequest,
@@ -41,6 +34,13 @@ use crate::storage::checkpoint::PartitionCheckpoint;
 use crate::storage::directory::partition_directory::PartitionDirectory;
 use crate::storage::journal::rings;
 use crate::storage::journal::stored::StoredJournal;
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::{MetricsRegistry, ShardFigures};
+use corelog_base::model::{
+    LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId, TopicPartition,
+};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::header::RecordBatchHeader;
 
 const DATA: &str = "/data";
 

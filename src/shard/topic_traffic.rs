@@ -6,8 +6,8 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::metrics::Traffic;
-use crate::model::TopicId;
+use corelog_base::metrics::Traffic;
+use corelog_base::model::TopicId;
 
 /// Shared by the shard's replicas of one topic.
 #[derive(Default)]

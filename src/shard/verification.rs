@@ -3,7 +3,7 @@
 use std::future::Future;
 use std::pin::Pin;
 
-use crate::model::{
+use corelog_base::model::{
     ProducerEpoch, ProducerId, TopicName, TopicPartition, TransactionFlow, TransactionalId,
 };
 

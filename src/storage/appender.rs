@@ -22,9 +22,9 @@ use std::collections::VecDeque;
 
 use crate::io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
 use crate::io::reached::Reached;
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
-use crate::model::{FilePosition, LogMark, Offset};
 use crate::storage::marks::{JournalRange, Reach};
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::{FilePosition, LogMark, Offset};
 
 #[cfg(test)]
 mod tests;

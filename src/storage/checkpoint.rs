@@ -2,7 +2,7 @@ use std::path::Path;
 
 use rkyv::rancor;
 
-use crate::model::{
+use corelog_base::model::{
     FilePosition, LeaderEpoch, LogMark, Offset, PartitionIndex, TimestampMs, TopicId,
     TopicPartition,
 };

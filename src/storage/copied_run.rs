@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use crate::io::chunk::OpenChunk;
-use crate::record::header::RecordBatchHeader;
 use crate::storage::log::Extent;
+use corelog_base::record::header::RecordBatchHeader;
 
 /// Whole batches that follow each other and fit their checksums; at least one. They go into one segment, as they lie in one at the leader.
 pub struct CopiedRun {

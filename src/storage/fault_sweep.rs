@@ -5,12 +5,12 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::Path;
 
-use crate::model::{
+use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, Sequence,
     TimestampMs, TopicId, TopicPartition,
 };
-use crate::record::RecordBatchHeader;
-use crate::record::encode::BatchBuilder;
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::encode::BatchBuilder;
 
 use super::checkpoint::{CHECKPOINT_FILE, PartitionCheckpoint, RecoveryPoint};
 use super::cleaner::swap::{self, Swap};

@@ -20,14 +20,14 @@ use crate::io::atomic_file;
 use crate::io::checksum_frame::ChecksumFrame;
 use crate::io::file_error::FileError;
 use crate::io::fs::{self, File};
-use crate::model::limits::{PARTITIONS_PER_CLUSTER_MAX, RECORD_BATCH_HEADER_BYTES};
-use crate::model::{
-    FilePosition, LeaderEpoch, LogMark, Offset, PartitionIndex, TopicId, TopicPartition,
-};
-use crate::record::RecordBatchHeader;
 use crate::storage::leader_epochs::LeaderEpochs;
 use crate::storage::recovery::recover::Recovered;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::limits::{PARTITIONS_PER_CLUSTER_MAX, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::{
+    FilePosition, LeaderEpoch, LogMark, Offset, PartitionIndex, TopicId, TopicPartition,
+};
+use corelog_base::record::RecordBatchHeader;
 
 pub const HIGH_WATERMARKS_FILE: &str = "high-watermarks.checkpoint";
 

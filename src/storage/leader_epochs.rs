@@ -2,7 +2,7 @@ use std::fmt::Write;
 use std::ops::RangeInclusive;
 use std::path::Path;
 
-use crate::model::{LeaderEpoch, Offset};
+use corelog_base::model::{LeaderEpoch, Offset};
 
 use crate::io::atomic_file;
 use crate::io::file_error::FileError;

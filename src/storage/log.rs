@@ -12,10 +12,6 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use crate::io::chunk::ChunkPool;
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TimestampMs};
-use crate::record::header::RecordBatchHeader;
-use crate::record::validate::ValidBatch;
 use crate::storage::appender::Appender;
 use crate::storage::cache::TailCache;
 use crate::storage::cleaner::cleaned_file::CleanedSegment;
@@ -32,6 +28,10 @@ use crate::storage::segment::sealed_segment::SealedSegment;
 use crate::storage::segment::sealed_segments::{SealedSegments, ToSeal};
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::space::PreparedSpace;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TimestampMs};
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_base::record::validate::ValidBatch;
 
 mod read_plan;
 mod writes;

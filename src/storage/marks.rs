@@ -12,7 +12,7 @@
 use std::collections::VecDeque;
 
 use crate::io::planted::Planted;
-use crate::model::LogMark;
+use corelog_base::model::LogMark;
 
 /// A place in a log, which may lie inside a batch. The offset of `mark` is a batch boundary at or before that place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -185,7 +185,7 @@ impl LogMarks {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{FilePosition, Offset};
+    use corelog_base::model::{FilePosition, Offset};
 
     /// After `count` batches of 100 bytes.
     fn after(count: i64) -> Reach {

@@ -4,7 +4,6 @@
 use std::path::Path;
 
 use crate::io::file_error::FileError;
-use crate::model::{LogMark, Offset, TopicPartition};
 use crate::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::storage::directory::partition_files;
 use crate::storage::index::index_builder::IndexLengths;
@@ -15,6 +14,7 @@ use crate::storage::producers::producer_snapshot;
 use crate::storage::producers::producer_state::ProducerState;
 use crate::storage::transactions::aborted_index::SavedFiles;
 use crate::storage::transactions::index_file::IndexChanges;
+use corelog_base::model::{LogMark, Offset, TopicPartition};
 
 pub struct Snapshot {
     checkpoint: PartitionCheckpoint,
@@ -47,7 +47,9 @@ impl Snapshot {
             leader_epoch: log
                 .epochs()
                 .latest()
-                .map_or(crate::model::LeaderEpoch::UNKNOWN, |latest| latest.epoch),
+                .map_or(corelog_base::model::LeaderEpoch::UNKNOWN, |latest| {
+                    latest.epoch
+                }),
             index_lengths: active.indexes().lengths(),
             latest: active.indexes().latest(),
             producer_count,

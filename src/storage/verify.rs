@@ -1,8 +1,8 @@
 use std::path::{Path, PathBuf};
 
-use crate::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
-use crate::record::records::{RecordReader, RecordsError};
-use crate::record::{InflateBounds, RecordBatchHeader, TimestampType};
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
+use corelog_base::record::records::{RecordReader, RecordsError};
+use corelog_base::record::{InflateBounds, RecordBatchHeader, TimestampType};
 
 use super::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use super::directory::partition_files::PartitionFiles;

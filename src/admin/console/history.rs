@@ -7,7 +7,7 @@ use std::time::Duration;
 use kafka_protocol::messages::ApiKey;
 use serde::Serialize;
 
-use crate::metrics::{
+use corelog_base::metrics::{
     Counter, Gauge, Latency, LatencyHistogram, MetricsRegistry, ShardFigures, Stage,
 };
 
@@ -183,7 +183,7 @@ impl Buckets {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::ShardId;
+    use corelog_base::model::ShardId;
 
     #[test]
     fn a_point_covers_only_its_own_interval() {

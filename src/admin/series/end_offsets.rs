@@ -14,10 +14,10 @@ use tokio::time::{Instant, timeout_at};
 
 use crate::admin::own_client;
 use crate::client::connection::{ClientOptions, Connection};
-use crate::config::BrokerConfig;
 use crate::metadata::MetadataImage;
-use crate::metrics::ShardSample;
-use crate::model::{NodeId, Offset, PartitionIndex, TopicPartition};
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::ShardSample;
+use corelog_base::model::{NodeId, Offset, PartitionIndex, TopicPartition};
 
 /// Lookups in flight, each with one thread and one socket. Further lookups wait for a slot until their deadline.
 const LOOKUPS_MAX: usize = 8;

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use super::end_offsets::EndOffsets;
 use crate::metadata::MetadataImage;
-use crate::metrics::{GroupSample, ShardSample};
-use crate::model::{Offset, TopicName, TopicPartition};
-use crate::record::crc::crc32c;
+use corelog_base::metrics::{GroupSample, ShardSample};
+use corelog_base::model::{Offset, TopicName, TopicPartition};
+use corelog_base::record::crc::crc32c;
 
 /// A longer group id is shortened in labels.
 const GROUP_LABEL_BYTES_MAX: usize = 255;

@@ -18,9 +18,9 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use crate::config::BrokerConfig;
 use crate::controller::ClusterWatch;
-use crate::metrics::{MetricsRegistry, ShardSample};
+use corelog_base::config::BrokerConfig;
+use corelog_base::metrics::{MetricsRegistry, ShardSample};
 use end_offsets::Leaders;
 use families::Families;
 use groups::GroupSelection;

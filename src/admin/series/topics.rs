@@ -5,8 +5,8 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 
 use crate::metadata::MetadataImage;
-use crate::metrics::{ShardSample, Traffic};
-use crate::model::{TopicId, TopicName};
+use corelog_base::metrics::{ShardSample, Traffic};
+use corelog_base::model::{TopicId, TopicName};
 
 /// The series of a topic on a broker that hosts, or has hosted, one of its replicas.
 pub(super) const HOSTED_SERIES: usize = 8;

@@ -11,11 +11,11 @@ use rustc_hash::FxHashMap;
 use super::{Gate, Operation, Resource, Rights};
 use crate::api::context::ApiContext;
 use crate::authorizer::Authorizer;
-use crate::config::AuthorizerConfig;
 use crate::io::clock::Monotonic;
 use crate::metadata::{Acls, Topic};
-use crate::metrics::Counter;
-use crate::model::TopicId;
+use corelog_base::config::AuthorizerConfig;
+use corelog_base::metrics::Counter;
+use corelog_base::model::TopicId;
 
 /// At this limit, the rights on further topics are looked up in the ACL table each time.
 const CACHED_TOPICS_MAX: usize = 1024;

@@ -7,7 +7,7 @@ use super::denials::Deniable;
 use super::{Gate, Operation, Resource};
 use crate::api::dispatch::{Body, DecodeError};
 use crate::api::reply::Reply;
-use crate::protocol::response;
+use corelog_base::protocol::response;
 
 pub enum Verdict {
     /// The handler may run.
@@ -172,7 +172,7 @@ mod tests {
     use super::*;
     use crate::api::reply::RequestId;
     use crate::api::test_context::TestContext;
-    use crate::protocol::versions::SERVED;
+    use corelog_base::protocol::versions::SERVED;
 
     #[test]
     fn every_supported_api_has_a_rule() {

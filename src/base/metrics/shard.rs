@@ -193,9 +193,9 @@ impl ShardMetrics {
         poll_fn(|context| self.figures.sample_requests.poll_take(context)).await
     }
 
-    /// What was written so far.
-    #[cfg(test)]
-    pub(crate) fn figures(&self) -> &ShardFigures {
+    /// What was written so far, for tests.
+    #[doc(hidden)]
+    pub fn figures(&self) -> &ShardFigures {
         &self.figures
     }
 

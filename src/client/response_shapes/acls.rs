@@ -1,6 +1,6 @@
 //! The schemas of the ACL responses.
 
-use crate::protocol::field::{Field, INT8, INT16, INT32, Kind, array, field};
+use corelog_base::protocol::field::{Field, INT8, INT16, INT32, Kind, array, field};
 
 const DESCRIBED_PATTERN: Kind = Kind::Struct(&[
     field("ResourceType", INT8),

@@ -1,6 +1,6 @@
 //! The schema of the response that describes groups of the consumer protocol (KIP-848).
 
-use crate::protocol::field::{Field, INT8, INT16, INT32, Kind, UUID, array, field, one};
+use corelog_base::protocol::field::{Field, INT8, INT16, INT32, Kind, UUID, array, field, one};
 
 pub(super) const DESCRIBE: &[Field] = &[
     field("ThrottleTimeMs", INT32),

@@ -1,6 +1,6 @@
 //! The schemas of the responses in a SASL login.
 
-use crate::protocol::field::{Field, INT16, INT64, Kind, array, field};
+use corelog_base::protocol::field::{Field, INT16, INT64, Kind, array, field};
 
 pub(super) const HANDSHAKE: &[Field] = &[
     field("ErrorCode", INT16),

@@ -1,6 +1,6 @@
 //! The schemas of the responses that concern a cluster's nodes.
 
-use crate::protocol::field::{
+use corelog_base::protocol::field::{
     BOOL, Field, INT8, INT16, INT32, INT64, Kind, UINT16, UUID, array, field,
 };
 

@@ -1,6 +1,8 @@
 //! The schemas of the responses to DescribeClientQuotas and AlterClientQuotas.
 
-use crate::protocol::field::{FLOAT64, Field, INT16, INT32, Kind, QUOTA_ENTITY, array, field};
+use corelog_base::protocol::field::{
+    FLOAT64, Field, INT16, INT32, Kind, QUOTA_ENTITY, array, field,
+};
 
 pub(super) const DESCRIBE: &[Field] = &[
     field("ThrottleTimeMs", INT32),

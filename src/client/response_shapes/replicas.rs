@@ -1,6 +1,6 @@
 //! The schemas of the responses that concern the placement and size of replicas.
 
-use crate::protocol::field::{BOOL, Field, INT16, INT32, INT64, Kind, array, field};
+use corelog_base::protocol::field::{BOOL, Field, INT16, INT32, INT64, Kind, array, field};
 
 const ALTERED_PARTITION: Kind = Kind::Struct(&[
     field("PartitionIndex", INT32),

@@ -1,6 +1,6 @@
 //! The schemas of the responses about transactions.
 
-use crate::protocol::field::{Field, INT16, INT32, INT64, Kind, array, field};
+use corelog_base::protocol::field::{Field, INT16, INT32, INT64, Kind, array, field};
 
 const MARKED_TOPIC: Kind = Kind::Struct(&[
     field("Name", Kind::String),

@@ -1,6 +1,6 @@
 //! The schemas of the responses that concern SCRAM credentials.
 
-use crate::protocol::field::{Field, INT8, INT16, INT32, Kind, array, field};
+use corelog_base::protocol::field::{Field, INT8, INT16, INT32, Kind, array, field};
 
 pub const DESCRIBE: &[Field] = &[
     field("ThrottleTimeMs", INT32),

@@ -6,7 +6,7 @@ use std::{env, fs};
 
 use clap::Args;
 
-use crate::config::{ConfigProviders, decode_text, parse_properties};
+use corelog_base::config::{ConfigProviders, decode_text, parse_properties};
 
 use super::Security;
 use super::error::SecurityConfigError;

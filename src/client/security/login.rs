@@ -1,9 +1,9 @@
 //! The SASL credentials in a client's properties.
 
 use crate::io::tls::client_config;
-use crate::model::{Secret, TlsSettings};
 use crate::sasl::jaas::{self, LoginModule};
 use crate::sasl::{ClientLogin, Mechanism};
+use corelog_base::model::{Secret, TlsSettings};
 
 use super::error::{SecurityConfigError, SecurityFailure};
 use super::properties::{Properties, alternative_to, pem_trust_store};

@@ -23,7 +23,7 @@ use base64::engine::general_purpose::STANDARD;
 use rustls::ClientConfig;
 
 use crate::io::tls::{client_config, http_agent};
-use crate::model::{Secret, SecurityProtocol};
+use corelog_base::model::{Secret, SecurityProtocol};
 
 pub use error::{SecurityConfigError, SecurityFailure};
 pub use flags::SecurityArguments;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::model::{KeyStore, Secret, SecurityProtocol, TlsSettings, TrustStore};
+use corelog_base::model::{KeyStore, Secret, SecurityProtocol, TlsSettings, TrustStore};
 
 use super::error::SecurityConfigError;
 

@@ -9,7 +9,7 @@ struct Command {
 }
 
 fn security(text: &str) -> Result<Security, SecurityConfigError> {
-    let entries = crate::config::parse_properties(text).unwrap();
+    let entries = corelog_base::config::parse_properties(text).unwrap();
     Security::from_properties(&entries.into_iter().collect())
 }
 

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use rustls::ClientConfig;
 use serde_json::Value;
 
-use crate::model::Secret;
+use corelog_base::model::Secret;
 
 use super::error::SecurityFailure;
 use super::{basic, http};

@@ -13,12 +13,12 @@ use std::time::Duration;
 use super::presence::{Presence, Status};
 use super::state::{HealingState, Stop};
 use crate::balance::{self, BrokerState, Goal, Obstacle, Plan};
-use crate::config::HealingConfig;
 use crate::controller::command::Reassignment;
 use crate::io::clock::Monotonic;
 use crate::metadata::{ClusterLevel, MetadataImage, Partition};
-use crate::model::{NodeId, TopicPartition};
 use crate::peer::DiskReport;
+use corelog_base::config::HealingConfig;
+use corelog_base::model::{NodeId, TopicPartition};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

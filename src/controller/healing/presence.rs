@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::controller::plan::is_draining;
 use crate::io::clock::Monotonic;
 use crate::metadata::MetadataImage;
-use crate::model::{BrokerEpoch, NodeId};
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {

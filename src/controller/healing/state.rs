@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum HealingState {

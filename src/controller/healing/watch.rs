@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::healer::Healer;
 use super::state::HealingState;
-use crate::config::HostPort;
 use crate::controller::action::Action;
 use crate::io::clock::Monotonic;
 use crate::metadata::Nodes;
 use crate::peer::{DiskReport, Identity, PeerMessage};
+use corelog_base::config::HostPort;
 
 /// Clones share the same state.
 #[derive(Clone, Debug, Default)]

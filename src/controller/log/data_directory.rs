@@ -4,11 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::frame_log::{FrameLog, MetadataLogError, UNFINISHED_SUFFIX};
-use crate::config::parse_properties;
 use crate::io::{atomic_file, dir, fs};
 use crate::metadata::{ClusterId, DirectoryId};
-use crate::model::{NodeId, TopicName};
 use crate::storage::journal::guard::{self, META_PROPERTIES, META_PROPERTIES_BYTES_MAX};
+use corelog_base::config::parse_properties;
+use corelog_base::model::{NodeId, TopicName};
 
 /// The subdirectory of the data directory that holds the metadata. It cannot collide with a partition directory, whose name ends in a
 /// number.

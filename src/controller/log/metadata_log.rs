@@ -8,11 +8,11 @@ use super::data_directory::{self, DataDirectoryError};
 use super::frame::FRAME_VERSION;
 use super::frame_log::{FrameLog, MetadataLogError, Unusable};
 use super::save::{Life, NodeState, Save};
-use crate::config::BrokerConfig;
 use crate::io::archive;
 use crate::io::checksum_frame::NumberedFrame;
 use crate::io::planted::Planted;
 use crate::metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, Seat, decode_records};
+use corelog_base::config::BrokerConfig;
 
 pub struct MetadataLog {
     file: FrameLog,
@@ -177,8 +177,8 @@ mod tests {
     use super::*;
     use crate::controller::log::Change;
     use crate::metadata::{DirectoryId, NodeRecord, Registration, encode_records};
-    use crate::model::{NodeId, ProducerId};
     use crate::peer::Entry;
+    use corelog_base::model::{NodeId, ProducerId};
 
     fn ids(next_producer_id: i64) -> MetadataRecord {
         MetadataRecord::ProducerIdsAllocated { next_producer_id }

@@ -7,9 +7,9 @@ use crate::controller::command::NewPartitions;
 use crate::controller::error::{CreatePartitionsError, LayoutError};
 
 use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord, Topic};
-use crate::model::NodeId;
-use crate::model::internal_topic::is_internal;
-use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
+use corelog_base::model::NodeId;
+use corelog_base::model::internal_topic::is_internal;
+use corelog_base::model::limits::PARTITIONS_PER_TOPIC_MAX;
 
 /// Returns, for each topic, the record that adds its partitions or an error.
 pub(super) fn plan(

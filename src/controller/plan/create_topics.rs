@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use super::placement::Placement;
 use super::upgrade_gate;
-use crate::config::{BrokerConfig, ConfigError, Overrides, check_topic_overrides};
 use crate::controller::command::{NewTopic, NewTopicLayout};
 use crate::controller::error::{CreateTopicError, LayoutError};
 use crate::io::random;
 use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord};
-use crate::model::internal_topic::{
+use corelog_base::config::{BrokerConfig, ConfigError, Overrides, check_topic_overrides};
+use corelog_base::model::internal_topic::{
     CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC,
 };
-use crate::model::limits::PARTITIONS_PER_TOPIC_MAX;
-use crate::model::{NodeId, PartitionIndex, TopicId, TopicName};
+use corelog_base::model::limits::PARTITIONS_PER_TOPIC_MAX;
+use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName};
 
 /// Returns, for each topic, the record that creates it or an error.
 pub(super) fn plan(

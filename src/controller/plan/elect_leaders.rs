@@ -3,7 +3,7 @@
 use crate::controller::command::Election;
 use crate::controller::error::ElectionError;
 use crate::metadata::{MetadataImage, Partition};
-use crate::model::TopicPartition;
+use corelog_base::model::TopicPartition;
 
 /// Returns the state of the partition after the election.
 pub(super) fn plan(

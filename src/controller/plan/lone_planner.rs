@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::{Basis, Planner};
-use crate::config::BrokerConfig;
 use crate::controller::{ControllerCommand, Execution, NotStored};
 use crate::metadata::{ClusterId, ClusterLevel, MetadataImage, NodeRecord, Registration};
+use corelog_base::config::BrokerConfig;
 
 pub struct LonePlanner {
     planner: Planner,

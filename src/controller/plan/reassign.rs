@@ -7,7 +7,7 @@ use super::planner::Basis;
 use crate::controller::command::Reassignment;
 use crate::controller::error::{LayoutError, ReassignmentError};
 use crate::metadata::{ClusterLevel, MetadataImage, MetadataRecord, Partition, Topic};
-use crate::model::{NodeId, TopicPartition};
+use corelog_base::model::{NodeId, TopicPartition};
 
 pub struct PlannedReassignments {
     /// One result for each reassignment, in the same order.
@@ -121,9 +121,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::config::BrokerConfig;
     use crate::metadata::{ClusterId, NodeRecord, Registration};
-    use crate::model::PartitionIndex;
+    use corelog_base::config::BrokerConfig;
+    use corelog_base::model::PartitionIndex;
 
     /// Brokers 1 to 3, and topic `t` on broker 1.
     fn basis(level: ClusterLevel) -> Basis {
@@ -161,7 +161,7 @@ mod tests {
     fn a_draining_broker_may_keep_a_replica_but_not_gain_one() {
         let cordon = |id| MetadataRecord::BrokerSettingsReplaced {
             node_id: Some(id),
-            settings: vec![(crate::config::CORDONED_LOG_DIRS.into(), "*".into())],
+            settings: vec![(corelog_base::config::CORDONED_LOG_DIRS.into(), "*".into())],
         };
         let mut basis = basis(ClusterLevel::NEWEST);
         basis.image = Arc::new(basis.image.apply(&[cordon(1), cordon(2)]).unwrap());

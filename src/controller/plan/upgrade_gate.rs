@@ -1,7 +1,7 @@
 //! Rejects configs that the cluster level does not allow yet. A node of an earlier release cannot start while the metadata has such a config.
 
-use crate::config::{ConfigError, Overrides, listener_override};
 use crate::metadata::{ClusterLevel, Nodes};
+use corelog_base::config::{ConfigError, Overrides, listener_override};
 
 /// The gated configs, each with the level that introduced it and the only value that lower levels support. `None`: they reject the
 /// name itself.

@@ -9,7 +9,7 @@ use glommio::GlommioError;
 use crate::io::file_error::{FileError, SYNC_DIRECTORY};
 use crate::io::os_error::{OsErrorKind, Shortage};
 use crate::io::planted::Planted;
-use crate::model::FilePosition;
+use corelog_base::model::FilePosition;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskOperation {

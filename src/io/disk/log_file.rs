@@ -17,8 +17,8 @@ use crate::io::executor;
 #[cfg(feature = "simulation")]
 use crate::io::simulation::{self, DeviceFile, SimulatedOpen};
 use crate::io::turns::Turns;
-use crate::model::FilePosition;
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::PAGE_BYTES;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OpenMode {

@@ -10,8 +10,8 @@ use super::*;
 use crate::io::chunk::{Chunk, ChunkPool};
 use crate::io::executor::{Core, block_on, sleep, spawn, spawn_local};
 use crate::io::os_error::OsErrorKind;
-use crate::model::FilePosition;
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::PAGE_BYTES;
 
 fn chunk_of(pool: &ChunkPool, bytes: &[u8]) -> Chunk {
     let mut open = pool.take(bytes.len());

@@ -9,7 +9,7 @@ use super::task::Queues;
 use super::thread::{Core, ExecutorError};
 use super::{outside_work, tick, time};
 use crate::io::disk;
-use crate::model::limits::{
+use corelog_base::model::limits::{
     BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS,
 };
 

@@ -8,7 +8,7 @@ use crossbeam::channel;
 use super::{abort, runtime, task};
 #[cfg(feature = "simulation")]
 use crate::io::simulation;
-use crate::model::limits::{READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS};
+use corelog_base::model::limits::{READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS};
 
 /// At `TICK_MS` an executor that has nothing to do takes 0.6 % of a core. This is still within a period of `pulse`.
 const TICK_MS_OF_SMALL_EXECUTOR: u64 = 40;

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 #[cfg(feature = "simulation")]
 use crate::io::simulation;
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// What a file system says of a file.
 #[derive(Clone, Debug)]

@@ -13,7 +13,7 @@ use crate::io::event::{Event, Signal};
 use crate::io::executor::{Task, next_tick, spawn_local};
 #[cfg(feature = "simulation")]
 use crate::io::simulation::SimulatedLane;
-use crate::model::limits::MESH_QUEUE_MESSAGES_MAX;
+use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
 /// Messages that one member of the mesh has not taken from another at which no new work may be pushed: far above what a sender that respects
 /// `MESH_QUEUE_MESSAGES_MAX` can reach, so reaching it is a bug and ends the process. Answers have no such bound: there are as many as

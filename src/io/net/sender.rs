@@ -9,7 +9,7 @@ use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::ptr;
 
 use crate::io::page_allocator;
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::limits::PAGE_BYTES;
 
 /// The most slices that one call takes (the kernel's UIO_MAXIOV).
 const SLICES_PER_CALL_MAX: usize = 1024;

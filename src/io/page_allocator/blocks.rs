@@ -15,7 +15,7 @@ use std::sync::atomic::AtomicU8;
 use std::sync::atomic::Ordering::Relaxed;
 
 use super::region::{HUGE_PAGE_BYTES, HugePage, REGION_BYTES, huge_page_of};
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::limits::PAGE_BYTES;
 
 pub const ORDER_MAX: usize = (HUGE_PAGE_BYTES / PAGE_BYTES).trailing_zeros() as usize;
 

@@ -8,7 +8,7 @@
 use std::ptr;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
 
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::limits::PAGE_BYTES;
 
 pub const REGION_BYTES: usize = 64 << 20;
 pub const HUGE_PAGE_BYTES: usize = 2 << 20;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::disk::{Disk, Inode};
 use super::faults::DiskFaults;
 use crate::io::clock::Clock;
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// By the order in which they were added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -17,7 +17,7 @@ use super::context::{self, Here, enter, here, world};
 use super::node::Life;
 use super::world::Shared;
 use crate::io::event::Event;
-use crate::model::limits::TICK_MS;
+use corelog_base::model::limits::TICK_MS;
 
 /// The longest that one turn of a task takes of the world's time.
 const TURN_NS_MAX: u64 = 10_000;

@@ -10,7 +10,7 @@ use crate::io::disk::{LogFile, OpenMode};
 use crate::io::executor::{self, sleep, spawn_background, spawn_local, timeout, yield_now};
 use crate::io::net::{self, Connection};
 use crate::io::{blocking, fs};
-use crate::model::FilePosition;
+use corelog_base::model::FilePosition;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const DISK_BYTES: u64 = 64 << 20;

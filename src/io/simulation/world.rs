@@ -26,7 +26,7 @@ use super::trace::Trace;
 use crate::io::clock::Clock;
 use crate::io::planted::Planted;
 use crate::io::reached::Reached;
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// 2026-01-01, when every world begins.
 const WALL_AT_START: TimestampMs = TimestampMs(1_767_225_600_000);

@@ -15,7 +15,7 @@ use rustls::{ClientConfig, ServerConfig, SupportedCipherSuite, SupportedProtocol
 use super::error::{StoreProblem, TlsError};
 use super::stores;
 use super::trust::{ClientVerifier, ServerVerifier, Trust};
-use crate::model::{ClientAuth, TlsSettings};
+use corelog_base::model::{ClientAuth, TlsSettings};
 
 const SUITES_ARE_CHECKED: &str = "a cipher suite exists for one of the versions";
 

@@ -14,7 +14,7 @@ use ureq::unversioned::transport::{
 };
 
 use super::{client_config, explain};
-use crate::model::TlsSettings;
+use corelog_base::model::TlsSettings;
 
 /// Without `tls`, https trusts the system's certificates. Redirects are not followed, and every status is a response.
 pub fn agent(tls: Option<Arc<ClientConfig>>, timeout: Duration) -> ureq::Agent {

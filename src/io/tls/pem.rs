@@ -11,7 +11,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use super::der::{self, EXPLICIT_0, INTEGER, OBJECT_IDENTIFIER, OCTET_STRING, SEQUENCE};
 use super::error::StoreProblem;
-use crate::model::Secret;
+use corelog_base::model::Secret;
 
 const BEGIN: &str = "-----BEGIN ";
 

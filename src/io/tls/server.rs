@@ -15,7 +15,7 @@ use super::failure_log::FailureLog;
 use super::principal_rules::PrincipalRules;
 use super::stores::fingerprint;
 use super::subject::CertificateFacts;
-use crate::model::{Principal, TlsSettings};
+use corelog_base::model::{Principal, TlsSettings};
 
 /// Shared by all threads. A reload affects new connections only.
 pub struct ServerTls {

@@ -14,7 +14,7 @@ use super::error::{StoreProblem, TlsError};
 use super::failure::explain;
 use super::trust::Trust;
 use super::{der, pem};
-use crate::model::{KeyStore, Secret, TlsSettings, TrustStore};
+use corelog_base::model::{KeyStore, Secret, TlsSettings, TrustStore};
 
 /// A larger file is refused. The system's bundle of all public CAs has about 200 KiB.
 const STORE_BYTES_MAX: u64 = 8 * 1024 * 1024;

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::metadata::TopicChange;
-use crate::model::PartitionIndex;
+use corelog_base::model::PartitionIndex;
 
 fn partitions(count: usize) -> Vec<PartitionRecord> {
     vec![PartitionRecord::from(&Partition::new(vec![NodeId(1)])); count]

@@ -1,6 +1,6 @@
 use super::*;
 use crate::metadata::{IsrChange, LogEnd, MetadataRecord, Petition, Wish, encode_records};
-use crate::model::{BrokerEpoch, PartitionIndex, TopicId, TopicPartition};
+use corelog_base::model::{BrokerEpoch, PartitionIndex, TopicId, TopicPartition};
 
 const ID: TopicPartition = TopicPartition {
     topic: TopicId::ZERO,

@@ -6,7 +6,7 @@ use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 
 use crate::io::random;
-use crate::model::{ScramCredential, ScramMechanism};
+use corelog_base::model::{ScramCredential, ScramMechanism};
 
 /// Kafka's range.
 pub const ITERATIONS_MIN: u32 = 4096;

@@ -5,11 +5,11 @@ use std::rc::Rc;
 use crate::coordinator::WriteOutcome;
 use crate::io::clock::Monotonic;
 use crate::io::executor;
-use crate::model::Offset;
 use crate::shard::coordinators::batches::StateBatch;
 use crate::shard::coordinators::state_writer::{self, StateWriter};
 use crate::shard::coordinators::tenure::{self, NotServing, Tenure};
 use crate::shard::reply_group::ReplySlot;
+use corelog_base::model::Offset;
 
 pub type Reply<H> = Result<<H as HostedCoordinator>::Answer, <H as HostedCoordinator>::Error>;
 

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// Bytes of such batches in one partition. At the limit new writes are not appended, and their clients get COORDINATOR_NOT_AVAILABLE.
 const LATE_APPENDS_BYTES_MAX: usize = 1024 * 1024;

@@ -4,11 +4,11 @@
 use std::rc::Rc;
 
 use crate::io::executor;
-use crate::model::TopicPartition;
 use crate::shard::call::ReplyTo;
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::tenure::NotServing;
 use crate::shard::hosted::table::PartitionTable;
+use corelog_base::model::TopicPartition;
 
 /// Where the answers of the coordinators of `partitions` go. An answer whose check fails becomes NOT_COORDINATOR.
 pub fn after_leader_checks<A: 'static, E: From<NotServing> + 'static>(

@@ -7,12 +7,6 @@ use crate::coordinator::bad_record::BadRecord;
 use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::turns::{Turn, Turns};
-use crate::metrics::Counter;
-use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{FilePosition, Offset};
-use crate::record::InflateBounds;
-use crate::record::header::RecordBatchHeader;
-use crate::record::records::{Record, RecordReader};
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, resign};
 use crate::shard::hosted::partition::HostedPartition;
@@ -21,6 +15,12 @@ use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::{ReadError, read_batches};
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_base::model::{FilePosition, Offset};
+use corelog_base::record::InflateBounds;
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_base::record::records::{Record, RecordReader};
 
 /// How long a load waits after a read that the disk failed.
 const LOAD_RETRY_MS: u64 = 1_000;

@@ -11,8 +11,6 @@ use crate::coordinator::{WriteOutcome, WriteRefused};
 use crate::io::event::{Event, Signal};
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::record::InvalidBatch;
-use crate::record::marker::MARKER_BYTES_MAX;
 use crate::shard::call::Call;
 use crate::shard::command::{AppendReply, MarkerItem, PartitionError};
 use crate::shard::coordinators::batches::StateBatch;
@@ -21,6 +19,8 @@ use crate::shard::coordinators::late_appends::{LateAppend, LateAppends};
 use crate::shard::hosted::token::AppendReceipt;
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::write::intake::Intake;
+use corelog_base::record::InvalidBatch;
+use corelog_base::record::marker::MARKER_BYTES_MAX;
 
 /// A batch that waits for its acknowledgement.
 struct OwnAppend<W> {

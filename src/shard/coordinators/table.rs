@@ -8,7 +8,6 @@ use rustc_hash::FxHashMap;
 
 use crate::io::executor;
 use crate::io::turns::Turns;
-use crate::model::TopicPartition;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{CoordinatorItem, PartitionError};
 use crate::shard::context::ShardContext;
@@ -18,6 +17,7 @@ use crate::shard::coordinators::state_writer::settle;
 use crate::shard::coordinators::tenure::NotServing;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::reply_group::{Complete, ReplyGroup};
+use corelog_base::model::TopicPartition;
 
 /// How long a stop waits for writes to be acknowledged. After that their clients get NOT_COORDINATOR.
 const STOP_AWAITS_WRITES: Duration = Duration::from_secs(10);

@@ -1,11 +1,11 @@
 //! Turns the writes of a group coordinator into batches.
 
 use crate::group::{GroupWrite, GroupWriteId};
-use crate::model::{ProducerId, TimestampMs, TopicId, TransactionOutcome};
-use crate::record::records::RecordHeaders;
 use crate::shard::coordinators::batches::{
     BatchPacker, StateBatch, VerifiedProducer, record_bytes_max,
 };
+use corelog_base::model::{ProducerId, TimestampMs, TopicId, TransactionOutcome};
+use corelog_base::record::records::RecordHeaders;
 
 /// An offset with its own expiry time has a value of version 1, which has no topic id. The id's 16 bytes go into this record header, which
 /// Kafka's tools and older nodes ignore.

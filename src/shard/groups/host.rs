@@ -3,13 +3,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::config::GroupConfig;
 use crate::group::GroupRules;
 use crate::io::executor;
 use crate::metadata::MetadataDelta;
-use crate::metrics::{Gauge, GroupSample};
-use crate::model::TopicPartition;
-use crate::model::internal_topic::OFFSETS_TOPIC;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{AppendReply, GroupItem, GroupReply, MarkerItem};
 use crate::shard::context::ShardContext;
@@ -19,6 +15,10 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::reply_group::{Complete, ReplyGroup};
 use crate::shard::write::intake::Intake;
+use corelog_base::config::GroupConfig;
+use corelog_base::metrics::{Gauge, GroupSample};
+use corelog_base::model::TopicPartition;
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 
 pub struct GroupHost {
     context: Rc<ShardContext>,

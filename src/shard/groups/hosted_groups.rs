@@ -14,11 +14,6 @@ use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::turns::Turns;
 use crate::metadata::MetadataImage;
-use crate::metrics::{Counter, Latency};
-use crate::model::{Offset, TimestampMs, TopicId, TopicName};
-use crate::record::header::RecordBatchHeader;
-use crate::record::marker;
-use crate::record::records::Record;
 use crate::shard::command::GroupReply;
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::batches::{StateBatch, VerifiedProducer};
@@ -30,6 +25,11 @@ use crate::shard::groups::batch::{LogWrite, QueuedWrite, batches_of, topic_id_in
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::write::intake::Intake;
+use corelog_base::metrics::{Counter, Latency};
+use corelog_base::model::{Offset, TimestampMs, TopicId, TopicName};
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_base::record::marker;
+use corelog_base::record::records::Record;
 
 /// Groups that a change of all of them takes at a time; between these others may run.
 const GROUPS_PER_SLICE: usize = 100;

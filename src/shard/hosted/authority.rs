@@ -19,11 +19,11 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::model::LeaderEpoch;
 use crate::partition::followers::{Followers, ProbeRound};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
+use corelog_base::model::LeaderEpoch;
 
 /// How long a request waits for a leader check. After that the client is told to look for the leader.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);

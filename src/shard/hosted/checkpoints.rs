@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crate::io::clock::Monotonic;
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// What is on disk, and what is under way, of one partition.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::{Loss, Partition};
-use crate::model::{LeaderEpoch, NodeId, Offset};
+use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 
 /// The back-off between a setback and the next subscription.
 const REST: Duration = Duration::from_millis(500);

@@ -3,10 +3,7 @@
 use std::cell::{Cell, OnceCell, RefCell};
 use std::rc::Rc;
 
-use crate::config::TopicConfig;
 use crate::io::event::Event;
-use crate::metrics::Counter;
-use crate::model::{LeaderEpoch, Offset, TopicName, TopicPartition};
 use crate::partition::follower::Follower;
 use crate::partition::leader::Progress;
 use crate::partition::replica::{NotLeader, Replica};
@@ -28,6 +25,9 @@ use crate::shard::log_dir::LogDir;
 use crate::shard::long_poll::DataWaiter;
 use crate::shard::topic_traffic::TopicTraffic;
 use crate::storage::log::{LogId, SegmentKey};
+use corelog_base::config::TopicConfig;
+use corelog_base::metrics::Counter;
+use corelog_base::model::{LeaderEpoch, Offset, TopicName, TopicPartition};
 
 /// The replica, with the broker's tokens for pending acks and waiting fetches.
 pub type HostedReplica = Replica<AppendToken, DataWaiter>;

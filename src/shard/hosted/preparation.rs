@@ -7,7 +7,7 @@
 
 use std::cell::Cell;
 
-use crate::model::FilePosition;
+use corelog_base::model::FilePosition;
 
 #[derive(Default)]
 pub struct Preparation {

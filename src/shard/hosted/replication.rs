@@ -3,7 +3,7 @@
 use std::cell::Cell;
 
 use crate::metadata::Partition;
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 #[derive(Default)]
 pub struct Replication {

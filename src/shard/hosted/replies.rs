@@ -3,13 +3,13 @@
 use std::rc::Rc;
 
 use crate::io::planted::Planted;
-use crate::metrics::Counter;
 use crate::partition::leader::Acks;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
 use crate::shard::hosted::token::AppendToken;
 use crate::shard::long_poll::DataWaiter;
+use corelog_base::metrics::Counter;
 
 pub struct Replies {
     context: Rc<ShardContext>,

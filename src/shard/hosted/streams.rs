@@ -3,8 +3,8 @@
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
-use crate::model::TopicPartition;
 use crate::shard::attention::Attention;
+use corelog_base::model::TopicPartition;
 
 pub struct Streams {
     partition: TopicPartition,

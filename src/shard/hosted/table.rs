@@ -9,10 +9,10 @@ use std::rc::Rc;
 use rustc_hash::FxHashMap;
 
 use crate::metadata::Loss;
-use crate::model::{LeaderEpoch, Offset, TopicPartition};
 use crate::shard::command::{PartitionError, ReadClient};
 use crate::shard::hosted::health::Damage;
 use crate::shard::hosted::partition::HostedPartition;
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
 
 #[derive(Default)]
 pub struct PartitionTable {

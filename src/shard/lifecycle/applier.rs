@@ -15,7 +15,6 @@ use crate::metadata::{
     MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, PartitionChange, Topic,
     TopicChange,
 };
-use crate::metrics::{Counter, Gauge};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::MetadataApplied;
 use crate::shard::context::ShardContext;
@@ -26,6 +25,7 @@ use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::opening::PartitionToOpen;
 use crate::shard::lifecycle::queue::MetadataQueue;
 use crate::shard::lifecycle::roles::Roles;
+use corelog_base::metrics::{Counter, Gauge};
 
 /// How long after one attempt to open the partitions that could not be opened the next one follows.
 const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;

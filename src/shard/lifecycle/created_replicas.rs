@@ -15,14 +15,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::config::BrokerConfig;
 use crate::io::checksum_frame::ChecksumFrame;
 use crate::io::file_error::FileError;
 use crate::io::{archive, atomic_file, dir};
 use crate::metadata::MetadataImage;
-use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
-use crate::model::{ShardId, TopicId, TopicPartition};
 use crate::shard::placement;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use corelog_base::model::{ShardId, TopicId, TopicPartition};
 
 const FILE_NAME: &str = "created-replicas";
 
@@ -166,7 +166,7 @@ fn shard_path(log_dir: &Path, shard: ShardId) -> PathBuf {
 mod tests {
     use super::*;
     use crate::metadata::{ClusterId, MetadataRecord, Partition};
-    use crate::model::{NodeId, PartitionIndex};
+    use corelog_base::model::{NodeId, PartitionIndex};
 
     /// Of two shards, shard 0 owns this topic's even partitions.
     const TOPIC: u128 = 2;

@@ -21,9 +21,6 @@ use crate::io::planted::Planted;
 use crate::io::reached::Reached;
 use crate::io::{blocking, dir, executor};
 use crate::metadata::{MetadataDelta, Topic};
-use crate::metrics::Deletion;
-use crate::model::TopicPartition;
-use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -35,6 +32,9 @@ use crate::shard::upkeep::slow_removal;
 use crate::shard::write::journal::Journal;
 use crate::storage::directory::partition_directory::PartitionDirectory;
 use crate::storage::log::Log;
+use corelog_base::metrics::Deletion;
+use corelog_base::model::TopicPartition;
+use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 
 /// Revocations that run together share their syncs of the journal.
 const REVOCATIONS_AT_ONCE_MAX: usize = 64;
@@ -215,8 +215,8 @@ mod tests {
     use crate::io::fs;
     use crate::io::simulation::DiskFaults;
     use crate::metadata::{MetadataRecord, Nodes, Partition};
-    use crate::model::{NodeId, Offset};
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::{NodeId, Offset};
     use futures_lite::future;
 
     #[test]

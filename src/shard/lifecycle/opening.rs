@@ -10,14 +10,11 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::config::{ConfigError, TopicConfig};
 use crate::io::file_error::FileError;
 use crate::io::planted::Planted;
 use crate::io::reached::Reached;
 use crate::io::{dir, fs};
 use crate::metadata::{Loss, Partition, Topic};
-use crate::model::limits::PAGE_BYTES;
-use crate::model::{AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition};
 use crate::partition::replica::Replica;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::Checkpointed;
@@ -36,6 +33,11 @@ use crate::storage::recovery::recover::{
 use crate::storage::segment::active_segment::RollRules;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::segment::segment_times::SegmentTimes;
+use corelog_base::config::{ConfigError, TopicConfig};
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{
+    AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition,
+};
 
 /// Recovered partitions that are synced each by itself. For more the file system is synced as a whole, which also waits for what other
 /// programs have written to it.

@@ -4,11 +4,9 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::config::TopicConfig;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::metadata::Partition;
-use crate::model::internal_topic::is_internal;
 use crate::partition::follower::Follower;
 use crate::partition::leader::Leadership;
 use crate::shard::command::PartitionError;
@@ -21,6 +19,8 @@ use crate::shard::transactions::host::TransactionHost;
 use crate::shard::upkeep::retention::Retention;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::syncer::Syncer;
+use corelog_base::config::TopicConfig;
+use corelog_base::model::internal_topic::is_internal;
 
 /// How long a leader that has become a follower keeps its clients waiting for the new one to be ready.
 const NEW_LEADER_AWAITED: Duration = Duration::from_millis(50);
@@ -195,9 +195,9 @@ impl Roles {
 mod tests {
     use super::*;
     use crate::metadata::Nodes;
-    use crate::model::{NodeId, Offset};
     use crate::partition::leader::Acks;
     use crate::shard::test_shard::{TestShard, batch, sequenced};
+    use corelog_base::model::{NodeId, Offset};
 
     fn state_of(shard: &TestShard, partition: &HostedPartition) -> Partition {
         let image = shard.parts.context.newest_image();

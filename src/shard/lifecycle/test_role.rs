@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use crate::io::{executor, random};
 
-use crate::model::NodeId;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -16,6 +15,7 @@ use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::roles::Roles;
 use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
 use crate::storage::recovery::truncation::TruncationError;
+use corelog_base::model::NodeId;
 
 /// How long a copy plays the role at the most.
 const UNCONFIRMED_MS_MAX: u64 = 2_000;

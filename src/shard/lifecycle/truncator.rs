@@ -14,8 +14,6 @@ use std::path::Path;
 use std::rc::Rc;
 
 use crate::io::turns::Turn;
-use crate::metrics::Counter;
-use crate::model::Offset;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::health::Damage;
@@ -27,6 +25,8 @@ use crate::shard::write::checkpointer::Checkpointer;
 use crate::shard::write::journal::Journal;
 use crate::storage::recovery::truncation;
 use crate::storage::recovery::truncation::{TruncationError, TruncationRules};
+use corelog_base::metrics::Counter;
+use corelog_base::model::Offset;
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTruncated {

@@ -3,8 +3,6 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
-use crate::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 use crate::shard::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
     OffsetAt, PartitionError, ProducersReply, ReadClient,
@@ -16,6 +14,8 @@ use crate::shard::slots::Slots;
 use crate::storage::log::SegmentKey;
 use crate::storage::reading::newest_record::{NewestOf, newest_timestamp};
 use crate::storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
+use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
+use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
 
 /// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
 /// answered with none.

@@ -118,10 +118,10 @@ impl Polls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, Offset, TopicPartition};
     use crate::shard::call::ReplyTo;
     use crate::shard::session_watch::SessionChanges;
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
     use std::sync::Arc;
 
     fn from_start(partition: TopicPartition) -> ReadItem {

@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::metadata::LogEnd;
-use crate::model::NodeId;
 use crate::shard::command::{PartitionError, ReadClient, ReadItem, ReadReply};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::{PartitionTable, check_epoch};
 use crate::shard::read::follower_position;
 use crate::shard::read::replica_selector::preferred_replica;
+use corelog_base::model::NodeId;
 
 /// For this long after an election a fetch waits for the new leader's high watermark, even if other partitions have records. Clients back off
 /// much longer after an error.
@@ -152,8 +152,8 @@ fn is_rejection(reply: &ReadReply) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, NodeId, Offset};
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 
     #[test]
     fn a_new_leader_that_cannot_settle_serves_committed_records_but_reports_no_end() {

@@ -6,10 +6,6 @@ use std::sync::Arc;
 
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::metrics::{Counter, Stage};
-use crate::model::IsolationLevel;
-use crate::model::api_key::FETCH;
-use crate::model::limits::READ_BLOCK_BYTES;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
@@ -27,6 +23,10 @@ use crate::storage::reading::batch_selection::Wanted;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::{ReadError, read_batches};
+use corelog_base::metrics::{Counter, Stage};
+use corelog_base::model::IsolationLevel;
+use corelog_base::model::api_key::FETCH;
+use corelog_base::model::limits::READ_BLOCK_BYTES;
 
 /// Steps that looking up one partition of a read counts as.
 const READ_STEPS_PER_ITEM: usize = 4;
@@ -520,10 +520,10 @@ impl ReadProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
     use crate::shard::test_shard::TestShard;
     use crate::storage::log::SegmentKey;
     use crate::storage::reading::retired_files::Retired;
+    use corelog_base::model::Offset;
     use futures_lite::future;
 
     #[test]

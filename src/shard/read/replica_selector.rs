@@ -1,8 +1,8 @@
 //! Kafka's `RackAwareReplicaSelector` (KIP-392), for a consumer in another rack than the leader.
 
 use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::model::{NodeId, Offset};
 use crate::partition::followers::Followers;
+use corelog_base::model::{NodeId, Offset};
 
 /// The most caught-up follower that is in the rack of the broker `rack_of` and can serve `offset`. `None` if the leader must serve it.
 pub fn preferred_replica(
@@ -29,9 +29,9 @@ mod tests {
     use super::*;
     use crate::io::clock::Monotonic;
     use crate::metadata::{NodeRecord, Registration};
-    use crate::model::BrokerEpoch;
     use crate::partition::followers::SubscriptionId;
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::BrokerEpoch;
 
     const ID: SubscriptionId = SubscriptionId {
         life: BrokerEpoch(1),

@@ -4,13 +4,13 @@ use smallvec::SmallVec;
 
 use crate::io::planted::Planted;
 use crate::io::reached::Reached;
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, IsolationLevel, Offset};
-use crate::record::RecordBatchHeader;
 use crate::shard::command::{ReadDone, ReadItem, Unread};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::read::position::Detour;
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, IsolationLevel, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 pub fn nothing() -> ByteRun {
     ByteRun::starting_at(FilePosition::ZERO)

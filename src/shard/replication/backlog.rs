@@ -2,9 +2,6 @@
 //! cache.
 
 use crate::io::blocking;
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, Offset};
-use crate::record::RecordBatchHeader;
 use crate::replication::gapless::Gapless;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -15,6 +12,9 @@ use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::reader::read_batches;
 use crate::storage::recovery::sealed_scan::has_compaction_gaps;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 /// The offset at which a new replica starts. It is a batch boundary at or before the log start offset.
 pub fn first_offset(partition: &HostedPartition) -> Offset {
@@ -202,10 +202,10 @@ async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bo
 mod tests {
     use super::*;
     use crate::io::{executor, fs};
-    use crate::metrics::Counter;
-    use crate::model::NodeId;
     use crate::shard::test_shard::TestShard;
     use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
+    use corelog_base::metrics::Counter;
+    use corelog_base::model::NodeId;
 
     #[test]
     fn a_missing_segment_is_damage_for_replication_and_for_lookups() {

@@ -8,10 +8,10 @@
 //! No throttle applies to a follower that the high watermark may wait for, or to records above the high watermark. So a throttle never
 //! delays a producer.
 
-use crate::config::{Overrides, ThrottleSide};
 use crate::metadata::{ImageVersion, MetadataImage};
-use crate::model::{NodeId, TopicPartition};
 use crate::shard::context::ShardContext;
+use corelog_base::config::{Overrides, ThrottleSide};
+use corelog_base::model::{NodeId, TopicPartition};
 
 /// The throttles of one subscription. They are looked up again when the metadata image has changed.
 pub struct Throttles {

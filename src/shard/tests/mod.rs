@@ -19,13 +19,7 @@ use bytes::Bytes;
 
 use crate::io::clock::{Clock, Monotonic};
 use crate::io::executor;
-use crate::model::{
-    CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId,
-    Sequence, TransactionFlow, TransactionOutcome, TransactionalId,
-};
 use crate::partition::leader::Acks;
-use crate::record::encode::BatchBuilder;
-use crate::record::{Attributes, RecordBatchHeader, marker};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     AppendItem, AppendRequest, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
@@ -35,6 +29,12 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::test_shard::TestShard;
 use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use corelog_base::model::{
+    CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId,
+    Sequence, TransactionFlow, TransactionOutcome, TransactionalId,
+};
+use corelog_base::record::encode::BatchBuilder;
+use corelog_base::record::{Attributes, RecordBatchHeader, marker};
 
 use IsolationLevel::{ReadCommitted, ReadUncommitted};
 use TransactionFlow::{Classic, V2};

@@ -1,6 +1,6 @@
-use crate::metrics::Counter;
 use crate::partition::replica::ProducerRefusal;
 use crate::shard::test_shard::{file_count, sequenced};
+use corelog_base::metrics::Counter;
 
 use super::*;
 

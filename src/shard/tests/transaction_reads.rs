@@ -1,12 +1,12 @@
 use std::sync::Arc;
 
 use crate::io::atomic_file;
-use crate::model::{NodeId, TimestampMs};
 use crate::shard::command::{ListOffsetsItem, OffsetAt};
 use crate::shard::long_poll::LongPoll;
 use crate::shard::test_shard::file_count;
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::verify::verify_partition;
+use corelog_base::model::{NodeId, TimestampMs};
 
 use super::*;
 

@@ -8,8 +8,6 @@ use std::rc::Rc;
 use crate::io::executor;
 use crate::io::oneshot::OneshotReceiver;
 use crate::metadata::ClusterLevel;
-use crate::model::internal_topic::TRANSACTION_STATE_TOPIC;
-use crate::model::{TopicPartition, TransactionFlow};
 use crate::peer::transaction_message::{Request, Response, Verification, Verify};
 use crate::shard::command::Command;
 use crate::shard::context::ShardContext;
@@ -17,6 +15,8 @@ use crate::shard::transaction_calls::link::{Destination, Link};
 use crate::shard::transaction_calls::local::{LocalCall, LocalShards};
 use crate::shard::transaction_calls::server::TransactionServer;
 use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use corelog_base::model::{TopicPartition, TransactionFlow};
 
 /// A clone sends over the same connections.
 #[derive(Clone)]

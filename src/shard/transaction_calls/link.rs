@@ -11,13 +11,13 @@ use crate::io::clock::Monotonic;
 use crate::io::event::Signal;
 use crate::io::oneshot::{OneshotReceiver, OneshotSender, oneshot};
 use crate::metadata::MetadataImage;
-use crate::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};
 use crate::peer::transaction_message::{
     Request, RequestNumber, Requests, Response, Responses, take_message,
 };
 use crate::peer::{Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, Target, UntilEnd};
 use crate::shard::context::ShardContext;
 use crate::shard::placement;
+use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};
 
 /// The most unanswered requests on one connection. A further request fails at once.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 4096;

@@ -4,10 +4,6 @@ use std::cell::OnceCell;
 use std::rc::Rc;
 
 use crate::io::planted::Planted;
-use crate::model::{
-    CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, ShardId, TransactionFlow,
-    TransactionOutcome, TransactionalId,
-};
 use crate::partition::replica::ProducerRefusal;
 use crate::peer::transaction_message::{
     MarkerResult, Request, Response, Verification, Verify, WriteMarkers,
@@ -18,6 +14,10 @@ use crate::shard::command::{
 };
 use crate::shard::context::ShardContext;
 use crate::transaction::{Producer, TransactionError, TransactionReply, TransactionRequest};
+use corelog_base::model::{
+    CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, ShardId, TransactionFlow,
+    TransactionOutcome, TransactionalId,
+};
 
 pub struct LocalShards {
     context: Rc<ShardContext>,
@@ -202,8 +202,8 @@ fn marker_result_of(reply: AppendReply) -> MarkerResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, Offset};
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::{LeaderEpoch, Offset};
 
     #[test]
     fn a_marker_that_was_sent_before_a_leader_change_is_not_written() {

@@ -6,13 +6,15 @@ use std::time::Duration;
 use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::model::{LeaderEpoch, Marker, TopicPartition, TransactionFlow, TransactionOutcome};
 use crate::peer::transaction_message::{
     MarkerResult, PARTITIONS_PER_REQUEST_MAX, Request, Response, WriteMarkers,
 };
 use crate::shard::context::ShardContext;
 use crate::shard::transaction_calls::calls::{Sent, TransactionCalls};
 use crate::shard::transaction_calls::link::Destination;
+use corelog_base::model::{
+    LeaderEpoch, Marker, TopicPartition, TransactionFlow, TransactionOutcome,
+};
 
 /// The pause before the failed markers are sent again. It doubles after each round.
 const RETRY_PAUSE_MIN: Duration = Duration::from_millis(2);

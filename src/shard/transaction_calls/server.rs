@@ -7,7 +7,6 @@ use std::rc::Rc;
 use crate::io::event::Signal;
 use crate::io::{archive, executor};
 use crate::metadata::ClusterLevel;
-use crate::model::{BrokerEpoch, NodeId};
 use crate::peer::transaction_message::{
     Request, RequestNumber, Requests, Response, Responses, take_message,
 };
@@ -15,6 +14,7 @@ use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Until
 use crate::shard::context::ShardContext;
 use crate::shard::transaction_calls::link::REQUESTS_IN_FLIGHT_MAX;
 use crate::shard::transaction_calls::local::LocalShards;
+use corelog_base::model::{BrokerEpoch, NodeId};
 
 pub struct TransactionServer {
     context: Rc<ShardContext>,

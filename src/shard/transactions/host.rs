@@ -3,9 +3,6 @@
 use std::rc::Rc;
 
 use crate::io::executor;
-use crate::metrics::Gauge;
-use crate::model::TopicPartition;
-use crate::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{TransactionItem, TransactionReply};
 use crate::shard::context::ShardContext;
@@ -16,6 +13,9 @@ use crate::shard::hosted::table::PartitionTable;
 use crate::shard::transaction_calls::calls::TransactionCalls;
 use crate::shard::transactions::hosted_transactions::{HostedTransactions, SharedMemory};
 use crate::shard::write::intake::Intake;
+use corelog_base::metrics::Gauge;
+use corelog_base::model::TopicPartition;
+use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 
 pub struct TransactionHost {
     context: Rc<ShardContext>,

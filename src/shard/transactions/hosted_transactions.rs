@@ -12,10 +12,6 @@ use crate::io::clock::Monotonic;
 use crate::io::event::Event;
 use crate::io::executor;
 use crate::io::turns::Turns;
-use crate::metrics::Counter;
-use crate::model::{CoordinatorEpoch, Marker, TransactionOutcome};
-use crate::record::header::RecordBatchHeader;
-use crate::record::records::Record;
 use crate::shard::context::ShardContext;
 use crate::shard::coordinators::batches::{BatchPacker, StateBatch, record_bytes_max};
 use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
@@ -30,6 +26,10 @@ use crate::transaction::{
     Coordinator, Effects, Memory, PreparedTransaction, Time, TransactionAnswer, TransactionError,
     TransactionReply, TransactionRequest, TransactionWriteId,
 };
+use corelog_base::metrics::Counter;
+use corelog_base::model::{CoordinatorEpoch, Marker, TransactionOutcome};
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_base::record::records::Record;
 
 /// How long a coordinator waits after a partition has refused its epoch. Normally it resigns before it tries again.
 const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);

@@ -7,12 +7,8 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::config::TopicConfig;
 use crate::io::clock::Monotonic;
 use crate::io::{blocking, executor};
-use crate::metrics::{Counter, Gauge};
-use crate::model::limits::CLEANED_BATCH_WINDOWS;
-use crate::model::{Offset, TimestampMs};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::table::PartitionTable;
@@ -28,6 +24,10 @@ use crate::storage::cleaner::segment_source::SegmentSource;
 use crate::storage::cleaner::transaction_filter::TransactionFilter;
 use crate::storage::log::LogId;
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::config::TopicConfig;
+use corelog_base::metrics::{Counter, Gauge};
+use corelog_base::model::limits::CLEANED_BATCH_WINDOWS;
+use corelog_base::model::{Offset, TimestampMs};
 
 /// How long a log is left alone whose compaction failed.
 const CLEANING_RETRY_MS: u64 = 10_000;
@@ -409,8 +409,8 @@ impl Cleaner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::NodeId;
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::NodeId;
 
     const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact")];
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use crate::io::clock::Monotonic;
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// By when they are due. A broker that ends before leaves them to its next start.
 #[derive(Debug, Default)]

@@ -5,10 +5,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
-use crate::model::TopicPartition;
 use crate::peer::DiskReport;
 use crate::shard::context::ShardContext;
 use crate::shard::write::space_check::check_space;
+use corelog_base::model::TopicPartition;
 
 /// How often the log directory's file system is looked at.
 const DISK_GUARD_MS: u64 = 500;

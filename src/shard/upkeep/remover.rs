@@ -6,12 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::{blocking, executor};
-use crate::model::Offset;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
 use crate::shard::upkeep::deleted_files::{DeletedFiles, DeletedSegment};
 use crate::shard::upkeep::slow_removal;
 use crate::storage::directory::partition_files;
+use corelog_base::model::Offset;
 
 pub struct Remover {
     context: Rc<ShardContext>,

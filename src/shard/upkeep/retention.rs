@@ -18,8 +18,6 @@ use rustc_hash::FxHashSet;
 use crate::io::executor;
 use crate::io::os_error::Shortage;
 use crate::metadata::Partition;
-use crate::metrics::Deletion;
-use crate::model::{Offset, TopicPartition};
 use crate::shard::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
@@ -33,6 +31,8 @@ use crate::storage::log::LogId;
 use crate::storage::reading::retired_files::Retired;
 use crate::storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::metrics::Deletion;
+use corelog_base::model::{Offset, TopicPartition};
 
 /// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
 const GUARDED_RETENTION_MS: u64 = 5_000;

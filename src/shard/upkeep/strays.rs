@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::config::Overrides;
 use crate::io::clock::Monotonic;
 use crate::io::file_error::FileError;
 use crate::io::{blocking, executor};
@@ -15,6 +14,7 @@ use crate::shard::context::ShardContext;
 use crate::shard::upkeep::slow_removal;
 use crate::storage::directory::partition_dir::{Removal, RemovedDirName};
 use crate::storage::directory::partition_directory::Identity;
+use corelog_base::config::Overrides;
 
 /// How long a stray directory waits that could not be looked into.
 const STRAY_RETRY_MS: u64 = 10_000;

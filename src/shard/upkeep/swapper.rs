@@ -7,9 +7,6 @@ use std::time::Duration;
 use crate::io::executor;
 use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
-use crate::metrics::Counter;
-use crate::model::Offset;
-use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
@@ -25,6 +22,9 @@ use crate::storage::cleaner::swap::Swap;
 use crate::storage::directory::partition_files;
 use crate::storage::reading::retired_files::Retired;
 use crate::storage::segment::segment_name::CLEANED_SUFFIX;
+use corelog_base::metrics::Counter;
+use corelog_base::model::Offset;
+use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 
 pub struct Swapper {
     context: Rc<ShardContext>,

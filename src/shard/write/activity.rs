@@ -9,7 +9,6 @@ use futures_lite::future;
 
 use crate::io::disk::OpenMode;
 use crate::io::{executor, fs};
-use crate::model::FilePosition;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
@@ -20,6 +19,7 @@ use crate::shard::write::caching;
 use crate::shard::write::checkpointer::Checkpointer;
 use crate::shard::write::sealer::Sealer;
 use crate::storage::segment::segment_name;
+use corelog_base::model::FilePosition;
 
 /// A partition that was not appended to for this long gives back its prepared space, chunks and open files.
 const IDLE_AFTER_MS: u64 = 10_000;
@@ -213,8 +213,8 @@ impl Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
     use crate::shard::test_shard::{TestShard, batch};
+    use corelog_base::model::Offset;
 
     #[test]
     fn an_idle_partition_is_checkpointed_gives_back_space_and_files_and_is_not_looked_at_again() {

@@ -4,7 +4,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
-use crate::model::internal_topic::is_internal;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
@@ -15,6 +14,7 @@ use crate::shard::write::queue::WriteQueue;
 use crate::shard::write::syncer::flush_interval;
 use crate::storage::appender::Urgency;
 use crate::storage::caching_mark;
+use corelog_base::model::internal_topic::is_internal;
 
 /// Write-back is due this much before `flush.ms` is over, because the shard looks for due work only once per tick.
 const TICK_ALLOWANCE: Duration = Duration::from_millis(100);

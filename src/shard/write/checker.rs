@@ -5,24 +5,24 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::config::{self, CompressionType, TopicConfig};
 use crate::io::executor;
-use crate::metrics::Counter;
-use crate::model::limits::CHECK_STEP_BYTES;
-use crate::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
-use crate::record::recompress::{Recompression, RecompressionPlan};
-use crate::record::validate::{Validation, validate_within};
-use crate::record::{
-    Compression, RecordBatchHeader, RecordValidation, TimestampType, ValidBatch, ValidationRules,
-};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::growth_budget::{Growth, GrowthBudget};
 use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::slots::Slots;
+use corelog_base::config::{self, CompressionType, TopicConfig};
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::CHECK_STEP_BYTES;
+use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
+use corelog_base::record::recompress::{Recompression, RecompressionPlan};
+use corelog_base::record::validate::{Validation, validate_within};
+use corelog_base::record::{
+    Compression, RecordBatchHeader, RecordValidation, TimestampType, ValidBatch, ValidationRules,
+};
 
 /// The first step of such a check, in bytes of a CRC or bytes that are inflated: less than a millisecond with the slowest codec.
 const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
@@ -287,9 +287,9 @@ fn rules_for(config: &TopicConfig, source: BatchSource) -> ValidationRules {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record::Codec;
     use crate::shard::disk_guard::Room;
     use crate::shard::test_shard::{TestShard, batch, builder};
+    use corelog_base::record::Codec;
 
     #[test]
     fn a_topics_limits_and_the_first_mark_of_the_disk_hold_for_producers_only() {

@@ -12,7 +12,6 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::model::Offset;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::checkpoints::{Checkpointed, SavedPoint};
@@ -21,6 +20,7 @@ use crate::shard::write::queue::WriteQueue;
 use crate::shard::write::syncer::Syncer;
 use crate::storage::appender::Urgency;
 use crate::storage::snapshot::Snapshot;
+use corelog_base::model::Offset;
 
 /// How long a checkpoint that nobody waits for, and that finds no room, waits before it is tried again.
 const CHECKPOINT_RETRY_MS: u64 = 1_000;

@@ -85,11 +85,11 @@ impl HighWatermarkSaver {
 mod tests {
     use super::*;
     use crate::io::{atomic_file, fs};
-    use crate::model::{NodeId, Offset};
     use crate::shard::command::PartitionError;
     use crate::shard::hosted::partition::HostedPartition;
     use crate::shard::test_shard::TestShard;
     use crate::storage::high_watermarks::HIGH_WATERMARKS_FILE;
+    use corelog_base::model::{NodeId, Offset};
 
     /// It has two replicas, and the leader acknowledges alone.
     async fn replicated(shard: &TestShard, name: &str) -> Rc<HostedPartition> {

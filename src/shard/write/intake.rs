@@ -10,9 +10,6 @@ use bytes::Bytes;
 use crate::io::clock::Monotonic;
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::metrics::{Counter, Stage};
-use crate::model::api_key::PRODUCE;
-use crate::model::{Offset, TopicPartition};
 use crate::partition::checked_batch::CheckedBatch;
 use crate::partition::leader::Acks;
 use crate::partition::replica::{Outcome, ProducerRefusal};
@@ -31,6 +28,9 @@ use crate::shard::write::flusher::Flusher;
 use crate::shard::write::preparer::Preparer;
 use crate::storage::copied_run::CopiedRun;
 use crate::storage::log::Admission;
+use corelog_base::metrics::{Counter, Stage};
+use corelog_base::model::api_key::PRODUCE;
+use corelog_base::model::{Offset, TopicPartition};
 
 mod transactions;
 
@@ -451,12 +451,12 @@ fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Off
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metrics::Gauge;
-    use crate::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
-    use crate::record::Codec;
-    use crate::record::encode::BatchBuilder;
     use crate::shard::disk_guard::Room;
     use crate::shard::test_shard::{TestShard, batch, builder};
+    use corelog_base::metrics::Gauge;
+    use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
+    use corelog_base::record::Codec;
+    use corelog_base::record::encode::BatchBuilder;
 
     #[test]
     fn batches_keep_their_order_through_long_checks_and_waits_for_room() {
@@ -499,7 +499,9 @@ mod tests {
                 .await
                 .expect("never more are needed than there are copies");
             shard
-                .change_partition(&partition, |it| it.replicas.push(crate::model::NodeId(2)))
+                .change_partition(&partition, |it| {
+                    it.replicas.push(corelog_base::model::NodeId(2))
+                })
                 .await;
             assert!(matches!(
                 shard.produce(&partition, 10).await,

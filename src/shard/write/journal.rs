@@ -12,9 +12,6 @@ use crate::io::os_error::Shortage;
 use crate::io::planted::Planted;
 use crate::io::turns::Turns;
 use crate::io::{blocking, executor};
-use crate::metrics::Counter;
-use crate::model::FilePosition;
-use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
@@ -25,6 +22,9 @@ use crate::storage::journal::block::BlockBuilder;
 use crate::storage::journal::ring::{BlockSequence, Ring, RingPlace};
 use crate::storage::journal::rings::JournalInUse;
 use crate::storage::marks::JournalRange;
+use corelog_base::metrics::Counter;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 
 /// At the limit, appends gather for later blocks. So on a slow disk more partitions reach the size at which they bypass the journal.
 const BLOCKS_IN_FLIGHT_MAX: usize = 2;

@@ -11,13 +11,13 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::io::turns::Turns;
-use crate::model::FilePosition;
-use crate::model::limits::PREPARE_STEP_BYTES_MIN;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::directory::DirectoryTurn;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::write::activity::Activity;
 use crate::shard::write::space_check::check_space;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::PREPARE_STEP_BYTES_MIN;
 
 /// What an active partition may preallocate on top of a quarter of its log.
 const BASE_BYTES: u64 = 256 * 1024;

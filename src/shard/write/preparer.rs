@@ -9,8 +9,6 @@ use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
 use crate::io::planted::Planted;
 use crate::io::{dir, executor, fs};
-use crate::model::FilePosition;
-use crate::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
@@ -25,6 +23,8 @@ use crate::shard::write::space_check::check_space;
 use crate::storage::log::{Admission, SegmentKey};
 use crate::storage::segment::next_segment::NextSegment;
 use crate::storage::segment::segment_name;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
 
 /// See `let_seals_catch_up`.
 const ROLL_AWAITS_SEAL_MS: u64 = 500;
@@ -429,8 +429,8 @@ fn segment_space(partition: &HostedPartition, first_bytes: u64, limit_bytes: u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
     use crate::shard::test_shard::{TestShard, file_count};
+    use corelog_base::model::Offset;
 
     #[test]
     fn a_full_disk_refuses_a_batch_before_it_has_an_offset() {

@@ -13,7 +13,6 @@ use std::time::Duration;
 use crate::io::executor;
 use crate::io::planted::Planted;
 use crate::io::turns::Turns;
-use crate::model::Offset;
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::write::journal::Journal;
@@ -22,6 +21,7 @@ use crate::shard::write::syncer::Syncer;
 use crate::shard::write::write_back::WriteBack;
 use crate::storage::appender::Urgency;
 use crate::storage::journal::ring::{Ring, RingProgress};
+use corelog_base::model::Offset;
 
 /// After this time the ring's header reports the newest blocks as written. Until then, replay takes their loss for a torn tail.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);

@@ -5,8 +5,6 @@ use std::time::Duration;
 
 use crate::io::disk::{DiskError, OpenMode};
 use crate::io::executor;
-use crate::metrics::Counter;
-use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::directory::DirectoryTurn;
@@ -16,6 +14,8 @@ use crate::shard::write::checkpointer::Checkpointer;
 use crate::storage::directory::partition_files;
 use crate::storage::segment::sealed_segment::SealedSegment;
 use crate::storage::segment::sealed_segments::ToSeal;
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 
 pub struct Sealer {
     context: Rc<ShardContext>,
@@ -168,8 +168,8 @@ impl Sealer {
 #[cfg(test)]
 mod tests {
     use crate::io::fs;
-    use crate::model::Offset;
     use crate::shard::test_shard::{TestShard, file_count, stored_checkpoint};
+    use corelog_base::model::Offset;
 
     #[test]
     fn a_full_segment_is_cut_to_its_batches_and_the_recovery_point_leaves_it() {

@@ -8,8 +8,6 @@ use crate::io::disk::{DiskError, OpenMode};
 use crate::io::executor;
 use crate::io::os_error::Shortage;
 use crate::io::planted::Planted;
-use crate::metrics::Counter;
-use crate::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
@@ -18,6 +16,8 @@ use crate::shard::write::sealer::Sealer;
 use crate::shard::write::syncer::Syncer;
 use crate::storage::appender::{TailWrite, Urgency};
 use crate::storage::log::SegmentKey;
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
 
 pub struct SegmentWriter {
     context: Rc<ShardContext>,

@@ -2,9 +2,9 @@
 
 use crate::io::blocking;
 use crate::io::disk::FileSystemSpace;
-use crate::metrics::DirectorySpace;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::{DiskMarks, Room};
+use corelog_base::metrics::DirectorySpace;
 
 /// Returns `None` if the measurement failed.
 pub async fn check_space(context: &ShardContext) -> Option<FileSystemSpace> {

@@ -6,16 +6,12 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::config::TopicConfig;
 use crate::io::clock::Monotonic;
 use crate::io::disk::{DiskError, OpenMode};
 use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
 use crate::io::reached::Reached;
 use crate::io::{blocking, dir, executor};
-use crate::metrics::Counter;
-use crate::model::Offset;
-use crate::model::limits::SHORTAGE_RETRY_MS;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::list::PartitionList;
@@ -29,6 +25,10 @@ use crate::storage::appender::Urgency;
 use crate::storage::journal::ring::BlockSequence;
 use crate::storage::log::SegmentKey;
 use crate::storage::marks::SyncPlan;
+use corelog_base::config::TopicConfig;
+use corelog_base::metrics::Counter;
+use corelog_base::model::Offset;
+use corelog_base::model::limits::SHORTAGE_RETRY_MS;
 
 /// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
 const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;

@@ -6,9 +6,9 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use crate::io::event::Event;
-use crate::model::FilePosition;
-use crate::model::limits::READ_BLOCK_BYTES;
 use crate::storage::log::SegmentKey;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::READ_BLOCK_BYTES;
 
 /// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -23,9 +23,9 @@ use crate::io::answer::Answer;
 use crate::io::chunk::ChunkPool;
 use crate::io::page_allocator::block_bytes;
 use crate::io::reached::Reached;
-use crate::metrics::{Counter, Gauge, ShardMetrics};
-use crate::model::{FilePosition, Offset};
 use crate::storage::log::{LogId, SegmentKey};
+use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
+use corelog_base::model::{FilePosition, Offset};
 
 /// Entries that one call evicts. A larger excess is left to the next call.
 const EVICTIONS_PER_STEP_MAX: usize = 256;

@@ -6,8 +6,8 @@
 use std::rc::{Rc, Weak};
 
 use crate::io::chunk::{ChunkPool, OpenChunk};
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use crate::storage::appender::SegmentBytes;
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
 /// A shared chunk takes at most this part of a shard's cache.
 const PACK_PART: usize = 16;

@@ -12,9 +12,9 @@ use smallvec::SmallVec;
 
 use super::contents::Stamp;
 use super::packer::{Charge, Packer};
-use crate::model::{FilePosition, Offset};
 use crate::storage::appender::{FrozenChunk, SegmentBytes};
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::{FilePosition, Offset};
 
 /// The heap memory that describes a piece.
 const PIECE_OVERHEAD_BYTES: usize = 192;
@@ -129,8 +129,8 @@ pub fn gather(
 mod tests {
     use super::*;
     use crate::io::chunk::ChunkPool;
-    use crate::model::LogMark;
     use crate::storage::appender::{Appender, Urgency};
+    use corelog_base::model::LogMark;
 
     #[test]
     fn reads_any_range_of_written_and_open_chunks_without_repeating_carried_bytes() {

@@ -3,11 +3,11 @@ use std::rc::Rc;
 
 use super::*;
 use crate::io::chunk::ChunkPool;
-use crate::metrics::MetricsRegistry;
-use crate::model::limits::{CHUNK_BYTES_MAX, READ_BLOCK_BYTES};
-use crate::model::{FilePosition, Offset, ShardId};
 use crate::storage::appender::FrozenChunk;
 use crate::storage::log::{LogId, SegmentKey};
+use corelog_base::metrics::MetricsRegistry;
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, READ_BLOCK_BYTES};
+use corelog_base::model::{FilePosition, Offset, ShardId};
 
 const MIB: usize = 1 << 20;
 const CHUNKS_PER_MIB: usize = MIB / CHUNK_BYTES_MAX;

@@ -6,14 +6,14 @@ use rustc_hash::FxHashMap;
 
 use crate::io::executor;
 use crate::io::planted::Planted;
-use crate::model::{Offset, ProducerId, TimestampMs};
-use crate::record::kept_records::KeptRecords;
-use crate::record::marker;
-use crate::record::records::{RecordBody, RecordReader, RecordsError};
-use crate::record::{InflateBounds, RecordBatchHeader};
 use crate::storage::cleaner::offset_map::OffsetMap;
 use crate::storage::cleaner::transaction_filter::{MarkerUse, TransactionFilter};
 use crate::storage::reading::record_steps::inflate_next;
+use corelog_base::model::{Offset, ProducerId, TimestampMs};
+use corelog_base::record::kept_records::KeptRecords;
+use corelog_base::record::marker;
+use corelog_base::record::records::{RecordBody, RecordReader, RecordsError};
+use corelog_base::record::{InflateBounds, RecordBatchHeader};
 
 /// How much compaction compresses at a time: half a millisecond with the slowest codec.
 const COMPRESS_STEP_BYTES: usize = 32 * 1024;
@@ -242,9 +242,9 @@ struct Survey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{ProducerEpoch, Sequence};
-    use crate::record::Codec;
-    use crate::record::encode::BatchBuilder;
+    use corelog_base::model::{ProducerEpoch, Sequence};
+    use corelog_base::record::Codec;
+    use corelog_base::record::encode::BatchBuilder;
 
     const NOW: TimestampMs = TimestampMs(1_000_000);
     const DELETE_RETENTION_MS: u64 = 5_000;
@@ -431,7 +431,7 @@ mod tests {
         let case = Case::new(&[("a", 9)], 10);
         let control = BatchBuilder::new()
             .attributes(
-                crate::record::Attributes(0)
+                corelog_base::record::Attributes(0)
                     .with_control()
                     .with_transactional(),
             )

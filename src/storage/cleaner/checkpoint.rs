@@ -5,7 +5,7 @@ use std::path::Path;
 use crate::io::atomic_file;
 use crate::io::checksum_frame::{ChecksumFrame, FrameDamage};
 use crate::io::file_error::FileError;
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// The file's name in the partition's directory.
 pub const CLEANER_CHECKPOINT_FILE: &str = "cleaner.checkpoint";

@@ -10,9 +10,6 @@ use crate::io::chunk::ChunkPool;
 use crate::io::disk::{DiskError, DiskOperation};
 use crate::io::file_error::{FileError, SYNC_DIRECTORY};
 use crate::io::os_error::OsErrorKind;
-use crate::model::{FilePosition, Offset, ProducerId, TimestampMs};
-use crate::record::records::{RecordReader, RecordsError};
-use crate::record::{InflateBounds, RecordBatchHeader};
 use crate::storage::cleaner::batch_filter::{BatchFilter, Kept};
 use crate::storage::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
 use crate::storage::cleaner::offset_map::OffsetMap;
@@ -23,6 +20,9 @@ use crate::storage::log::LogId;
 use crate::storage::reading::open_files::OpenFiles;
 use crate::storage::reading::record_steps::inflate_next;
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::model::{FilePosition, Offset, ProducerId, TimestampMs};
+use corelog_base::record::records::{RecordReader, RecordsError};
+use corelog_base::record::{InflateBounds, RecordBatchHeader};
 
 /// Why a cleaning ended early. The log is as it was, but for the groups that were replaced before.
 #[derive(Debug, thiserror::Error)]

@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::model::{Offset, TimestampMs};
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::model::{Offset, TimestampMs};
 
 /// What of a log may be cleaned now.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +82,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::model::FilePosition;
+    use corelog_base::model::FilePosition;
 
     /// Segments of 10 offsets and 100 bytes, the newest record of each a second younger than the one before.
     fn of(count: i64, first_dirty: i64, below: i64, min_lag_ms: u64) -> Dirtiness {

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use crate::model::{Offset, TimestampMs};
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::model::{Offset, TimestampMs};
 
 /// A run of sealed segments that one cleaned segment replaces. It fits even if nothing is removed.
 #[derive(Clone)]
@@ -78,7 +78,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
-    use crate::model::FilePosition;
+    use corelog_base::model::FilePosition;
 
     fn divide(ends_and_sizes: &[(i64, u64)], bytes_max: u64) -> Vec<Vec<i64>> {
         let mut base = Offset(0);

@@ -3,13 +3,13 @@
 use std::path::PathBuf;
 
 use crate::io::disk::OpenMode;
-use crate::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
-use crate::model::{FilePosition, Offset};
-use crate::record::RecordBatchHeader;
 use crate::storage::cleaner::cleaning::CleaningError;
 use crate::storage::log::LogId;
 use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::{FilePosition, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 pub struct SegmentSource {
     file: SegmentFile,

@@ -22,12 +22,12 @@ use crate::io::dir;
 use crate::io::fault_point;
 use crate::io::file_error::FileError;
 use crate::io::fs;
-use crate::model::{LeaderEpoch, Offset};
 use crate::storage::directory::partition_files::PartitionFiles;
 use crate::storage::recovery::scan::{ScanStart, ScanStop, scan_cleaned_file};
 use crate::storage::segment::segment_name::{
     CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFileKind, SegmentFileName,
 };
+use corelog_base::model::{LeaderEpoch, Offset};
 
 const KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::Log,

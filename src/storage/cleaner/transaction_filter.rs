@@ -8,10 +8,10 @@ use std::cell::RefCell;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::model::{Offset, ProducerId};
-use crate::record::RecordBatchHeader;
 use crate::storage::transactions::aborted_index::AbortedTransaction;
 use crate::storage::transactions::transaction_state::TransactionState;
+use corelog_base::model::{Offset, ProducerId};
+use corelog_base::record::RecordBatchHeader;
 
 /// The second half of a pass must show it every batch, in order, from the start of the log.
 #[derive(Debug, Default)]

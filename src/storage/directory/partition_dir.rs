@@ -1,7 +1,7 @@
 use std::fmt;
 
 use crate::io::random;
-use crate::model::{PartitionIndex, TopicId, TopicName};
+use corelog_base::model::{PartitionIndex, TopicId, TopicName};
 
 /// The longest name of a directory entry (NAME_MAX).
 const FILE_NAME_BYTES_MAX: usize = 255;
@@ -141,7 +141,7 @@ fn parse_partition(digits: &str) -> Option<PartitionIndex> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::limits::{PARTITIONS_PER_TOPIC_MAX, TOPIC_NAME_BYTES_MAX};
+    use corelog_base::model::limits::{PARTITIONS_PER_TOPIC_MAX, TOPIC_NAME_BYTES_MAX};
 
     fn topic(name: &str) -> TopicName {
         TopicName::new(name).unwrap()

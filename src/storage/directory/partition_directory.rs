@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use crate::io::planted::Planted;
 use crate::io::{dir, fs};
-use crate::model::{AssignmentEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
+use corelog_base::model::{AssignmentEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
 
 use super::partition_dir::{PartitionDirName, RemovedDirName};
 use super::partition_metadata::PARTITION_METADATA_FILE;
@@ -284,8 +284,8 @@ mod tests {
 
     use super::*;
     use crate::io::fault_point::planned::{self, Fault};
-    use crate::model::{LeaderEpoch, Offset};
     use crate::storage::checkpoint::RecoveryPoint;
+    use corelog_base::model::{LeaderEpoch, Offset};
 
     const SEGMENT: &str = "00000000000000000000.log";
 

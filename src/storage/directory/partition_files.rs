@@ -3,7 +3,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::io::fs;
-use crate::model::{FilePosition, Offset, TimestampMs};
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 use crate::io::atomic_file;
 use crate::io::fault_point;

@@ -4,7 +4,7 @@ use std::path::Path;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::model::{AssignmentEpoch, TopicId};
+use corelog_base::model::{AssignmentEpoch, TopicId};
 
 use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::io::fs::File;

@@ -1,4 +1,4 @@
-use crate::model::{FilePosition, Offset, TimestampMs};
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 use super::offset_index::{OffsetIndex, OffsetIndexEntry};
 use super::time_index::{TimeIndex, TimeIndexEntry};

@@ -1,8 +1,8 @@
 use std::path::{Path, PathBuf};
 
-use crate::model::limits::INDEX_FILE_BYTES_MAX;
-use crate::model::{FilePosition, Offset, TimestampMs};
-use crate::record::RecordBatchHeader;
+use corelog_base::model::limits::INDEX_FILE_BYTES_MAX;
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
+use corelog_base::record::RecordBatchHeader;
 
 use super::index_builder::IndexLengths;
 use super::offset_index::{

@@ -1,9 +1,9 @@
 use std::path::Path;
 
 use crate::io::fs::File;
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
-use crate::record::RecordBatchHeader;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
+use corelog_base::record::RecordBatchHeader;
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::offset_index::{IndexDamage, OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, SegmentEnd};

@@ -1,4 +1,4 @@
-use crate::model::{FilePosition, Offset};
+use corelog_base::model::{FilePosition, Offset};
 
 /// Bytes of one entry of an `.index` file.
 pub const OFFSET_INDEX_ENTRY_BYTES: usize = 8;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::model::{FilePosition, Offset, TimestampMs};
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::index_files::{self, IndexTail};

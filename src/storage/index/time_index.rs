@@ -1,4 +1,4 @@
-use crate::model::{Offset, TimestampMs};
+use corelog_base::model::{Offset, TimestampMs};
 
 use super::offset_index::{IndexDamage, SegmentEnd};
 
@@ -168,7 +168,7 @@ impl TimeIndex {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::FilePosition;
+    use corelog_base::model::FilePosition;
 
     fn end(offset: i64) -> SegmentEnd {
         SegmentEnd {

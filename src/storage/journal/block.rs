@@ -19,9 +19,9 @@ use super::slots::JOURNAL_VERSION;
 use crate::io::checksum_frame::checksum;
 use crate::io::chunk::{Chunk, ChunkPool};
 use crate::io::reached::Reached;
-use crate::model::limits::PAGE_BYTES;
-use crate::model::{FilePosition, Offset, PartitionIndex, TopicId, TopicPartition};
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{FilePosition, Offset, PartitionIndex, TopicId, TopicPartition};
 
 const MAGIC: [u8; 3] = *b"CLJ";
 const HEAD_BYTES: usize = 48;

@@ -20,7 +20,7 @@ use super::slots::{self, SlotsError};
 use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::io::fs::File;
 use crate::io::{atomic_file, dir, fault_point};
-use crate::model::{ShardId, TopicPartition};
+use corelog_base::model::{ShardId, TopicPartition};
 
 const MANIFEST_FILE: &str = "journal.manifest";
 const SLOT_BYTES: usize = 16 * 1024;

@@ -10,8 +10,8 @@ use super::scan;
 use super::stored::{JournalError, JournalLoss, StoredJournal};
 use crate::io::file_error::FileError;
 use crate::io::fs::File;
-use crate::model::{FilePosition, Offset, TopicPartition};
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::{FilePosition, Offset, TopicPartition};
 
 /// The journal of a data directory, for tools.
 #[derive(Debug, Default)]

@@ -9,12 +9,12 @@ use super::scan::InRing;
 use crate::io::fault_point;
 use crate::io::file_error::FileError;
 use crate::io::fs::File;
-use crate::model::limits::SCAN_BUFFER_BYTES;
-use crate::model::{FilePosition, Offset};
 use crate::storage::checkpoint::PartitionCheckpoint;
 use crate::storage::cleaner;
 use crate::storage::directory::partition_files::PartitionFiles;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::limits::SCAN_BUFFER_BYTES;
+use corelog_base::model::{FilePosition, Offset};
 
 /// Bytes of a segment that the journal holds.
 #[derive(Clone, Copy, Debug)]

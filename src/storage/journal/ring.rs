@@ -19,8 +19,8 @@ use bytes::{Buf, BufMut};
 use super::block::BlockHead;
 use super::slots::{self, SlotsError};
 use crate::io::reached::Reached;
-use crate::model::FilePosition;
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
 /// The two header pages.
 pub const HEADER_BYTES: u64 = 2 * PAGE_BYTES as u64;

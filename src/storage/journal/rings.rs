@@ -10,8 +10,8 @@ use crate::io::disk::FileSystemSpace;
 use crate::io::file_error::FileError;
 use crate::io::fs::{self, File};
 use crate::io::{atomic_file, boot, dir, fault_point, random};
-use crate::model::ShardId;
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::ShardId;
+use corelog_base::model::limits::PAGE_BYTES;
 
 /// It cannot collide with a partition directory, whose name ends in a number.
 const RINGS_DIRECTORY: &str = "__journal";

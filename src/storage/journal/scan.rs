@@ -9,8 +9,8 @@ use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingProgress}
 use crate::io::file_error::FileError;
 use crate::io::fs::File;
 use crate::io::planted::Planted;
-use crate::model::FilePosition;
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
 /// The scan ends after this many bytes without a valid block, so a nearly empty ring is read quickly.
 const GAP_BYTES_MAX: u64 = 16 * 1024 * 1024;

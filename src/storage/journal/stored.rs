@@ -14,7 +14,7 @@ use super::scan::{RingDamage, scan};
 use super::slots::SlotsError;
 use crate::io::boot;
 use crate::io::file_error::FileError;
-use crate::model::{ShardId, TopicPartition};
+use corelog_base::model::{ShardId, TopicPartition};
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {

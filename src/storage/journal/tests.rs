@@ -20,14 +20,14 @@ use super::stored::{JournalError, StoredJournal};
 use super::{RingDamage, guard};
 use crate::io::checksum_frame::NumberedFrame;
 use crate::io::chunk::ChunkPool;
-use crate::model::limits::PAGE_BYTES;
-use crate::model::{
-    FilePosition, LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition,
-};
 use crate::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
 use crate::storage::cleaner;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{
+    FilePosition, LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition,
+};
 
 const A: TopicPartition = partition(0);
 const B: TopicPartition = partition(1);

@@ -7,8 +7,6 @@ use std::rc::Rc;
 use bytes::Bytes;
 
 use crate::io::planted::Planted;
-use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
-use crate::record::header::RecordBatchHeader;
 use crate::storage::cache::gather;
 use crate::storage::index::offset_index::OffsetIndexEntry;
 use crate::storage::index::segment_indexes::floor_by_time;
@@ -17,6 +15,8 @@ use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::newest_record::NewestOf;
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
+use corelog_base::record::header::RecordBatchHeader;
 
 use super::{Log, SegmentKey};
 

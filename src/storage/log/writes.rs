@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use crate::io::reached::Reached;
-use crate::model::{FilePosition, Offset};
 use crate::storage::appender::{TailWrite, Urgency, WriteId};
 use crate::storage::marks::{JournalRange, SyncPlan};
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::{FilePosition, Offset};
 
 use super::{Log, SegmentKey};
 

@@ -3,12 +3,12 @@ use std::path::Path;
 use rkyv::rancor;
 use smallvec::SmallVec;
 
-use crate::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 use crate::storage::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
 use crate::storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 use crate::storage::transactions::aborted_index::IndexDigest;
 use crate::storage::transactions::index_file::{self, TransactionIndexDamage};
 use crate::storage::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
+use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::producer_state::{ProducerEntry, ProducerState, RememberedBatch};
 use crate::io::atomic_file;

@@ -1,9 +1,11 @@
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::model::{CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
-use crate::record::RecordBatchHeader;
 use crate::storage::transactions::transaction_state::TransactionState;
+use corelog_base::model::{
+    CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
+};
+use corelog_base::record::RecordBatchHeader;
 
 /// Idempotent producers that one partition remembers. At the limit the least recently written sixteenth is forgotten, as if
 /// `producer.id.expiration.ms` had passed: those may go on with any sequence, and a repeat of theirs is appended again.

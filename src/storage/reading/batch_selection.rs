@@ -1,12 +1,12 @@
 //! Selects the complete batches in a byte range that go into a fetch response, by Kafka's `max_bytes` rules (KIP-74). This module does no
 //! I/O.
 
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, Offset};
-use crate::record::header::RecordBatchHeader;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::offset_order::OffsetOrder;
 use crate::storage::reading::read_steps::ReadSteps;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, Offset};
+use corelog_base::record::header::RecordBatchHeader;
 
 /// What a reader asks for.
 #[derive(Clone, Copy, Debug)]
@@ -172,10 +172,10 @@ pub(super) fn select_in_order(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::encode::BatchBuilder;
     use crate::storage::reading::read_steps::READ_STEPS_PER_SLICE;
     use bytes::Bytes;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::encode::BatchBuilder;
 
     fn run_of(batches: &[(i64, usize)]) -> ByteRun {
         let mut run = ByteRun::starting_at(FilePosition(0));

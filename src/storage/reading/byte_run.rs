@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::model::FilePosition;
+use corelog_base::model::FilePosition;
 
 #[derive(Clone, Debug)]
 pub struct ByteRun {

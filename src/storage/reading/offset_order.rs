@@ -5,8 +5,8 @@
 
 use std::ops::Range;
 
-use crate::model::{FilePosition, Offset};
-use crate::record::header::RecordBatchHeader;
+use corelog_base::model::{FilePosition, Offset};
+use corelog_base::record::header::RecordBatchHeader;
 
 /// What one read knows from the headers that it has passed.
 #[derive(Debug)]

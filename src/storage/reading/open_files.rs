@@ -19,11 +19,11 @@ use crate::io::disk::{DiskError, DiskOperation, FileWatch, LogFile, OpenMode};
 use crate::io::event::Event;
 use crate::io::executor;
 use crate::io::os_error::Shortage;
-use crate::model::Offset;
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::reading::descriptor_queue::DescriptorQueue;
 use crate::storage::reading::descriptor_queue::OPEN_FILE_RETRY_MS;
 use crate::storage::reading::retired_files::{Retired, RetiredFiles};
+use corelog_base::model::Offset;
 
 /// How long whoever wants a segment file waits for a descriptor. After that it is told that they are short: a read is refused with
 /// KAFKA_STORAGE_ERROR, a batch that is in the log already waits on, and no further one is taken.
@@ -420,7 +420,7 @@ mod tests {
     use super::*;
     use crate::io::disk::test_directory;
     use crate::io::executor::{block_on, spawn_local, yield_now};
-    use crate::model::Offset;
+    use corelog_base::model::Offset;
 
     const LIMIT: usize = 3;
 

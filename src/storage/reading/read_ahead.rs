@@ -17,13 +17,13 @@ use smallvec::SmallVec;
 use crate::io::clock::Clock;
 use crate::io::disk::{DiskError, DiskOperation, OpenMode};
 use crate::io::executor;
-use crate::metrics::{Counter, ShardMetrics};
-use crate::model::FilePosition;
-use crate::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
 use crate::storage::cache::{Block, BlockKey, Cache, Retention};
 use crate::storage::log::SegmentKey;
 use crate::storage::reading::byte_run::ByteRun;
 use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
+use corelog_base::metrics::{Counter, ShardMetrics};
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
 
 /// Reads from the disk that tell how many segments are read at present. More segments than that share what is kept as if they were so many.
 const RECENT_READS_MAX: usize = 1024;
@@ -308,8 +308,8 @@ fn part_to_load(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
     use crate::storage::log::LogId;
+    use corelog_base::model::Offset;
 
     const BLOCK: u64 = READ_BLOCK_BYTES as u64;
 

@@ -4,11 +4,6 @@ use crate::io::disk::DiskError;
 use crate::io::executor;
 use crate::io::file_error::FileError;
 use crate::io::os_error::Shortage;
-use crate::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
-use crate::model::{FilePosition, Offset, TimestampMs};
-use crate::record::InflateBounds;
-use crate::record::header::{CrcCheck, RecordBatchHeader};
-use crate::record::records::{RecordReader, RecordsError};
 use crate::storage::log::{Floor, SegmentRead, SegmentView};
 use crate::storage::reading::batch_selection::{Selection, Wanted, select_in_order};
 use crate::storage::reading::byte_run::ByteRun;
@@ -16,6 +11,11 @@ use crate::storage::reading::offset_order::OffsetOrder;
 use crate::storage::reading::read_ahead::{ReadAhead, SourceBlocks};
 use crate::storage::reading::read_steps::ReadSteps;
 use crate::storage::reading::record_steps::inflate_next;
+use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
+use corelog_base::record::InflateBounds;
+use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
+use corelog_base::record::records::{RecordReader, RecordsError};
 
 /// Bytes of a batch read from the disk whose checksum is computed before others may run.
 const READ_CHECKED_BYTES_PER_SLICE: usize = 256 * 1024;

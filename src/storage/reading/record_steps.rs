@@ -1,5 +1,5 @@
 use crate::io::executor;
-use crate::record::records::{RecordReader, RecordsError};
+use corelog_base::record::records::{RecordReader, RecordsError};
 
 /// How much a reader of stored records inflates of a large one before others may run.
 const INFLATE_STEP_BYTES: usize = 256 * 1024;
@@ -17,9 +17,9 @@ pub async fn inflate_next(records: &mut RecordReader<'_>) -> Result<(), RecordsE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::encode::BatchBuilder;
-    use crate::record::{Codec, InflateBounds};
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::encode::BatchBuilder;
+    use corelog_base::record::{Codec, InflateBounds};
 
     #[test]
     fn a_large_record_is_inflated_in_steps_and_is_the_same() {

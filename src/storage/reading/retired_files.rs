@@ -64,7 +64,7 @@ impl RetiredFiles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::Offset;
+    use corelog_base::model::Offset;
 
     #[test]
     fn what_was_retired_longest_ago_is_forgotten_at_the_limit() {

@@ -5,8 +5,8 @@ use tracing::{debug, error, info};
 
 use crate::io::fs::File;
 use crate::io::planted::Planted;
-use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
 use crate::storage::transactions::index_file;
+use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
 
 pub use super::recovered::{
     ActiveSegmentInfo, Cut, CutReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,

@@ -1,6 +1,6 @@
 use std::path::{Path, PathBuf};
 
-use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
+use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 
 use super::recovery_start::Distrust;
 use super::scan::{BadBatch, ScanStop};

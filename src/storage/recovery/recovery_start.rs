@@ -1,6 +1,6 @@
 use std::path::Path;
 
-use crate::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 
 use super::recover::RecoveryRules;
 use super::scan::ScanStart;

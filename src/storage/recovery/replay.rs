@@ -1,9 +1,9 @@
 use std::path::Path;
 
-use crate::model::{FilePosition, Offset};
-use crate::record::RecordBatchHeader;
 use crate::storage::transactions::marker_reader::MarkerReader;
 use crate::storage::transactions::transaction_state::TransactionState;
+use corelog_base::model::{FilePosition, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 use super::recover::{RecoveryRules, SealedSegmentInfo};
 use super::recovery_start::RecoveryStart;

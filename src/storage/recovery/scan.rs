@@ -3,10 +3,10 @@ use std::path::Path;
 
 use crate::io::fs::File;
 use crate::io::planted::Planted;
-use crate::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
-use crate::model::{FilePosition, LeaderEpoch, Offset};
-use crate::record::header::CRC_COVERS_FROM;
-use crate::record::{HeaderError, RecordBatchHeader};
+use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::record::header::CRC_COVERS_FROM;
+use corelog_base::record::{HeaderError, RecordBatchHeader};
 
 use crate::io::file_error::FileError;
 
@@ -327,8 +327,8 @@ fn read_up_to(source: &mut impl BufRead, out: &mut [u8]) -> io::Result<usize> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::encode::BatchBuilder;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::encode::BatchBuilder;
 
     fn batch(base_offset: i64, epoch: i32, record_count: usize) -> Vec<u8> {
         let mut builder = BatchBuilder::new()

@@ -3,8 +3,8 @@
 use std::ops::Range;
 use std::path::Path;
 
-use crate::model::{FilePosition, LeaderEpoch, Offset};
-use crate::record::RecordBatchHeader;
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 use super::scan::{BadBatch, ScanEnd, ScanStart, ScanStop, scan_cleaned_file, scan_file};
 use crate::io::file_error::FileError;
@@ -63,11 +63,11 @@ fn may_be_gap(stop: ScanStop) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::InflateBounds;
-    use crate::record::encode::BatchBuilder;
-    use crate::record::kept_records::KeptRecords;
-    use crate::record::records::RecordReader;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::InflateBounds;
+    use corelog_base::record::encode::BatchBuilder;
+    use corelog_base::record::kept_records::KeptRecords;
+    use corelog_base::record::records::RecordReader;
 
     fn batch(base_offset: i64, record_count: usize) -> Vec<u8> {
         let mut builder = BatchBuilder::new().base_offset(Offset(base_offset));

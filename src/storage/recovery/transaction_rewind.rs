@@ -3,13 +3,13 @@
 use std::ops::Range;
 use std::path::Path;
 
-use crate::model::{LeaderEpoch, Offset};
 use crate::storage::directory::partition_files::PartitionFiles;
 use crate::storage::recovery::scan::ScanStart;
 use crate::storage::recovery::sealed_scan::scan_sealed;
 use crate::storage::recovery::truncation::{TruncationError, log_path};
 use crate::storage::transactions::marker_reader::MarkerReader;
 use crate::storage::transactions::transaction_state::TransactionState;
+use corelog_base::model::{LeaderEpoch, Offset};
 
 pub(super) struct Rewound {
     /// The log is to end here: at the offset that was asked for, or at the start of a segment.

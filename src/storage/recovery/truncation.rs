@@ -18,9 +18,6 @@ use crate::io::file_error::{FileError, SYNC_LOG};
 use crate::io::fs::{self, File};
 use crate::io::planted::Planted;
 use crate::io::{atomic_file, dir, fault_point};
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
-use crate::record::RecordBatchHeader;
 use crate::storage::checkpoint::{
     CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint,
 };
@@ -36,6 +33,9 @@ use crate::storage::producers::producer_state::{ProducerBatch, ProducerState};
 use crate::storage::recovery::sealed_scan::has_compaction_gaps;
 use crate::storage::recovery::transaction_rewind::rewind;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
+use corelog_base::record::RecordBatchHeader;
 
 /// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
 const UNDER_WAY_FILE: &str = "truncating";

@@ -6,8 +6,8 @@ use std::path::Path;
 use super::scan::{BadBatch, ScanEnd, ScanStop};
 use crate::io::file_error::FileError;
 use crate::io::fs::File;
-use crate::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES};
-use crate::record::RecordBatchHeader;
+use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES};
+use corelog_base::record::RecordBatchHeader;
 
 /// How much is looked at of what should be unwritten.
 const ZEROS_CHECKED_BYTES: u64 = 16 * PAGE_BYTES as u64;
@@ -49,9 +49,9 @@ pub(super) fn ends_at_damage(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, Offset, TimestampMs};
-    use crate::record::encode::BatchBuilder;
     use crate::storage::recovery::scan::{ScanStart, scan_file};
+    use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
+    use corelog_base::record::encode::BatchBuilder;
 
     /// Of two batches of three pages each in prepared space.
     fn is_damage(filling: u8, change: impl FnOnce(&mut [u8])) -> bool {

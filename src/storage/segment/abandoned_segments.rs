@@ -13,8 +13,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use crate::io::fs::{self, File};
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 
 use super::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::io::file_error::FileError;

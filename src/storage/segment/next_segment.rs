@@ -16,8 +16,8 @@ use crate::io::atomic_file;
 use crate::io::fault_point;
 use crate::io::file_error::FileError;
 use crate::io::fs;
-use crate::model::Offset;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName, spare_file};
+use corelog_base::model::Offset;
 
 /// The two names of a segment that is about to be.
 #[derive(Clone, Debug)]

@@ -6,11 +6,11 @@ use std::rc::Rc;
 
 use crate::io::event::Event;
 use crate::io::file_error::FileError;
-use crate::model::{FilePosition, Offset, TimestampMs};
 use crate::storage::index::offset_index::SegmentEnd;
 use crate::storage::index::segment_indexes::SegmentIndexes;
 use crate::storage::log::{LogId, SegmentKey};
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 pub struct SealedSegment {
     base_offset: Offset,

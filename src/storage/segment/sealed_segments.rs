@@ -9,12 +9,12 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use crate::model::{FilePosition, Offset, TimestampMs};
 use crate::storage::cleaner::segment_group::SegmentGroup;
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::log::SegmentKey;
 use crate::storage::retention::{Due, RetentionRules, SegmentAge};
 use crate::storage::segment::sealed_segment::SealedSegment;
+use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 /// A segment whose last write has completed: to be cut to its length, its indexes to be stored.
 pub struct ToSeal {

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// Kafka's names are 20 digits wide, so that they sort as their offsets do.
 const DIGITS: usize = 20;

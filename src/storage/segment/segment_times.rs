@@ -1,9 +1,9 @@
 use std::path::Path;
 
 use crate::io::fs::File;
-use crate::model::TimestampMs;
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::record::RecordBatchHeader;
+use corelog_base::model::TimestampMs;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::record::RecordBatchHeader;
 
 use crate::io::file_error::FileError;
 

@@ -1,10 +1,10 @@
 use std::io::{BufReader, Read};
 use std::path::{Path, PathBuf};
 
-use crate::model::FilePosition;
-use crate::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
-use crate::record::RecordBatchHeader;
-use crate::record::header::CRC_COVERS_FROM;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::header::CRC_COVERS_FROM;
 
 use crate::io::file_error::FileError;
 use crate::storage::journal::overlay::{OverlaidFile, SegmentOverlay};

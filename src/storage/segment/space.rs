@@ -4,8 +4,8 @@
 //! only if it fits in the preallocated space. Otherwise the batch waits for the next step. If the disk is full, the producer therefore gets
 //! the error before any part of the batch is in the log. An idle segment releases its unused space.
 
-use crate::model::FilePosition;
-use crate::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
 
 pub struct PreparedSpace {
     segment_bytes: u64,

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
 use crate::io::checksum_frame::checksum;
-use crate::model::{Offset, ProducerId};
 use crate::storage::transactions::index_file::{self, IndexChanges};
+use corelog_base::model::{Offset, ProducerId};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {

@@ -5,9 +5,9 @@ use std::ops::Range;
 
 use rustc_hash::FxHashSet;
 
-use crate::model::{Offset, ProducerId, TransactionOutcome};
-use crate::record::{RecordBatchHeader, marker};
 use crate::storage::transactions::aborted_index::AbortedIndex;
+use corelog_base::model::{Offset, ProducerId, TransactionOutcome};
+use corelog_base::record::{RecordBatchHeader, marker};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TransactionFault {

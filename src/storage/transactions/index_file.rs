@@ -8,12 +8,12 @@ use std::path::{Path, PathBuf};
 
 use crate::io::atomic_file;
 use crate::io::file_error::FileError;
-use crate::model::{Offset, ProducerId};
 use crate::storage::directory::partition_files::PartitionFiles;
 use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use crate::storage::transactions::aborted_index::{
     AbortedIndex, AbortedTransaction, IndexDigest, SavedFiles,
 };
+use corelog_base::model::{Offset, ProducerId};
 
 pub const ENTRY_BYTES: usize = 34;
 

@@ -4,10 +4,10 @@ use std::path::PathBuf;
 
 use crate::io::file_error::FileError;
 use crate::io::fs::File;
-use crate::model::{FilePosition, LogMark, Offset, TimestampMs};
-use crate::record::RecordBatchHeader;
-use crate::record::marker::{self, MARKER_BYTES_MAX};
 use crate::storage::transactions::transaction_state::TransactionState;
+use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
+use corelog_base::record::RecordBatchHeader;
+use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
 
 pub struct MarkerReader {
     segment: Offset,

@@ -1,12 +1,12 @@
 //! The transactions' part of a producer snapshot. The aborted transactions themselves are in the `.txnindex` files.
 
-use crate::model::{
-    CoordinatorEpoch, FilePosition, LogMark, Offset, ProducerEpoch, ProducerId, TimestampMs,
-};
 use crate::storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
 use crate::storage::transactions::aborted_index::IndexDigest;
 use crate::storage::transactions::transaction_state::{
     Change, OpenTransaction, TransactionState, TransactionalProducer, UNCOMMITTED_CHANGES_MAX,
+};
+use corelog_base::model::{
+    CoordinatorEpoch, FilePosition, LogMark, Offset, ProducerEpoch, ProducerId, TimestampMs,
 };
 
 /// More than the largest state takes.

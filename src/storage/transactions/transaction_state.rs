@@ -4,13 +4,13 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use crate::model::{
+use crate::storage::producers::producer_state::{Expiry, PRODUCERS_PER_PARTITION_MAX};
+use crate::storage::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
+use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs,
     TransactionOutcome,
 };
-use crate::record::RecordBatchHeader;
-use crate::storage::producers::producer_state::{Expiry, PRODUCERS_PER_PARTITION_MAX};
-use crate::storage::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
+use corelog_base::record::RecordBatchHeader;
 
 /// At this many open transactions, a leader refuses the first batch of another one.
 pub const OPEN_TRANSACTIONS_PER_PARTITION_MAX: usize = PRODUCERS_PER_PARTITION_MAX / 2;

@@ -5,7 +5,7 @@ use std::borrow::Cow;
 use maud::{Markup, Render, html};
 
 use super::units;
-use crate::model::TopicName;
+use corelog_base::model::TopicName;
 
 /// A client may choose names of 32 kB. The JSON has them in full.
 const NAME_CHARS_MAX: usize = 250;

@@ -17,8 +17,8 @@ use crate::client::log_dirs::DiskSpace;
 use crate::controller::ClusterView;
 use crate::health::{DiskState, NEARLY_FULL_RATIO};
 use crate::metadata::Member;
-use crate::metrics::{Gauge, MetricsRegistry};
-use crate::model::NodeId;
+use corelog_base::metrics::{Gauge, MetricsRegistry};
+use corelog_base::model::NodeId;
 
 #[derive(Serialize)]
 pub struct Brokers {

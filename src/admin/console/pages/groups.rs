@@ -10,8 +10,8 @@ use crate::admin::console::html::table::{pager, search, table};
 use crate::admin::console::html::units::{count, duration, known, length};
 use crate::admin::console::query::{Paged, Query, link};
 use crate::admin::console::survey::{Coverage, GroupSummary, Surveyed};
-use crate::model::counted;
-use crate::model::internal_topic::OFFSETS_TOPIC;
+use corelog_base::model::counted;
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 
 const TOPICS_NAMED_MAX: usize = 2;
 

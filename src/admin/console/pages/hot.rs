@@ -13,8 +13,8 @@ use crate::admin::console::html::units::{
 use crate::admin::console::query::{Paged, Query};
 use crate::admin::console::survey::{Coverage, Surveyed};
 use crate::metadata::Topic;
-use crate::model::counted;
 use crate::skew::{HotKey, KEYS_VISIBLE_CONFIG, Load, PartitionLoad, ShardLoad, Skew};
+use corelog_base::model::counted;
 
 /// A partition or shard with this many times its even share is highlighted.
 const HOT_FACTOR: f64 = 2.0;

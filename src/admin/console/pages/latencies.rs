@@ -11,7 +11,7 @@ use crate::admin::console::html::table::Column::{Number, Text};
 use crate::admin::console::html::table::table;
 use crate::admin::console::html::units::{count, known, latency, size};
 use crate::admin::metrics_page::api_name;
-use crate::metrics::{ApiFigures, Latency, LatencyHistogram, ShardFigures, Stage};
+use corelog_base::metrics::{ApiFigures, Latency, LatencyHistogram, ShardFigures, Stage};
 
 #[derive(Serialize)]
 pub(super) struct Latencies {

@@ -31,11 +31,11 @@ use super::survey::Coverage;
 use crate::admin::cluster_state::cluster_state;
 use crate::admin::viewer::Viewer;
 use crate::authorizer::{Operation, Resource};
-use crate::config::ConfigError;
 use crate::controller::ClusterView;
 use crate::health::{ClusterState, TopicState};
 use crate::metadata::Topic;
-use crate::model::NodeId;
+use corelog_base::config::ConfigError;
+use corelog_base::model::NodeId;
 
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;

@@ -12,8 +12,8 @@ use crate::admin::console::html::parts::{Tone, fact, toned_fact};
 use crate::admin::console::html::units::{self, byte_rate, count, known, percent, size};
 use crate::admin::console::lock;
 use crate::admin::process::ProcessFigures;
-use crate::metrics::{Counter, Gauge, ShardFigures};
-use crate::model::counted;
+use corelog_base::metrics::{Counter, Gauge, ShardFigures};
+use corelog_base::model::counted;
 
 /// A disk that fills up within this time is highlighted.
 const FULL_SOON_SECONDS: f64 = 86_400.0;

@@ -14,7 +14,7 @@ use crate::admin::console::query::{Paged, Query};
 use crate::admin::console::survey::{Coverage, Logs, Surveyed};
 use crate::client::metadata::TopicPartition;
 use crate::health::{PartitionState, ProblemKind, TopicState};
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 #[derive(Serialize)]
 pub struct Partitions {

@@ -14,8 +14,8 @@ use crate::admin::console::html::units::{byte_rate, known, length, rate, size};
 use crate::admin::console::query::{Paged, Query, link};
 use crate::admin::console::survey::{Coverage, Logs, Surveyed};
 use crate::authorizer::{Operation, Resource};
-use crate::config::Source;
 use crate::metadata::Topic;
+use corelog_base::config::Source;
 
 #[derive(Serialize)]
 pub struct TopicPage {

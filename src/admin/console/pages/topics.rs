@@ -12,7 +12,7 @@ use crate::admin::console::html::units::{known, length, size};
 use crate::admin::console::query::{Paged, Query};
 use crate::admin::console::survey::{Coverage, Logs, Surveyed};
 use crate::health::TopicState;
-use crate::model::internal_topic::is_internal;
+use corelog_base::model::internal_topic::is_internal;
 
 #[derive(Serialize)]
 pub struct Topics {

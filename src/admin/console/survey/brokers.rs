@@ -15,10 +15,10 @@ use crate::client::metadata::{Broker, TopicPartition};
 use crate::client::offsets::OffsetAt;
 use crate::client::security::Security;
 use crate::client::wait::Wait;
-use crate::config::BrokerConfig;
 use crate::controller::ClusterView;
 use crate::metadata::{MetadataImage, Partition};
-use crate::model::{NodeId, Offset, PartitionIndex};
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::{NodeId, Offset, PartitionIndex};
 
 /// For a connection, and for each request with its retries.
 const TIMEOUT: Duration = Duration::from_secs(2);

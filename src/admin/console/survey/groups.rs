@@ -16,9 +16,9 @@ use crate::client::groups::ListedGroup;
 use crate::client::lag::{self, Ends, GroupLag};
 use crate::client::metadata::{Broker, TopicPartition};
 use crate::client::offsets::OffsetAt;
-use crate::model::internal_topic::OFFSETS_TOPIC;
-use crate::model::{NodeId, Offset};
-use crate::record::RecordBatchHeader;
+use corelog_base::model::internal_topic::OFFSETS_TOPIC;
+use corelog_base::model::{NodeId, Offset};
+use corelog_base::record::RecordBatchHeader;
 
 /// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;

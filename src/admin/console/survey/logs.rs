@@ -8,7 +8,7 @@ use super::brokers::Peers;
 use crate::client::metadata::TopicPartition;
 use crate::client::offsets::OffsetAt;
 use crate::client::sizes::ReplicaSizes;
-use crate::model::{NodeId, Offset};
+use corelog_base::model::{NodeId, Offset};
 
 /// Without a recent survey to compare with, the logs are read twice, this far apart.
 const FIRST_RATE_INTERVAL: Duration = Duration::from_millis(500);

@@ -16,10 +16,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::cached::{Aged, Cached};
-use crate::config::BrokerConfig;
 use crate::controller::ClusterView;
 use crate::skew::{self, Skew};
 use brokers::Peers;
+use corelog_base::config::BrokerConfig;
 pub(super) use groups::{GroupDetail, GroupSummary};
 pub(super) use logs::Logs;
 pub(super) use nodes::Nodes;

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::brokers::Peers;
 use crate::client::configs::Resource;
 use crate::client::log_dirs::DiskSpace;
-use crate::config::HostPort;
-use crate::model::{NodeId, SecurityProtocol};
+use corelog_base::config::HostPort;
+use corelog_base::model::{NodeId, SecurityProtocol};
 
 pub type Nodes = BTreeMap<NodeId, BrokerAnswer>;
 

@@ -4,7 +4,7 @@ use crate::metadata::{
     ClusterId, NodeRecord, Operation, PatternType, Permission, QuotaEntity, QuotaName,
     ResourceType, decode_records, encode_records, layout_version_of,
 };
-use crate::model::{ScramCredential, ScramMechanism};
+use corelog_base::model::{ScramCredential, ScramMechanism};
 
 fn empty() -> MetadataImage {
     MetadataImage::new(ClusterId::from_bits(1))

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::config::HostPort;
 use crate::controller::log::founded;
 use crate::metadata::{ClusterId, Member, NodeRecord, Seat};
-use crate::model::NodeId;
 use crate::peer::RaftKind;
+use corelog_base::config::HostPort;
+use corelog_base::model::NodeId;
 
 const LEADER: DirectoryId = DirectoryId(1);
 const LEARNER: DirectoryId = DirectoryId(2);

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::model::limits::PAGE_BYTES;
+use corelog_base::model::limits::PAGE_BYTES;
 
 /// What a device writes whole or not at all.
 const SECTOR_BYTES: usize = 512;

@@ -16,7 +16,7 @@ use super::*;
 use crate::io::executor::{block_on, timeout, yield_now};
 use crate::io::net::{Connection, Reader, bind};
 use crate::io::random::test_seed;
-use crate::model::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
+use corelog_base::model::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
 
 /// Only the header is real.
 const KEY_WITH_MD5_AND_DES: &str = "-----BEGIN ENCRYPTED PRIVATE KEY-----

@@ -11,13 +11,13 @@ use crate::group::{
 use crate::io::fs::File;
 use crate::io::random;
 use crate::metadata::{DirectoryId, MetadataRecord, Partition};
-use crate::metrics::Counter;
-use crate::model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicName};
 use crate::partition::leader::Acks;
-use crate::record::encode::BatchBuilder;
 use crate::shard::command::PartitionError;
 use crate::shard::test_shard::TestShard;
 use bytes::Bytes;
+use corelog_base::metrics::Counter;
+use corelog_base::model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicName};
+use corelog_base::record::encode::BatchBuilder;
 use std::sync::Arc;
 
 fn ask(

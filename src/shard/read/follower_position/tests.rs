@@ -3,7 +3,6 @@ use std::sync::{Arc, Weak};
 
 use super::*;
 use crate::io::clock::Monotonic;
-use crate::model::{LeaderEpoch, NodeId, Offset};
 use crate::shard::call::ReplyTo;
 use crate::shard::command::{
     ListOffsetsItem, OffsetAt, ReadBounds, ReadReply, ReadRequest, WatchItem,
@@ -11,6 +10,7 @@ use crate::shard::command::{
 use crate::shard::long_poll::LongPoll;
 use crate::shard::session_watch::SessionChanges;
 use crate::shard::test_shard::TestShard;
+use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 
 const LEADER: NodeId = NodeId(2);
 const SUBSCRIPTION: u64 = 7;

@@ -10,9 +10,6 @@ use rustc_hash::FxHashMap;
 use crate::io::planted::Planted;
 use crate::io::{archive, executor};
 use crate::metadata::LogEnd;
-use crate::model::{
-    BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
-};
 use crate::peer::replication_message::{
     Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
 };
@@ -31,6 +28,9 @@ use crate::shard::replication::follower::subscription::{self, Subscription};
 use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::write::intake::Intake;
 use crate::storage::copied_run::CopiedRun;
+use corelog_base::model::{
+    BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
+};
 
 /// The pause before reconnecting. It doubles after each failed attempt.
 const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(10);

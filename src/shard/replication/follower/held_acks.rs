@@ -3,11 +3,11 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use crate::config::ThrottleSide;
 use crate::io::event::Signal;
-use crate::model::Offset;
 use crate::peer::replication_message::Ticket;
 use crate::shard::disk_scheduler::{DiskScheduler, ThrottleDebt};
+use corelog_base::config::ThrottleSide;
+use corelog_base::model::Offset;
 
 #[derive(Default)]
 pub struct HeldAcks {

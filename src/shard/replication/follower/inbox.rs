@@ -9,13 +9,13 @@ use bytes::Bytes;
 use crate::io::archive;
 use crate::io::chunk::ChunkPool;
 use crate::io::recv::RecvPool;
-use crate::model::FilePosition;
-use crate::model::limits::RECV_BUF_BYTES_MIN;
 use crate::peer::replication_message::{Delivery, FromLeader, Ticket};
 use crate::peer::{Inflow, Refusal, StreamEnd};
 use crate::replication::run_check::{BadRun, RunCheck};
 use crate::shard::replication::follower::partial_run::PartialRun;
 use crate::storage::copied_run::CopiedRun;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
 
 /// A run of at least this size is received directly into the chunks that will be written. Smaller runs are received together and then
 /// copied.
@@ -195,9 +195,9 @@ fn out_of_turn() -> StreamEnd {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
     use crate::peer::Flow;
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
 
     /// Sends `items`, each given as (partition, subscription, size, run size). Returns how many are accepted before the first rejection.
     async fn taken_count(shard: &TestShard, items: &[(i32, u64, u32, u32)]) -> usize {

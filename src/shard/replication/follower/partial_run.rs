@@ -2,11 +2,11 @@
 
 use crate::io::chunk::{ChunkPool, OpenChunk};
 use crate::io::executor;
-use crate::model::FilePosition;
-use crate::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use crate::peer::{Inflow, StreamEnd};
 use crate::replication::run_check::{BadRun, RunCheck};
 use crate::storage::copied_run::CopiedRun;
+use corelog_base::model::FilePosition;
+use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
 /// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
 const MAKING_WAY_CHUNK_BYTES: usize = 256 * 1024;

@@ -4,7 +4,6 @@ use std::rc::Rc;
 
 use crate::io::planted::Planted;
 use crate::metadata::LogEnd;
-use crate::model::{FilePosition, Offset};
 use crate::peer::replication_message::{FromFollower, Position, Ticket};
 use crate::replication::receive_state::ReceiveState;
 use crate::replication::run_check::RunCheck;
@@ -13,6 +12,7 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::replication::follower::truncations::Truncations;
 use crate::shard::replication::throttle::Throttles;
+use corelog_base::model::{FilePosition, Offset};
 
 pub struct Subscription {
     partition: Rc<HostedPartition>,

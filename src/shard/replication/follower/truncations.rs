@@ -8,7 +8,6 @@ use std::rc::Rc;
 use crate::io::event::Signal;
 use crate::io::executor;
 use crate::io::turns::Turn;
-use crate::model::{LeaderEpoch, Offset};
 use crate::peer::replication_message::{Cut, Span};
 use crate::replication::divergence;
 use crate::shard::context::ShardContext;
@@ -17,6 +16,7 @@ use crate::shard::hosted::table::PartitionTable;
 use crate::shard::lifecycle::hosting::Hosting;
 use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
 use crate::storage::recovery::truncation::TruncationError;
+use corelog_base::model::{LeaderEpoch, Offset};
 
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
 const CUTS_AT_ONCE_MAX: usize = 64;

@@ -8,8 +8,8 @@ use std::rc::Rc;
 use crate::controller::ControllerCommand;
 use crate::io::event::Signal;
 use crate::metadata::{Nodes, Partition, Petition, Wish};
-use crate::model::TopicPartition;
 use crate::shard::context::ShardContext;
+use corelog_base::model::TopicPartition;
 
 pub struct AlterPartitionQueue {
     context: Rc<ShardContext>,

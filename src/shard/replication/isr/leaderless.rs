@@ -8,8 +8,8 @@ use rustc_hash::FxHashMap;
 
 use crate::io::clock::Monotonic;
 use crate::metadata::{MetadataImage, Nodes, Partition, Wish};
-use crate::model::{NodeId, TopicPartition};
 use crate::shard::hosted::partition::HostedPartition;
+use corelog_base::model::{NodeId, TopicPartition};
 
 /// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
 /// same time, the broker logs a warning for the operator.

@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use crate::metadata::{Partition, Wish};
-use crate::metrics::Gauge;
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::partition::HostedPartition;
+use corelog_base::metrics::Gauge;
 
 /// `min.insync.replicas` once the reassignment has completed.
 pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) -> usize {

@@ -6,8 +6,6 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::metadata::{Loss, Nodes, Partition, Wish};
-use crate::metrics::Gauge;
-use crate::model::TopicPartition;
 use crate::partition::leader::Acks;
 use crate::shard::command::PartitionError;
 use crate::shard::context::ShardContext;
@@ -20,6 +18,8 @@ use crate::shard::replication::isr::reassignments;
 use crate::shard::replication::isr::transfers::LeadershipTransfers;
 use crate::shard::replication::leader::connections::FollowerConnections;
 use crate::shard::upkeep::retention::Retention;
+use corelog_base::metrics::Gauge;
+use corelog_base::model::TopicPartition;
 
 const ROUND: Duration = Duration::from_millis(250);
 

@@ -8,10 +8,8 @@ use std::rc::Rc;
 use futures_lite::future;
 use rustc_hash::FxHashSet;
 
-use crate::config::ThrottleSide;
 use crate::io::event::Signal;
 use crate::io::executor;
-use crate::model::TopicPartition;
 use crate::peer::replication_message::{Cut, Span, Ticket};
 use crate::replication::window::Lane;
 use crate::shard::attention::Attention;
@@ -22,6 +20,8 @@ use crate::shard::replication::leader::subscription::{Run, Subscription};
 use crate::shard::replication::leader::subscriptions::Subscriptions;
 use crate::shard::replication::repair::requests::{Checked, RepairRequests};
 use crate::shard::replication::throttle::Throttled;
+use corelog_base::config::ThrottleSide;
+use corelog_base::model::TopicPartition;
 
 pub struct CatchUp {
     context: Rc<ShardContext>,

@@ -7,8 +7,6 @@ use rustc_hash::FxHashSet;
 
 use crate::io::clock::Monotonic;
 use crate::io::{archive, executor};
-use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
-use crate::model::{NodeId, TopicPartition};
 use crate::peer::replication_message::{FromFollower, Report, Ticket};
 use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
 use crate::replication::liveness::Liveness;
@@ -22,6 +20,8 @@ use crate::shard::replication::leader::catch_up::CatchUp;
 use crate::shard::replication::leader::outbox::Message;
 use crate::shard::replication::leader::subscription::LiveStep;
 use crate::shard::replication::leader::subscriptions::Subscriptions;
+use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use corelog_base::model::{NodeId, TopicPartition};
 
 pub struct FollowerConnection {
     context: Rc<ShardContext>,

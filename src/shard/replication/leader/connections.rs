@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use crate::io::clock::Monotonic;
-use crate::model::{NodeId, TopicPartition};
 use crate::peer::ShardStream;
 use crate::shard::context::ShardContext;
 use crate::shard::disk_guard::Room;
 use crate::shard::hosted::replies::Replies;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::replication::leader::connection::FollowerConnection;
+use corelog_base::model::{NodeId, TopicPartition};
 
 pub struct FollowerConnections {
     context: Rc<ShardContext>,

@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::model::limits::PARTITIONS_PER_CLUSTER_MAX;
-use crate::model::{FilePosition, Offset};
 use crate::peer::replication_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 use crate::replication::window::Lane;
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use corelog_base::model::{FilePosition, Offset};
 
 /// A message stops taking items from a queue once it has at least this many bytes from that queue. While a queue holds this many bytes, the
 /// leader reads no more batches for it.
@@ -187,7 +187,7 @@ impl Item {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+    use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
 
     const UNIT_BYTES: usize = PART_BYTES / 8;
     const MESSAGE: usize = MESSAGE_BYTES / UNIT_BYTES;

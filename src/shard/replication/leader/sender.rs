@@ -3,7 +3,6 @@
 use std::rc::Rc;
 
 use crate::io::clock::Monotonic;
-use crate::model::Offset;
 use crate::partition::followers::ProbeRound;
 use crate::peer::replication_message::{Cut, Report, Ticket, wants_receipt};
 use crate::replication::probes::{Probed, Probes};
@@ -11,6 +10,7 @@ use crate::replication::receipts::Receipts;
 use crate::replication::window::{Lane, Window};
 use crate::shard::replication::leader::outbox::{Message, Outbox, Pace};
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::Offset;
 
 /// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
 const RUN_BYTES_MAX: usize = 1024 * 1024;
@@ -110,7 +110,7 @@ impl Sender {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+    use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
 
     const TICKET: Ticket = Ticket {
         partition: TopicPartition {

@@ -3,7 +3,6 @@
 
 use std::rc::Rc;
 
-use crate::model::{NodeId, Offset};
 use crate::partition::followers::{Followers, ProbeRound, SubscriptionId};
 use crate::peer::replication_message::Ticket;
 use crate::replication::send_state::{NeverSent, SendState};
@@ -15,6 +14,7 @@ use crate::shard::replication::leader::sender::Sender;
 use crate::shard::replication::throttle::{Throttled, Throttles};
 use crate::storage::log::ReadPlace;
 use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::{NodeId, Offset};
 
 pub struct Subscription {
     ticket: Ticket,

@@ -13,7 +13,6 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::model::{NodeId, Offset, TopicPartition};
 use crate::partition::followers::SubscriptionId;
 use crate::peer::Identity;
 use crate::peer::replication_message::{Cut, Position, Ticket};
@@ -27,6 +26,7 @@ use crate::shard::hosted::table::PartitionTable;
 use crate::shard::replication::backlog;
 use crate::shard::replication::leader::sender::Sender;
 use crate::shard::replication::leader::subscription::{LiveStep, Subscription};
+use corelog_base::model::{NodeId, Offset, TopicPartition};
 
 pub struct Subscriptions {
     context: Rc<ShardContext>,

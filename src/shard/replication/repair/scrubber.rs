@@ -9,13 +9,13 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use crate::io::executor;
-use crate::model::limits::READ_BLOCK_BYTES;
-use crate::model::{Offset, TopicPartition};
 use crate::shard::context::ShardContext;
 use crate::shard::hosted::table::PartitionTable;
 use crate::shard::paid_until::Background;
 use crate::shard::replication::backlog;
 use crate::storage::log::LogId;
+use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_base::model::{Offset, TopicPartition};
 
 /// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.
 const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
@@ -123,10 +123,10 @@ impl Scrubber {
 mod tests {
     use super::*;
     use crate::io::fs;
-    use crate::model::NodeId;
     use crate::shard::command::PartitionError;
     use crate::shard::hosted::table::Occasion;
     use crate::shard::test_shard::TestShard;
+    use corelog_base::model::NodeId;
 
     #[test]
     fn a_log_that_the_start_could_not_open_is_read_when_it_is_open() {

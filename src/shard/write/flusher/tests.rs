@@ -2,15 +2,15 @@ use std::time::Duration;
 
 use crate::io::executor;
 use crate::io::simulation::DiskFaults;
-use crate::metrics::Counter;
-use crate::model::limits::PAGE_BYTES;
-use crate::model::{Offset, TimestampMs};
 use crate::shard::command::PartitionError;
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::test_shard::TestShard;
 use crate::shard::write::caching::Caching;
 use crate::shard::write::queue::WriteQueue;
 use crate::storage::appender::Urgency;
+use corelog_base::metrics::Counter;
+use corelog_base::model::limits::PAGE_BYTES;
+use corelog_base::model::{Offset, TimestampMs};
 
 #[test]
 fn the_batches_of_one_turn_share_a_write() {

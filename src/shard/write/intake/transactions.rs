@@ -12,11 +12,9 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 
 use crate::io::executor;
-use crate::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
 use crate::partition::leader::Acks;
 use crate::partition::replica::ProducerRefusal;
 use crate::partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
-use crate::record::{RecordBatchHeader, marker};
 use crate::shard::call::Call;
 use crate::shard::command::{
     AppendReply, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
@@ -26,6 +24,8 @@ use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::hosted::token::{AppendReceipt, AppendToken};
 use crate::shard::reply_group::ReplySlot;
 use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
+use corelog_base::record::{RecordBatchHeader, marker};
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
 

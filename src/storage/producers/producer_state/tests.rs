@@ -241,7 +241,11 @@ fn header(sequence: i32, day: u64) -> RecordBatchHeader {
         producer_epoch: ProducerEpoch(0),
         base_sequence: Sequence(sequence),
         max_timestamp: TimestampMs((day * DAY_MS) as i64),
-        ..RecordBatchHeader::filler(Offset(sequence.into()), 1, crate::model::LeaderEpoch::FIRST)
+        ..RecordBatchHeader::filler(
+            Offset(sequence.into()),
+            1,
+            corelog_base::model::LeaderEpoch::FIRST,
+        )
     }
 }
 

@@ -3,13 +3,13 @@
 use tracing::warn;
 
 use crate::io::file_error::FileError;
-use crate::model::{FilePosition, Offset};
 use crate::storage::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
 use crate::storage::directory::partition_files;
 use crate::storage::index::index_builder::IndexLengths;
 use crate::storage::index::index_files::IndexTail;
 use crate::storage::producers::producer_snapshot;
 use crate::storage::recovery::replay::Replay;
+use corelog_base::model::{FilePosition, Offset};
 
 use super::Recovery;
 

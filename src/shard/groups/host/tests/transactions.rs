@@ -5,12 +5,12 @@ use std::pin::Pin;
 
 use super::*;
 use crate::group::OffsetTransaction;
-use crate::model::TransactionOutcome::{self, Abort, Commit};
-use crate::model::{
-    CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, TransactionFlow, TransactionalId,
-};
 use crate::shard::command::MarkerSender;
 use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use corelog_base::model::TransactionOutcome::{self, Abort, Commit};
+use corelog_base::model::{
+    CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, TransactionFlow, TransactionalId,
+};
 
 /// A transaction coordinator that gives this answer after a second.
 struct Answering(Cell<Result<(), VerifyRefusal>>);

@@ -1,6 +1,5 @@
 use super::*;
 use crate::metadata::{LogEnd, NodeRecord, Registration};
-use crate::model::{BrokerEpoch, LeaderEpoch, Offset};
 use crate::partition::followers::SubscriptionId;
 use crate::partition::leader::Acks;
 use crate::peer::replication_message::{FollowerStatus, FromLeader, Position};
@@ -10,6 +9,7 @@ use crate::shard::command::{AppendItem, AppendRequest, PartitionError, ReadItem,
 use crate::shard::hosted::partition::HostedPartition;
 use crate::shard::session_watch::SessionChanges;
 use crate::shard::test_shard::{TestShard, batch};
+use corelog_base::model::{BrokerEpoch, LeaderEpoch, Offset};
 use std::sync::Arc;
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The architecture as a test: `architecture/rules.rs` holds the table of layers and the rules that no compiler knows;
+//! The architecture as a test: `architecture/rules.rs` holds the rules that Cargo cannot enforce;
 //! here they are applied to the repository, and the documents are held to what exists.
 
 #[path = "architecture/one_world.rs"]
@@ -19,7 +19,7 @@ use rules::{FILE_LINES_MAX, LONGER_FILES, Source, UNSAFE_PLACES, Violation, chec
 /// The way of a write: the files a newcomer reads, in this order.
 const READING_ORDER: [&str; 7] = [
     "src/server/connection.rs",
-    "src/api/produce.rs",
+    "src/api/records/produce.rs",
     "src/shard/router.rs",
     "src/partition/replica.rs",
     "src/storage/log.rs",

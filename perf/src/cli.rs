@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args, Parser, Subcommand};
 use clap_complete::Shell;
-use corelog::client::security::SecurityArguments;
+use corelog_client::security::SecurityArguments;
 
 use crate::commands::commits::CommitsArgs;
 use crate::commands::local::LocalArgs;

@@ -17,13 +17,13 @@ use super::readiness::{Phase, Readiness};
 use super::server::AdminError;
 use super::viewer::Viewer;
 use super::worker::Worker;
-use crate::authorizer::{Operation, Resource};
-use crate::controller::ClusterWatch;
-use crate::io::tls::ServerTls;
-use crate::metadata::MetadataImage;
-use crate::sasl::Authenticator;
 use corelog_base::config::{ADMIN_TLS_NAME, AuthorizerConfig, BrokerConfig};
 use corelog_base::model::{Principal, TimestampMs};
+use corelog_controller::ClusterWatch;
+use corelog_io::tls::ServerTls;
+use corelog_metadata::MetadataImage;
+use corelog_metadata::authorizer::{Operation, Resource};
+use corelog_sasl::Authenticator;
 
 /// A failed login is answered this late, which limits the rate of guesses.
 const FAILURE_DELAY: Duration = Duration::from_millis(100);

@@ -4,9 +4,9 @@ use axum::http::StatusCode;
 
 use super::cluster_state::cluster_state;
 use super::viewer::Viewer;
-use crate::controller::ClusterView;
-use crate::health::{self, ProblemKind};
 use corelog_base::config::BrokerConfig;
+use corelog_controller::ClusterView;
+use corelog_metadata::health::{self, ProblemKind};
 
 /// Returns the status and the JSON body. `view` is `None` until the node has joined its cluster.
 pub(super) fn respond(

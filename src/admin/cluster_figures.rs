@@ -8,8 +8,8 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use crate::controller::{ClusterView, ClusterWatch, HealingState};
-use crate::metadata::{Member, Seat};
+use corelog_controller::{ClusterView, ClusterWatch, HealingState};
+use corelog_metadata::{Member, Seat};
 
 /// A name, its help, and how it is read.
 type Figure<Read> = (&'static str, &'static str, Read);

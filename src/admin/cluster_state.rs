@@ -1,10 +1,10 @@
 //! Converts this node's metadata into the input of the health checks.
 
-use crate::controller::ClusterView;
-use crate::health::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
-use crate::metadata::{Nodes, Topic};
 use corelog_base::config::{BrokerConfig, ConfigError};
 use corelog_base::model::NodeId;
+use corelog_controller::ClusterView;
+use corelog_metadata::health::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
+use corelog_metadata::{Nodes, Topic};
 
 /// `config` is the node's static config.
 pub(super) fn cluster_state(

@@ -15,9 +15,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Sleep, sleep};
 use tokio_rustls::{Accept, TlsAcceptor};
 
-use crate::io::tls::{ServerTls, TlsFailure};
 use corelog_base::model::Principal;
 use corelog_base::model::limits::ADMIN_CONNECTIONS_MAX;
+use corelog_io::tls::{ServerTls, TlsFailure};
 
 /// How long one connection to the admin listener may last, whatever it does. Then it is closed.
 const ADMIN_CONNECTION_LIFETIME_MS: u64 = 10_000;

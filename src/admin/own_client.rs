@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::client::security::{Security, read_properties};
-use crate::sasl::jaas;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::SecurityProtocol;
+use corelog_client::security::{Security, read_properties};
+use corelog_sasl::jaas;
 
 /// Blocks. It reads the files on each call, so that renewed certificates and passwords apply without a restart.
 pub(super) fn security(config: &BrokerConfig) -> Result<Security, String> {

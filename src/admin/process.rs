@@ -5,7 +5,7 @@ use std::io;
 use std::os::unix::fs::FileExt;
 use std::sync::{Mutex, OnceLock, PoisonError};
 
-use crate::io::descriptors::{self, OpenDescriptors};
+use corelog_io::descriptors::{self, OpenDescriptors};
 
 /// What `/proc` is read through: opened once and kept, since the figures matter most when there is no descriptor left to open it with.
 static SOURCES: OnceLock<Mutex<Sources>> = OnceLock::new();

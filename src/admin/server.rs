@@ -30,9 +30,9 @@ use super::readiness::{Phase, Readiness};
 use super::series::Series;
 use super::tls_figures::TlsFigures;
 use super::viewer::Viewer;
-use crate::controller::ClusterWatch;
 use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::metrics::{Gauge, MetricsRegistry};
+use corelog_controller::ClusterWatch;
 
 #[derive(Debug, thiserror::Error)]
 pub enum AdminError {

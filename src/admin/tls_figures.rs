@@ -8,8 +8,8 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
-use crate::controller::ClusterWatch;
-use crate::io::tls::ServerTls;
+use corelog_controller::ClusterWatch;
+use corelog_io::tls::ServerTls;
 
 type ReadGauge = fn(&ServerTls) -> i64;
 

@@ -3,11 +3,11 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use crate::authorizer::{Authorizer, Operation, Resource};
-use crate::health::ClusterState;
-use crate::metadata::{Acls, MetadataImage};
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::model::Principal;
+use corelog_metadata::authorizer::{Authorizer, Operation, Resource};
+use corelog_metadata::health::ClusterState;
+use corelog_metadata::{Acls, MetadataImage};
 
 /// No topic can have this name.
 const HIDDEN_TOPIC: &str = "(hidden)";

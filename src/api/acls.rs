@@ -18,12 +18,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::text::{message, text};
-use crate::authorizer::{HostPattern, InvalidHost};
-use crate::controller::{ControllerCommand, Reply, SecurityChangeError};
-use crate::metadata::{
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::text::{message, text};
+use corelog_controller::{ControllerCommand, Reply, SecurityChangeError};
+use corelog_metadata::authorizer::{HostPattern, InvalidHost};
+use corelog_metadata::{
     Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType,
 };
 

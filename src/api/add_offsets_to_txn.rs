@@ -3,12 +3,12 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
-use crate::api::context::ApiContext;
-use crate::api::transaction_coordinator::{ask, code_for, producer};
-use crate::api::{error_code, internal_topics};
-use crate::transaction::TransactionRequest;
+use crate::context::ApiContext;
+use crate::transaction_coordinator::{ask, code_for, producer};
+use crate::{error_code, internal_topics};
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{TransactionFlow, TransactionalId};
+use corelog_coordinator::transaction::TransactionRequest;
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 const ABORTABLE_FROM: i16 = 4;

@@ -7,14 +7,14 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::gate::Operation;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::transaction_coordinator::{ask, code_for, producer};
-use crate::transaction::TransactionRequest;
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::Operation;
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::transaction_coordinator::{ask, code_for, producer};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{PartitionIndex, TopicPartition, TransactionFlow, TransactionalId};
+use corelog_coordinator::transaction::TransactionRequest;
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use crate::api::gate::Gate;
-use crate::controller::ControllerClient;
-use crate::metadata::MetadataImage;
+use crate::gate::Gate;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::NodeId;
+use corelog_controller::ControllerClient;
+use corelog_metadata::MetadataImage;
 
 /// What the admin APIs see and ask: the metadata as this shard has it, and the controller. A trait, so that they are tested
 /// against a controller without shards.

@@ -5,11 +5,11 @@ use kafka_protocol::messages::alter_configs_response::{
     AlterConfigsResourceResponse, AlterConfigsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::config_changes::{self, ChangeRefusal};
-use crate::api::store_changes;
-use crate::api::text::message;
-use crate::controller::SettingsChange;
+use crate::admin_context::AdminContext;
+use crate::config_changes::{self, ChangeRefusal};
+use crate::store_changes;
+use crate::text::message;
+use corelog_controller::SettingsChange;
 
 pub async fn handle(
     context: impl AdminContext,
@@ -57,8 +57,8 @@ fn settings(resource: &AlterConfigsResource) -> SettingsChange {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::config_resource::TOPIC;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::config_resource::TOPIC;
+    use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::messages::alter_configs_request::AlterableConfig;
 
     fn alter(

@@ -11,13 +11,13 @@ use kafka_protocol::messages::{
     AlterPartitionReassignmentsRequest, AlterPartitionReassignmentsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::text::message;
-use crate::controller::{ControllerCommand, NotStored, Reassignment};
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::text::message;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{NodeId, PartitionIndex};
 use corelog_base::protocol::own_tags::KEEP_REASSIGNMENTS_IN_PROGRESS;
+use corelog_controller::{ControllerCommand, NotStored, Reassignment};
 
 /// Responds when the reassignments have started. They complete later.
 pub async fn handle(

@@ -7,10 +7,10 @@ use kafka_protocol::messages::api_versions_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::transaction_coordinator::are_available;
-use crate::metadata::{ClusterLevel, MetadataImage};
+use crate::admin_context::AdminContext;
+use crate::transaction_coordinator::are_available;
 use corelog_base::protocol::api_versions;
+use corelog_metadata::{ClusterLevel, MetadataImage};
 
 /// From this version on a client says what it is.
 const CLIENT_NAMED_FROM: i16 = 3;
@@ -93,7 +93,7 @@ fn is_software_name(name: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
 
     #[test]
     fn transaction_version_is_finalized_if_the_cluster_level_and_the_config_allow_it() {

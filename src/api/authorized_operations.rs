@@ -1,8 +1,8 @@
 //! Builds the authorized-operations bit sets of KIP-430. Each set holds the operations that apply to its resource and that the client may
 //! perform.
 
-use crate::api::gate::Operation::{self, *};
-use crate::api::gate::{Gate, Resource};
+use crate::gate::Operation::{self, *};
+use crate::gate::{Gate, Resource};
 
 /// The client did not request the set.
 const NOT_ASKED: i32 = i32::MIN;
@@ -60,7 +60,7 @@ fn bits(gate: &impl Gate, resource: Resource<'_>, operations: &[Operation], is_a
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::TestContext;
+    use crate::test_context::TestContext;
 
     #[test]
     fn the_bit_sets_without_an_authorizer_are_kafkas() {

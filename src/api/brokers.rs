@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use kafka_protocol::messages::BrokerId;
 
-use crate::api::admin_context::AdminContext;
-use crate::metadata::{MetadataImage, Nodes, Partition, Registration};
+use crate::admin_context::AdminContext;
 use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
+use corelog_metadata::{MetadataImage, Nodes, Partition, Registration};
 
 pub struct Brokers<'a> {
     image: Arc<MetadataImage>,

@@ -12,13 +12,13 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::text::{message, text};
-use crate::controller::{ControllerCommand, NotStored, QuotaChange};
-use crate::metadata::{QuotaEntity, QuotaName};
-use crate::quota::Direction;
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::text::{message, text};
+use corelog_controller::{ControllerCommand, NotStored, QuotaChange};
+use corelog_metadata::quota::Direction;
+use corelog_metadata::{QuotaEntity, QuotaName};
 
 const USER: &str = "user";
 const CLIENT_ID: &str = "client-id";

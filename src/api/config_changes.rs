@@ -3,11 +3,11 @@
 
 use kafka_protocol::ResponseError;
 
-use crate::api::config_resource::{authorize, config_resource};
-use crate::api::error_code;
-use crate::api::gate::{DENIED, Gate, Operation};
-use crate::controller::ControllerClient;
-use crate::controller::{ConfigChange, ControllerCommand, SettingsChange};
+use crate::config_resource::{authorize, config_resource};
+use crate::error_code;
+use crate::gate::{DENIED, Gate, Operation};
+use corelog_controller::ControllerClient;
+use corelog_controller::{ConfigChange, ControllerCommand, SettingsChange};
 
 /// Why a resource's settings stay as they are.
 #[derive(Clone, Debug)]

@@ -2,9 +2,9 @@
 
 use kafka_protocol::ResponseError;
 
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::controller::ConfigResource;
+use crate::gate::{Gate, Operation, Resource};
 use corelog_base::model::NodeId;
+use corelog_controller::ConfigResource;
 
 /// Kafka's numbers of what can have settings.
 pub const TOPIC: i8 = 2;

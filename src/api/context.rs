@@ -5,17 +5,17 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::api::fetch_session_cache::ConnectionSession;
-use crate::api::gate::GateState;
-use crate::api::throttle::Throttle;
-use crate::controller::ClusterWatch;
-use crate::metadata::{MetadataImage, Topic};
-use crate::shard::runtime::Shard;
+use crate::fetch_session_cache::ConnectionSession;
+use crate::gate::GateState;
+use crate::throttle::Throttle;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, Principal, TopicId};
+use corelog_controller::ClusterWatch;
+use corelog_metadata::{MetadataImage, Topic};
+use corelog_shard::runtime::Shard;
 
 use super::admin_context::AdminContext;
-use crate::controller::ControllerClient;
+use corelog_controller::ControllerClient;
 
 /// One for each connection; cheap to clone.
 #[derive(Clone)]

@@ -1,10 +1,10 @@
 //! Sends requests to the shards that host their group or transaction coordinators.
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::owners::ByOwner;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{Command, CoordinatorItem};
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::owners::ByOwner;
+use corelog_shard::call::ReplyTo;
+use corelog_shard::command::{Command, CoordinatorItem};
 
 /// The request once for each partition of `topic` that this broker leads.
 pub fn items_of_all<R: Clone>(

@@ -8,12 +8,12 @@ use kafka_protocol::messages::create_partitions_response::{
     CreatePartitionsResponse, CreatePartitionsTopicResult,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::gate::{DENIED, Operation, Resource};
-use crate::api::text::message;
-use crate::controller::{ControllerCommand, NewPartitions};
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::gate::{DENIED, Operation, Resource};
+use crate::text::message;
 use corelog_base::model::NodeId;
+use corelog_controller::{ControllerCommand, NewPartitions};
 
 pub async fn handle(
     context: impl AdminContext,
@@ -85,7 +85,7 @@ fn new_partitions(topic: &CreatePartitionsTopic) -> NewPartitions {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::messages::TopicName as WireTopicName;
 
     fn topic(name: &str, count: i32) -> CreatePartitionsTopic {

@@ -8,14 +8,14 @@ use kafka_protocol::messages::create_topics_response::{
     CreatableTopicConfigs, CreatableTopicResult, CreateTopicsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::gate::{DENIED, Operation, Resource};
-use crate::api::text::{message, text};
-use crate::controller::{ControllerCommand, NewTopic, NewTopicLayout};
-use crate::metadata::Topic;
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::gate::{DENIED, Operation, Resource};
+use crate::text::{message, text};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId};
+use corelog_controller::{ControllerCommand, NewTopic, NewTopicLayout};
+use corelog_metadata::Topic;
 
 /// From this version on the answer describes the topic.
 const DETAILS_FROM: i16 = 5;
@@ -164,7 +164,7 @@ fn describe(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::messages::BrokerId;
     use kafka_protocol::messages::create_topics_request::{
         CreatableReplicaAssignment, CreatableTopicConfig,

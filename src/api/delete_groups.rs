@@ -5,11 +5,11 @@ use kafka_protocol::messages::delete_groups_response::{
     DeletableGroupResult, DeleteGroupsResponse,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::gate::Operation;
-use crate::api::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::group::{GroupAnswer, GroupRequest};
+use crate::context::ApiContext;
+use crate::gate::Operation;
+use crate::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use corelog_coordinator::group::{GroupAnswer, GroupRequest};
 
 pub fn dispatch(context: &ApiContext, id: RequestId, request: DeleteGroupsRequest) -> PendingReply {
     let names = request.groups_names;

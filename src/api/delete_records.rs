@@ -6,13 +6,13 @@ use kafka_protocol::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsResponse, DeleteRecordsTopicResult,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::gate::Operation;
-use crate::api::owners::Questions;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::shard::command::{Command, DeleteBefore};
+use crate::context::ApiContext;
+use crate::gate::Operation;
+use crate::owners::Questions;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{Offset, PartitionIndex};
+use corelog_shard::command::{Command, DeleteBefore};
 
 /// The offset that stands for the high watermark.
 const HIGH_WATERMARK: i64 = -1;

@@ -6,12 +6,12 @@ use kafka_protocol::messages::delete_topics_response::{
     DeletableTopicResult, DeleteTopicsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::gate::{DENIED, Operation, Resource};
-use crate::api::text::{message, name_of};
-use crate::controller::{ControllerCommand, TopicSelector};
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::gate::{DENIED, Operation, Resource};
+use crate::text::{message, name_of};
 use corelog_base::model::TopicId;
+use corelog_controller::{ControllerCommand, TopicSelector};
 
 /// From this version on topics are named by name or by id, and answered with both.
 const TOPIC_ID_FROM: i16 = 6;
@@ -138,7 +138,7 @@ fn refused(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::messages::TopicName as WireTopicName;
 
     fn name(text: &str) -> WireTopicName {

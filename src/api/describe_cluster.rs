@@ -7,10 +7,10 @@ use kafka_protocol::messages::describe_cluster_response::{
     DescribeClusterBroker, DescribeClusterResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::authorized_operations;
-use crate::api::brokers::Brokers;
-use crate::api::text::{message, text};
+use crate::admin_context::AdminContext;
+use crate::authorized_operations;
+use crate::brokers::Brokers;
+use crate::text::{message, text};
 
 const BROKERS: i8 = 1;
 const CONTROLLERS: i8 = 2;
@@ -74,7 +74,7 @@ pub async fn handle(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run};
+    use crate::test_context::{TestContext, read_back, run};
 
     #[test]
     fn the_cluster_is_this_broker_and_it_is_the_controller() {

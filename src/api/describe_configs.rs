@@ -9,14 +9,14 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::config_resource::{authorize, config_resource};
-use crate::api::gate::{DENIED, Operation};
-use crate::api::text::{message, text};
-use crate::controller::ConfigResource;
-use crate::metadata::MetadataImage;
+use crate::admin_context::AdminContext;
+use crate::config_resource::{authorize, config_resource};
+use crate::gate::{DENIED, Operation};
+use crate::text::{message, text};
 use corelog_base::config::{BrokerConfig, DescribedSetting};
 use corelog_base::model::TopicName;
+use corelog_controller::ConfigResource;
+use corelog_metadata::MetadataImage;
 
 /// From this version on the answer names types, and documentation where it is asked for.
 const TYPES_FROM: i16 = 3;
@@ -134,8 +134,8 @@ fn entry(described: &DescribedSetting, detail: &Detail) -> DescribeConfigsResour
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::config_resource::{BROKER, BROKER_LOGGER, TOPIC};
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::config_resource::{BROKER, BROKER_LOGGER, TOPIC};
+    use crate::test_context::{TestContext, read_back, run, string};
     use corelog_base::config::{BROKER_SETTINGS, TOPIC_SETTINGS};
     use kafka_protocol::protocol::StrBytes;
 

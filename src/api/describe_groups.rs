@@ -8,16 +8,16 @@ use kafka_protocol::messages::describe_groups_response::{
     DescribeGroupsResponse, DescribedGroup as WireGroup, DescribedGroupMember,
 };
 
-use crate::api::authorized_operations;
-use crate::api::context::ApiContext;
-use crate::api::gate::{Gate, Operation};
-use crate::api::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::{message, text};
-use crate::group::{
+use crate::authorized_operations;
+use crate::context::ApiContext;
+use crate::gate::{Gate, Operation};
+use crate::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::{message, text};
+use corelog_coordinator::group::{
     DescribedGroup, DescribedMember, GroupAnswer, GroupError, GroupId, GroupRequest, GroupState,
 };
-use crate::shard::command::GroupReply;
+use corelog_shard::command::GroupReply;
 
 /// From this version on the answer can carry authorized operations.
 const OPERATIONS_FROM: i16 = 3;
@@ -140,10 +140,10 @@ fn not_described(name: &WireGroupId, error: GroupError, version: i16) -> WireGro
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::TestContext;
-    use crate::api::test_context::{read_back, string};
-    use crate::group::{InstanceId, MemberId};
+    use crate::test_context::TestContext;
+    use crate::test_context::{read_back, string};
     use bytes::Bytes;
+    use corelog_coordinator::group::{InstanceId, MemberId};
 
     #[test]
     fn every_version_describes_members_and_repeats_no_group() {

@@ -10,11 +10,11 @@ use kafka_protocol::messages::describe_log_dirs_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::shard::command::Command;
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{PartitionIndex, TopicPartition};
+use corelog_shard::command::Command;
 
 pub fn dispatch(
     context: &ApiContext,

@@ -6,13 +6,13 @@ use kafka_protocol::messages::describe_producers_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::ApiContext;
-use crate::api::gate::Operation;
-use crate::api::owners::Questions;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::shard::command::Command;
-use crate::storage::producers::producer_state::ActiveProducer;
+use crate::context::ApiContext;
+use crate::gate::Operation;
+use crate::owners::Questions;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::PartitionIndex;
+use corelog_shard::command::Command;
+use corelog_storage::producers::producer_state::ActiveProducer;
 
 pub fn dispatch(
     context: &ApiContext,

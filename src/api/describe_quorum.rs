@@ -12,13 +12,13 @@ use kafka_protocol::messages::{
 };
 use uuid::Uuid;
 
-use crate::api::context::ApiContext;
-use crate::api::text::{message, text};
-use crate::controller::ClusterView;
-use crate::health::METADATA_AGE_MAX;
-use crate::metadata::{Member, Seat};
+use crate::context::ApiContext;
+use crate::text::{message, text};
 use corelog_base::model::TimestampMs;
 use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use corelog_controller::ClusterView;
+use corelog_metadata::health::METADATA_AGE_MAX;
+use corelog_metadata::{Member, Seat};
 
 const DIRECTORIES_FROM: i16 = 2;
 

@@ -11,14 +11,14 @@ use kafka_protocol::messages::describe_topic_partitions_response::{
 };
 use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 
-use crate::api::admin_context::AdminContext;
-use crate::api::authorized_operations;
-use crate::api::brokers::offline_replicas;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::text::{name_of, text};
-use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
+use crate::admin_context::AdminContext;
+use crate::authorized_operations;
+use crate::brokers::offline_replicas;
+use crate::gate::{Gate, Operation, Resource};
+use crate::text::{name_of, text};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, TopicName};
+use corelog_metadata::{MetadataImage, Nodes, Partition, Topic};
 
 pub async fn handle(
     context: impl AdminContext,
@@ -162,7 +162,7 @@ fn refused(name: &str, error: ResponseError) -> DescribeTopicPartitionsResponseT
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::messages::describe_topic_partitions_request::{
         Cursor as AskedCursor, TopicRequest,
     };

@@ -7,16 +7,18 @@ use kafka_protocol::messages::{
     TopicName as WireTopicName,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::text;
-use crate::api::transaction_coordinator::{ask_each, wrong_answer};
-use crate::io::random::KeyedSet;
-use crate::transaction::{DescribedTransaction, TransactionAnswer, TransactionRequest};
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::{Gate, Operation, Resource};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
+use crate::transaction_coordinator::{ask_each, wrong_answer};
 use corelog_base::model::TransactionalId;
+use corelog_coordinator::transaction::{
+    DescribedTransaction, TransactionAnswer, TransactionRequest,
+};
+use corelog_io::random::KeyedSet;
 
 pub fn dispatch(
     context: &ApiContext,

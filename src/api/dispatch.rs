@@ -4,12 +4,12 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
-use crate::api::client_quotas;
-use crate::api::context::ApiContext;
-use crate::api::gate::{self, Verdict};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::reply_budget::{ReplyBudget, ReplySize};
-use crate::api::{
+use crate::client_quotas;
+use crate::context::ApiContext;
+use crate::gate::{self, Verdict};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::reply_budget::{ReplyBudget, ReplySize};
+use crate::{
     acls, alter_configs, alter_partition_reassignments, api_versions, create_partitions,
     create_topics, delete_groups, delete_records, delete_topics, describe_cluster,
     describe_configs, describe_groups, describe_log_dirs, describe_producers, describe_quorum,
@@ -19,10 +19,10 @@ use crate::api::{
     offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
     txn_offset_commit, update_features, write_txn_markers,
 };
-use crate::api::{
+use crate::{
     add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
 };
-use crate::api::{sasl_session, scram_credentials};
+use crate::{sasl_session, scram_credentials};
 use corelog_base::protocol::request::Request;
 
 /// A request that has taken its place in the order of effects.

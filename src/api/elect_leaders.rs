@@ -7,12 +7,12 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::elect_leaders_response::{PartitionResult, ReplicaElectionResult};
 use kafka_protocol::messages::{ElectLeadersRequest, ElectLeadersResponse, TopicName};
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::text::{message, text};
-use crate::controller::{ControllerCommand, Election, ElectionError, NotStored};
-use crate::io::executor;
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::text::{message, text};
 use corelog_base::model::{PartitionIndex, TopicPartition};
+use corelog_controller::{ControllerCommand, Election, ElectionError, NotStored};
+use corelog_io::executor;
 
 /// How long leaders have to hand over, unless the request allows less, and how often that is looked at. After it: REQUEST_TIMED_OUT.
 const HAND_OVER_AWAITED: Duration = Duration::from_secs(10);

@@ -4,11 +4,11 @@
 
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as WireProducerId};
 
-use crate::api::context::ApiContext;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::transaction_coordinator::{ask_for_producer, code_for, producer};
-use crate::transaction::TransactionRequest;
+use crate::context::ApiContext;
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::transaction_coordinator::{ask_for_producer, code_for, producer};
 use corelog_base::model::{TransactionFlow, TransactionOutcome, TransactionalId};
+use corelog_coordinator::transaction::TransactionRequest;
 
 const PRODUCER_FENCED_FROM: i16 = 2;
 const EPOCH_BUMP_FROM: i16 = 5;

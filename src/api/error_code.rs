@@ -4,18 +4,18 @@ use std::slice;
 
 use kafka_protocol::ResponseError;
 
-use crate::controller::{
+use corelog_base::config::ConfigError;
+use corelog_base::record::InvalidBatch;
+use corelog_controller::{
     AlterConfigError, CreatePartitionsError, CreateTopicError, DeleteTopicError, ElectionError,
     LayoutError, LevelError, MemberChange, MemberError, NotFollowed, NotStored, ProducerIdError,
     ReassignmentError, SecurityChangeError,
 };
-use crate::group::GroupError;
-use crate::partition::replica::ProducerRefusal;
-use crate::shard::command::PartitionError;
-use crate::shard::verification::VerifyRefusal;
-use crate::transaction::TransactionError;
-use corelog_base::config::ConfigError;
-use corelog_base::record::InvalidBatch;
+use corelog_coordinator::group::GroupError;
+use corelog_coordinator::transaction::TransactionError;
+use corelog_partition::replica::ProducerRefusal;
+use corelog_shard::command::PartitionError;
+use corelog_shard::verification::VerifyRefusal;
 
 /// The controller is stopping with this broker; a client looks for another controller and tries again.
 pub const CONTROLLER_GONE: ResponseError = ResponseError::NotController;

@@ -14,24 +14,24 @@ use futures_lite::future;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::fetch_reply::{encode, refuse, refuse_each, response_of};
-use crate::api::fetch_selection::{Consumer, Selection};
-use crate::api::fetch_session_cache::Session;
-use crate::api::owners::{Asked, ByOwner};
-use crate::api::read_client;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::reply_budget::REPLY_GRANT_BYTES_MIN;
-use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
-use crate::io::executor;
-use crate::shard::command::{
-    Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
-};
-use crate::shard::long_poll::LongPoll;
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::fetch_reply::{encode, refuse, refuse_each, response_of};
+use crate::fetch_selection::{Consumer, Selection};
+use crate::fetch_session_cache::Session;
+use crate::owners::{Asked, ByOwner};
+use crate::read_client;
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::reply_budget::REPLY_GRANT_BYTES_MIN;
+use crate::reply_budget::{HeldReply, ReplyBudget, ReplySize};
 use corelog_base::metrics::{Gauge, ShardMetrics, Stage};
 use corelog_base::model::ShardId;
 use corelog_base::protocol::response;
+use corelog_io::executor;
+use corelog_shard::command::{
+    Command, PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest,
+};
+use corelog_shard::long_poll::LongPoll;
 
 /// What one partition of a fetch counts as at the least if it has brought any record.
 const REPLY_PARTITION_BYTES_MIN: usize = 64 * 1024;

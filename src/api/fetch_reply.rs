@@ -4,19 +4,19 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::fetch_selection::Selection;
-use crate::api::fetch_session_cache::NO_SESSION_ID;
-use crate::api::gate::Operation;
-use crate::api::leader_hints::LeaderHints;
-use crate::api::reply::{Reply, RequestId};
-use crate::shard::command::{PartitionError, ReadReply};
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::fetch_selection::Selection;
+use crate::fetch_session_cache::NO_SESSION_ID;
+use crate::gate::Operation;
+use crate::leader_hints::LeaderHints;
+use crate::reply::{Reply, RequestId};
 use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 use corelog_base::protocol::fetch_response::{
     self, AbortedTransaction, EpochEnd, FetchResponse, FetchedPartition, FetchedTopic, Segment,
 };
 use corelog_base::protocol::response;
+use corelog_shard::command::{PartitionError, ReadReply};
 
 /// Clients of older versions do not expect OFFSET_NOT_AVAILABLE in a fetch response (KIP-392).
 const OFFSET_NOT_AVAILABLE_FROM: i16 = 11;

@@ -6,14 +6,14 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::ApiContext;
-use crate::api::gate::Operation;
-use crate::metadata::Topic;
-use crate::shard::command::{ReadClient, ReadItem};
+use crate::context::ApiContext;
+use crate::gate::Operation;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition,
 };
 use corelog_base::protocol::fetch_response;
+use corelog_metadata::Topic;
+use corelog_shard::command::{ReadClient, ReadItem};
 
 /// From this version on topics are named by id.
 pub const TOPIC_IDS_FROM: i16 = 13;

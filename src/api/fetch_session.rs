@@ -22,17 +22,17 @@ use kafka_protocol::messages::fetch_request::FetchRequest;
 use kafka_protocol::protocol::StrBytes;
 use slab::Slab;
 
-use crate::api::context::ApiContext;
-use crate::api::fetch_selection::{Consumer, Position, Selection, room_bytes};
-use crate::api::owners::{Asked, ByOwner};
-use crate::io::clock::Monotonic;
-use crate::metadata::Acls;
-use crate::shard::command::{Command, ReadItem, WatchItem};
-use crate::shard::long_poll::LongPoll;
-use crate::shard::session_watch::{SessionChanges, Watch};
+use crate::context::ApiContext;
+use crate::fetch_selection::{Consumer, Position, Selection, room_bytes};
+use crate::owners::{Asked, ByOwner};
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Offset, PartitionIndex, TopicId};
 use corelog_base::protocol::fetch_response::{FetchedPartition, FetchedTopic};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::Acls;
+use corelog_shard::command::{Command, ReadItem, WatchItem};
+use corelog_shard::long_poll::LongPoll;
+use corelog_shard::session_watch::{SessionChanges, Watch};
 
 /// What a partition of a session counts as, plus the length of its topic's name. It covers the entry, the two trees, the watch and the
 /// owner's waiter, with the spare capacity of each.

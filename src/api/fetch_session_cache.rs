@@ -23,10 +23,10 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
-use crate::api::fetch_selection::TOPIC_IDS_FROM;
-use crate::api::fetch_session::{SessionPartitions, memory_bytes_max};
-use crate::io::clock::Monotonic;
+use crate::fetch_selection::TOPIC_IDS_FROM;
+use crate::fetch_session::{SessionPartitions, memory_bytes_max};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
+use corelog_io::clock::Monotonic;
 
 /// The session id of a fetch without a session.
 pub const NO_SESSION_ID: i32 = 0;

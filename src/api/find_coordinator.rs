@@ -11,14 +11,14 @@ use kafka_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use kafka_protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::brokers::Brokers;
-use crate::api::gate::{DENIED, Operation, Resource};
-use crate::api::internal_topics;
-use crate::api::text::{message, text};
-use crate::api::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
-use crate::metadata::Topic;
+use crate::admin_context::AdminContext;
+use crate::brokers::Brokers;
+use crate::gate::{DENIED, Operation, Resource};
+use crate::internal_topics;
+use crate::text::{message, text};
+use crate::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use corelog_metadata::Topic;
 
 /// From this version on the key says what it is of; before it is a group's.
 const KEY_TYPE_FROM: i16 = 1;
@@ -158,8 +158,8 @@ fn coordinator_of(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
-    use crate::metadata::ClusterLevel;
+    use crate::test_context::{TestContext, read_back, run, string};
+    use corelog_metadata::ClusterLevel;
 
     /// Error, node and port of each key's answer.
     fn ask(

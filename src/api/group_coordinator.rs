@@ -6,16 +6,16 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::TopicName as WireTopicName;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::coordinator_calls::{ask_items, items_of_all};
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::group::{GroupAnswer, GroupError, GroupId, GroupRequest, InstanceId};
-use crate::io::random::KeyedSet;
-use crate::metadata::MetadataImage;
-use crate::shard::command::{Command, GroupItem, GroupReply};
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::coordinator_calls::{ask_items, items_of_all};
+use crate::gate::{Gate, Operation, Resource};
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{TopicId, TopicName};
+use corelog_coordinator::group::{GroupAnswer, GroupError, GroupId, GroupRequest, InstanceId};
+use corelog_io::random::KeyedSet;
+use corelog_metadata::MetadataImage;
+use corelog_shard::command::{Command, GroupItem, GroupReply};
 
 /// Asks the coordinator of one group, now; the answer comes with the future.
 pub fn ask(
@@ -94,7 +94,7 @@ pub fn topic_named(image: &MetadataImage, name: &WireTopicName) -> Option<(Topic
 
 /// The error of every part of an answer.
 pub fn code_of(error: GroupError) -> i16 {
-    crate::api::error_code::of_group(error).code()
+    crate::error_code::of_group(error).code()
 }
 
 const DUPLICATE_GROUP: ResponseError = ResponseError::InvalidRequest;

@@ -3,11 +3,11 @@
 use kafka_protocol::messages::heartbeat_request::HeartbeatRequest as WireRequest;
 use kafka_protocol::messages::heartbeat_response::HeartbeatResponse;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::group_coordinator::{ask, instance, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::group::{
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use corelog_coordinator::group::{
     Generation, GroupAnswer, GroupError, GroupId, GroupRequest, HeartbeatRequest, MemberId,
 };
 

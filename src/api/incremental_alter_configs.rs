@@ -7,12 +7,12 @@ use kafka_protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::config_changes::{self, ChangeRefusal};
-use crate::api::store_changes;
-use crate::api::text::message;
-use crate::controller::SettingsChange;
+use crate::admin_context::AdminContext;
+use crate::config_changes::{self, ChangeRefusal};
+use crate::store_changes;
+use crate::text::message;
 use corelog_base::config::{AlterOperation, Alteration};
+use corelog_controller::SettingsChange;
 
 pub async fn handle(
     context: impl AdminContext,
@@ -68,8 +68,8 @@ fn alterations(resource: &AlterConfigsResource) -> Result<SettingsChange, String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::config_resource::{BROKER, GROUP, TOPIC};
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::config_resource::{BROKER, GROUP, TOPIC};
+    use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::ResponseError;
     use kafka_protocol::messages::incremental_alter_configs_request::AlterableConfig;
 

@@ -5,13 +5,13 @@ use kafka_protocol::messages::ProducerId as WireProducerId;
 use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::transaction_coordinator::{
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::transaction_coordinator::{
     LEVEL_TOO_LOW, allocate_producer_id, are_available, ask_for_producer, code_for,
 };
-use crate::transaction::{InitRequest, Producer, TransactionRequest};
 use corelog_base::model::{ProducerEpoch, ProducerId, TransactionalId};
+use corelog_coordinator::transaction::{InitRequest, Producer, TransactionRequest};
 
 /// From this version on a producer may name the id and epoch that it has.
 const PRESENT_ID_FROM: i16 = 3;
@@ -111,7 +111,7 @@ fn refused(error: ResponseError) -> InitProducerIdResponse {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run};
+    use crate::test_context::{TestContext, read_back, run};
 
     fn present(id: i64, epoch: i16) -> InitProducerIdRequest {
         InitProducerIdRequest::default()

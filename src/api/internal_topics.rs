@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
-use crate::metadata::Topic;
+use crate::admin_context::AdminContext;
+use crate::error_code;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use corelog_controller::{ControllerCommand, CreateTopicError, NewTopic, NewTopicLayout};
+use corelog_metadata::Topic;
 
 /// The internal topic `name` as the broker creates it.
 pub fn as_created(name: &str, config: &BrokerConfig) -> NewTopic {

@@ -6,16 +6,16 @@ use kafka_protocol::messages::join_group_request::JoinGroupRequest;
 use kafka_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::group_coordinator::{ask, instance, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::text;
-use crate::group::{
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
+use corelog_coordinator::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, JoinProtocol, JoinRefused, JoinRequest, Joined,
     MemberId,
 };
-use crate::io::random;
+use corelog_io::random;
 
 /// From this version on a member that comes without an id is given one first.
 const MEMBER_ID_REQUIRED_FROM: i16 = 4;
@@ -110,8 +110,8 @@ fn refused_response(error: GroupError, member: &MemberId, version: i16) -> JoinG
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::read_back;
-    use crate::group::{Generation, InstanceId, JoinedMember};
+    use crate::test_context::read_back;
+    use corelog_coordinator::group::{Generation, InstanceId, JoinedMember};
 
     #[test]
     fn every_version_says_who_leads_and_what_the_members_want() {

@@ -2,8 +2,8 @@
 
 use kafka_protocol::ResponseError;
 
-use crate::api::context::ApiContext;
-use crate::api::text::text;
+use crate::context::ApiContext;
+use crate::text::text;
 use corelog_base::model::TopicPartition;
 use corelog_base::protocol::fetch_response::{CurrentLeader, NodeEndpoint};
 

@@ -4,11 +4,11 @@ use kafka_protocol::messages::leave_group_request::LeaveGroupRequest;
 use kafka_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::group_coordinator::{ask, instance, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::group::{
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use corelog_coordinator::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, LeaveRequest, LeavingMember, MemberId,
 };
 
@@ -83,7 +83,7 @@ fn respond(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{read_back, string};
+    use crate::test_context::{read_back, string};
 
     #[test]
     fn older_versions_answer_the_one_member_and_newer_ones_each() {

@@ -6,11 +6,11 @@ use kafka_protocol::messages::list_config_resources_response::{
     ConfigResource, ListConfigResourcesResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
-use crate::api::text::text;
+use crate::admin_context::AdminContext;
+use crate::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
+use crate::text::text;
 
-use crate::metadata::MetadataImage;
+use corelog_metadata::MetadataImage;
 
 /// From this version on the client says which types it asks for; before, it asks for client metrics.
 const TYPES_FROM: i16 = 1;
@@ -66,7 +66,7 @@ fn resources(image: &MetadataImage, resource_type: i8) -> Vec<ConfigResource> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run};
+    use crate::test_context::{TestContext, read_back, run};
 
     fn list(types: &[i8], version: i16) -> ListConfigResourcesResponse {
         let context = TestContext::new().with_topic("b", 1).with_topic("a", 1);

@@ -6,13 +6,13 @@ use kafka_protocol::messages::list_groups_response::{
     ListGroupsResponse, ListedGroup as WireGroup,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::group_coordinator::{ask_all, code_of, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::text;
-use crate::group::{GroupAnswer, GroupRequest, GroupState, ListRequest, ListedGroup};
-use crate::shard::command::GroupReply;
+use crate::context::ApiContext;
+use crate::gate::{Gate, Operation, Resource};
+use crate::group_coordinator::{ask_all, code_of, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
+use corelog_coordinator::group::{GroupAnswer, GroupRequest, GroupState, ListRequest, ListedGroup};
+use corelog_shard::command::GroupReply;
 
 /// From this version on a group has its state.
 const STATE_FROM: i16 = 4;
@@ -91,8 +91,8 @@ fn describe(group: ListedGroup, version: i16) -> WireGroup {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{read_back, string};
-    use crate::group::{GroupError, GroupId};
+    use crate::test_context::{read_back, string};
+    use corelog_coordinator::group::{GroupError, GroupId};
 
     fn listed() -> GroupReply {
         Ok(GroupAnswer::List(vec![ListedGroup {

@@ -6,13 +6,13 @@ use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::gate::Operation;
-use crate::api::owners::Questions;
-use crate::api::read_client;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::shard::command::{Command, ListOffsetsItem, OffsetAt};
+use crate::context::ApiContext;
+use crate::gate::Operation;
+use crate::owners::Questions;
+use crate::read_client;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{LeaderEpoch, PartitionIndex, TimestampMs};
+use corelog_shard::command::{Command, ListOffsetsItem, OffsetAt};
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;

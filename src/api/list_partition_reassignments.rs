@@ -9,10 +9,10 @@ use kafka_protocol::messages::{
     BrokerId, ListPartitionReassignmentsRequest, ListPartitionReassignmentsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::text::name_of;
-use crate::metadata::Topic;
+use crate::admin_context::AdminContext;
+use crate::text::name_of;
 use corelog_base::model::{NodeId, PartitionIndex};
+use corelog_metadata::Topic;
 
 /// Lists the reassignments in progress, of all partitions if the request names no topics. Unknown partitions are left out, as in Kafka.
 pub async fn handle(

@@ -11,15 +11,15 @@ use kafka_protocol::messages::{
 };
 use regex_lite::{Regex, RegexBuilder};
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::text;
-use crate::api::transaction_coordinator::{list, wrong_answer};
-use crate::io::executor;
-use crate::transaction::{ListedTransaction, TransactionAnswer, TransactionState};
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::{Gate, Operation, Resource};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
+use crate::transaction_coordinator::{list, wrong_answer};
 use corelog_base::model::TimestampMs;
+use corelog_coordinator::transaction::{ListedTransaction, TransactionAnswer, TransactionState};
+use corelog_io::executor;
 
 /// These bound the time for one match. A larger pattern gets INVALID_REGULAR_EXPRESSION.
 const PATTERN_BYTES_MAX: usize = 1024;

@@ -7,12 +7,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::text::message;
-use crate::controller::{ControllerCommand, MemberChange};
-use crate::metadata::DirectoryId;
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::text::message;
 use corelog_base::model::NodeId;
+use corelog_controller::{ControllerCommand, MemberChange};
+use corelog_metadata::DirectoryId;
 
 /// The request's listeners are not needed: a node tells the cluster itself where it listens.
 pub async fn add_voter(

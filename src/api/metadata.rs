@@ -10,23 +10,23 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 
-use crate::api::admin_context::AdminContext;
-use crate::api::authorized_operations;
-use crate::api::brokers::{Brokers, offline_replicas};
-use crate::api::error_code;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::internal_topics;
-use crate::api::text::{name_of, text};
-use crate::controller::{
-    ControllerCommand, CreateTopicError, ELECTION_EXPECTED_WITHIN, NewTopic, NewTopicLayout,
-    NotFollowed, NotStored,
-};
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::metadata::{MetadataImage, Nodes, Partition, Topic};
+use crate::admin_context::AdminContext;
+use crate::authorized_operations;
+use crate::brokers::{Brokers, offline_replicas};
+use crate::error_code;
+use crate::gate::{Gate, Operation, Resource};
+use crate::internal_topics;
+use crate::text::{name_of, text};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, TopicId, TopicName};
+use corelog_controller::{
+    ControllerCommand, CreateTopicError, ELECTION_EXPECTED_WITHIN, NewTopic, NewTopicLayout,
+    NotFollowed, NotStored,
+};
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_metadata::{MetadataImage, Nodes, Partition, Topic};
 
 /// From this version on null asks for all topics, and an empty list for none; before, an empty list asks for all.
 const NULL_IS_ALL_FROM: i16 = 1;
@@ -364,7 +364,7 @@ fn describe(index: i32, partition: &Partition) -> MetadataResponsePartition {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
     use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 
     fn named(name: &str) -> MetadataRequestTopic {

@@ -8,17 +8,17 @@ use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::group_coordinator::{ask, instance, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::group::{
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::{Gate, Operation, Resource};
+use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex};
+use corelog_coordinator::group::{
     CommitRequest, Generation, GroupAnswer, GroupId, GroupRequest, MemberId, OffsetToCommit,
 };
-use crate::metadata::{MetadataImage, Topic};
-use crate::shard::command::GroupReply;
-use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex};
+use corelog_metadata::{MetadataImage, Topic};
+use corelog_shard::command::GroupReply;
 
 /// From this version on an offset has a leader epoch.
 const LEADER_EPOCH_FROM: i16 = 6;
@@ -145,9 +145,9 @@ fn respond(topics: Vec<TopicPlaces>, reply: GroupReply) -> (OffsetCommitResponse
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::admin_context::AdminContext;
-    use crate::api::test_context::{TestContext, read_back, string};
-    use crate::group::GroupError;
+    use crate::admin_context::AdminContext;
+    use crate::test_context::{TestContext, read_back, string};
+    use corelog_coordinator::group::GroupError;
     use kafka_protocol::messages::offset_commit_request::{
         OffsetCommitRequestPartition, OffsetCommitRequestTopic,
     };

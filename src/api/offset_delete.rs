@@ -7,12 +7,14 @@ use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::group_coordinator::{ask, code_of, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::group::{DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest};
+use crate::context::ApiContext;
+use crate::gate::{Gate, Operation, Resource};
+use crate::group_coordinator::{ask, code_of, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::PartitionIndex;
+use corelog_coordinator::group::{
+    DeleteOffsetsRequest, GroupAnswer, GroupError, GroupId, GroupRequest,
+};
 
 /// A topic of the request, and why it was not given to the coordinator.
 struct TopicPlaces {
@@ -100,7 +102,7 @@ fn respond(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{read_back, string};
+    use crate::test_context::{read_back, string};
 
     fn places(name: &str, indexes: &[i32], is_known: bool) -> TopicPlaces {
         TopicPlaces {

@@ -9,18 +9,18 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::messages::{GroupId as WireGroupId, TopicName as WireTopicName};
 
-use crate::api::context::ApiContext;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::group_coordinator::{allowed_groups, ask_each, code_of, topic_named, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::text;
-use crate::group::{
+use crate::context::ApiContext;
+use crate::gate::{Gate, Operation, Resource};
+use crate::group_coordinator::{allowed_groups, ask_each, code_of, topic_named, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
+use corelog_base::model::{PartitionIndex, TopicName};
+use corelog_coordinator::group::{
     Committed, FetchOffsetsRequest, FetchPartitions, FetchedOffset, GroupAnswer, GroupId,
     GroupRequest, TopicPartitions,
 };
-use crate::metadata::MetadataImage;
-use crate::shard::command::GroupReply;
-use corelog_base::model::{PartitionIndex, TopicName};
+use corelog_metadata::MetadataImage;
+use corelog_shard::command::GroupReply;
 
 /// From this version on several groups are asked about, and each has its answer.
 const GROUPS_FROM: i16 = 8;
@@ -335,10 +335,10 @@ fn wire_of(committed: Option<&Committed>) -> (i64, i32, &str) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::admin_context::AdminContext;
-    use crate::api::test_context::{TestContext, read_back, string};
-    use crate::group::GroupError;
+    use crate::admin_context::AdminContext;
+    use crate::test_context::{TestContext, read_back, string};
     use corelog_base::model::{LeaderEpoch, Offset, TopicId};
+    use corelog_coordinator::group::GroupError;
 
     fn fetched(topic: &str, index: i32, offset: Option<i64>) -> FetchedOffset {
         FetchedOffset {
@@ -477,7 +477,7 @@ mod tests {
             group: WireGroupId(string("g")),
             topics: None,
         };
-        let gate = crate::api::test_context::TestContext::new();
+        let gate = crate::test_context::TestContext::new();
         let groups = allowed_groups(&gate, Operation::Describe, ["g", "g"].into_iter());
         let replies = vec![Ok(GroupAnswer::FetchOffsets(Ok(Vec::new())))];
         let found = put_together(vec![asked(), asked()], &groups, replies);

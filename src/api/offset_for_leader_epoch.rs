@@ -6,12 +6,12 @@ use kafka_protocol::messages::offset_for_leader_epoch_response::{
     EpochEndOffset, OffsetForLeaderEpochResponse, OffsetForLeaderTopicResult,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::gate::Operation;
-use crate::api::owners::Questions;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::shard::command::{Command, EpochEndItem};
+use crate::context::ApiContext;
+use crate::gate::Operation;
+use crate::owners::Questions;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{LeaderEpoch, PartitionIndex};
+use corelog_shard::command::{Command, EpochEndItem};
 
 pub fn dispatch(
     context: &ApiContext,

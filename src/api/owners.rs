@@ -4,15 +4,15 @@ use std::sync::Arc;
 
 use kafka_protocol::ResponseError;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::metadata::Topic;
-use crate::shard::command::PartitionError;
+use crate::context::ApiContext;
+use crate::error_code;
 use corelog_base::model::PartitionIndex;
+use corelog_metadata::Topic;
+use corelog_shard::command::PartitionError;
 
-use crate::shard::call::Call;
-use crate::shard::router::Router;
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_shard::call::Call;
+use corelog_shard::router::Router;
 
 /// The items of a request, by owner. Within an owner they keep the request's order.
 pub struct ByOwner<T> {

@@ -12,22 +12,22 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::leader_hints::LeaderHints;
-use crate::api::owners::ByOwner;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::partition::leader::Acks;
-use crate::shard::command::{
-    AppendDone, AppendItem, AppendReply, AppendRequest, Command, ProducerTransaction,
-};
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::{Gate, Operation, Resource};
+use crate::leader_hints::LeaderHints;
+use crate::owners::ByOwner;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{
     PartitionIndex, TopicId, TopicPartition, TransactionFlow, TransactionalId,
 };
 use corelog_base::record::compression::Codec;
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_partition::leader::Acks;
+use corelog_shard::command::{
+    AppendDone, AppendItem, AppendReply, AppendRequest, Command, ProducerTransaction,
+};
 
 /// From this version on topics are named by id.
 const TOPIC_IDS_FROM: i16 = 13;

@@ -2,9 +2,9 @@
 
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
-use crate::api::context::ApiContext;
-use crate::shard::command::ReadClient;
+use crate::context::ApiContext;
 use corelog_base::model::{IsolationLevel, NodeId};
+use corelog_shard::command::ReadClient;
 
 /// The replica id with which tools such as `kafka-replica-verification` read from any replica.
 const DEBUGGING_REPLICA_ID: i32 = -2;

@@ -6,7 +6,7 @@ use std::pin::Pin;
 use bytes::Bytes;
 use kafka_protocol::protocol::Encodable;
 
-use crate::api::reply_budget::HeldReply;
+use crate::reply_budget::HeldReply;
 use corelog_base::protocol::request::Request;
 use corelog_base::protocol::response::{self, ResponseError};
 

@@ -14,8 +14,8 @@ use std::cell::Cell;
 use std::future::Future;
 use std::rc::Rc;
 
-use crate::io::event::Event;
 use corelog_base::model::limits::{REPLY_BYTES_PER_CONNECTION_MAX, REPLY_BYTES_PER_SHARD_MAX};
+use corelog_io::event::Event;
 
 /// What a fetch counts as at the least while it reads and as soon as it has brought any record, since a few bytes keep the memory that they
 /// were read into. Also what is assumed of another reply whose size nobody knows before it is made.

@@ -17,19 +17,19 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
-use crate::api::admin_context::AdminContext;
-use crate::api::api_versions;
-use crate::api::context::ApiContext;
-use crate::api::reply::{Reply, RequestId};
-use crate::api::text::message;
-use crate::controller::ScramChange;
-use crate::io::clock::Monotonic;
-use crate::io::worker_pool::WorkerPool;
-use crate::sasl::{Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step};
+use crate::admin_context::AdminContext;
+use crate::api_versions;
+use crate::context::ApiContext;
+use crate::reply::{Reply, RequestId};
+use crate::text::message;
 use corelog_base::config::SaslSettings;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Principal, ScramCredential, ScramMechanism};
 use corelog_base::protocol::request::Request;
+use corelog_controller::ScramChange;
+use corelog_io::clock::Monotonic;
+use corelog_io::worker_pool::WorkerPool;
+use corelog_sasl::{Authenticator, Identity, LoginFailure, Mechanism, ServerLogin, Step};
 
 /// Password and token checks that may wait for a worker. At the limit the connection is closed without an error code, so that the
 /// client retries.

@@ -13,13 +13,13 @@ use kafka_protocol::messages::{
     DescribeUserScramCredentialsRequest, DescribeUserScramCredentialsResponse,
 };
 
-use crate::api::admin_context::AdminContext;
-use crate::api::error_code;
-use crate::api::text::{message, text};
-use crate::controller::{ControllerCommand, ScramChange};
-use crate::io::executor;
-use crate::sasl::scram;
+use crate::admin_context::AdminContext;
+use crate::error_code;
+use crate::text::{message, text};
 use corelog_base::model::{ScramCredential, ScramMechanism};
+use corelog_controller::{ControllerCommand, ScramChange};
+use corelog_io::executor;
+use corelog_sasl::scram;
 
 type Refusal = (ResponseError, &'static str);
 

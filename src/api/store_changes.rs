@@ -4,12 +4,12 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::ResponseError;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::config_changes::ChangeRefusal;
-use crate::controller::{ConfigChange, ConfigResource};
-use crate::io::blocking;
-use crate::io::tls::ServerTls;
+use crate::admin_context::AdminContext;
+use crate::config_changes::ChangeRefusal;
 use corelog_base::config::{AlterOperation, AlterScope, listener_override};
+use corelog_controller::{ConfigChange, ConfigResource};
+use corelog_io::blocking;
+use corelog_io::tls::ServerTls;
 
 /// Turns each change whose stores do not load into a refusal. The planner refuses whatever else is wrong.
 pub async fn check(

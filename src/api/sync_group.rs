@@ -4,12 +4,12 @@ use bytes::Bytes;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequest;
 use kafka_protocol::messages::sync_group_response::SyncGroupResponse;
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::group_coordinator::{ask, instance, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::api::text::text;
-use crate::group::{
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
+use crate::text::text;
+use corelog_coordinator::group::{
     Generation, GroupAnswer, GroupError, GroupId, GroupRequest, MemberId, SyncRequest, Synced,
 };
 
@@ -66,7 +66,7 @@ fn respond(result: Result<Synced, GroupError>, version: i16) -> SyncGroupRespons
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::read_back;
+    use crate::test_context::read_back;
 
     #[test]
     fn every_version_carries_the_assignment_and_newer_ones_the_protocol() {

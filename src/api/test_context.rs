@@ -7,13 +7,13 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
-use crate::api::admin_context::AdminContext;
-use crate::api::gate::{Gate, Operation, Resource, Rights};
-use crate::controller::ControllerClient;
-use crate::controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
-use crate::io::mesh::ForeignSendError;
-use crate::metadata::{ClusterLevel, MetadataImage};
+use crate::admin_context::AdminContext;
+use crate::gate::{Gate, Operation, Resource, Rights};
 use corelog_base::config::BrokerConfig;
+use corelog_controller::ControllerClient;
+use corelog_controller::{ControllerCommand, Followed, LonePlanner, NewTopic, NewTopicLayout};
+use corelog_io::mesh::ForeignSendError;
+use corelog_metadata::{ClusterLevel, MetadataImage};
 
 #[derive(Clone)]
 pub struct TestContext {

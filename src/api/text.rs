@@ -5,7 +5,7 @@ use std::fmt::Display;
 use kafka_protocol::messages::TopicName as WireTopicName;
 use kafka_protocol::protocol::StrBytes;
 
-use crate::metadata::Topic;
+use corelog_metadata::Topic;
 
 /// Text as the codec wants it.
 pub fn text(text: impl Display) -> StrBytes {

@@ -9,14 +9,14 @@ use std::time::Duration;
 
 use kafka_protocol::messages::ApiKey;
 
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::metadata::ClientQuotas;
-use crate::quota::{Budget, Budgets, Direction, Rate, Windows};
-use crate::shard::runtime::Shard;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Principal;
 use corelog_base::protocol::request::Request;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_metadata::ClientQuotas;
+use corelog_metadata::quota::{Budget, Budgets, Direction, Rate, Windows};
+use corelog_shard::runtime::Shard;
 
 /// A connection's first request waits at most this long for the debt of other connections, since its client would time out later.
 /// With a larger debt the connection is closed, and the request has no effect.

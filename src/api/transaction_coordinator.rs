@@ -3,16 +3,18 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::ProducerId as WireProducerId;
 
-use crate::api::admin_context::AdminContext;
-use crate::api::context::ApiContext;
-use crate::api::coordinator_calls::{ask_items, items_of_all};
-use crate::api::error_code;
-use crate::controller::ControllerCommand;
-use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::shard::command::{Command, TransactionItem, TransactionReply};
-use crate::transaction::{Producer, TransactionAnswer, TransactionError, TransactionRequest};
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
+use crate::coordinator_calls::{ask_items, items_of_all};
+use crate::error_code;
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_base::model::{ProducerEpoch, ProducerId};
+use corelog_controller::ControllerCommand;
+use corelog_coordinator::transaction::{
+    Producer, TransactionAnswer, TransactionError, TransactionRequest,
+};
+use corelog_metadata::{ClusterLevel, MetadataImage};
+use corelog_shard::command::{Command, TransactionItem, TransactionReply};
 
 /// The refusal below the cluster level of transactions. Every client takes this code as final. With COORDINATOR_NOT_AVAILABLE some would
 /// retry for a minute and others forever.

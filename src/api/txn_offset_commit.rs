@@ -7,21 +7,21 @@ use kafka_protocol::messages::txn_offset_commit_response::{
     TxnOffsetCommitResponse, TxnOffsetCommitResponsePartition, TxnOffsetCommitResponseTopic,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::error_code;
-use crate::api::gate::{Gate, Operation, Resource};
-use crate::api::group_coordinator::{ask, instance, wrong_answer};
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::group::{
-    CommitRequest, Generation, GroupAnswer, GroupError, GroupId, GroupRequest, MemberId,
-    OffsetToCommit, OffsetTransaction,
-};
-use crate::metadata::MetadataImage;
-use crate::shard::command::GroupReply;
+use crate::context::ApiContext;
+use crate::error_code;
+use crate::gate::{Gate, Operation, Resource};
+use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionalId,
 };
+use corelog_coordinator::group::{
+    CommitRequest, Generation, GroupAnswer, GroupError, GroupId, GroupRequest, MemberId,
+    OffsetToCommit, OffsetTransaction,
+};
+use corelog_metadata::MetadataImage;
+use corelog_shard::command::GroupReply;
 
 const ABORTABLE_FROM: i16 = 4;
 const V2_FLOW_FROM: i16 = 5;
@@ -162,8 +162,8 @@ mod tests {
     };
 
     use super::*;
-    use crate::api::admin_context::AdminContext;
-    use crate::api::test_context::{TestContext, read_back, string};
+    use crate::admin_context::AdminContext;
+    use crate::test_context::{TestContext, read_back, string};
 
     /// The error codes for partitions 0, 7 and 1 of a topic with two partitions.
     fn answered(reply: GroupReply, version: i16) -> Vec<i16> {

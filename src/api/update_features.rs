@@ -6,12 +6,12 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
-use crate::api::admin_context::AdminContext;
-use crate::api::api_versions::{TRANSACTION_VERSION, transaction_version};
-use crate::api::error_code;
-use crate::api::text::message;
-use crate::controller::ControllerCommand;
-use crate::metadata::ClusterLevel;
+use crate::admin_context::AdminContext;
+use crate::api_versions::{TRANSACTION_VERSION, transaction_version};
+use crate::error_code;
+use crate::text::message;
+use corelog_controller::ControllerCommand;
+use corelog_metadata::ClusterLevel;
 
 const UPGRADE: i8 = 1;
 const SAFE_DOWNGRADE: i8 = 2;
@@ -120,7 +120,7 @@ fn describe(update: &FeatureUpdateKey, reason: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::test_context::{TestContext, read_back, run, string};
+    use crate::test_context::{TestContext, read_back, run, string};
 
     const LEVEL: &str = ClusterLevel::FEATURE_NAME;
 

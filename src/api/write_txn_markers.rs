@@ -11,15 +11,15 @@ use kafka_protocol::messages::write_txn_markers_response::{
     WriteTxnMarkersResponse,
 };
 
-use crate::api::context::ApiContext;
-use crate::api::owners::Questions;
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::metadata::ClusterLevel;
-use crate::shard::command::{Command, MarkerItem, MarkerSender};
+use crate::context::ApiContext;
+use crate::owners::Questions;
+use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{
     CoordinatorEpoch, Marker, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
     TransactionOutcome,
 };
+use corelog_metadata::ClusterLevel;
+use corelog_shard::command::{Command, MarkerItem, MarkerSender};
 
 pub fn dispatch(
     context: &ApiContext,

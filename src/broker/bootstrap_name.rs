@@ -4,8 +4,8 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use crate::io::net;
 use corelog_base::config::{ClusterConfig, HostPort};
+use corelog_io::net;
 
 #[derive(Debug, thiserror::Error)]
 #[error(

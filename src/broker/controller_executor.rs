@@ -7,16 +7,16 @@ use std::sync::Arc;
 
 use futures_lite::future;
 
-use crate::controller::{
+use corelog_controller::{
     Action, Controller, ControllerCommand, ControllerError, Followed, MetadataLog, Save,
 };
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::event::{Event, Signal};
-use crate::io::mesh::{ForeignReceiver, ForeignSender};
-use crate::io::net::BoundListener;
-use crate::io::{blocking, executor};
-use crate::metadata::MetadataImage;
-use crate::peer::{PeerNetwork, PeerTransport, RefusalCounts, ShardStream};
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::event::{Event, Signal};
+use corelog_io::mesh::{ForeignReceiver, ForeignSender};
+use corelog_io::net::BoundListener;
+use corelog_io::{blocking, executor};
+use corelog_metadata::MetadataImage;
+use corelog_peer::{PeerNetwork, PeerTransport, RefusalCounts, ShardStream};
 
 use super::metadata_publisher::MetadataPublisher;
 

@@ -1,10 +1,10 @@
 //! Assigns CPU cores to the shards and the controller.
 
 use super::StartError;
-use crate::io::cpu_quota::CpuQuota;
-use crate::io::executor::{self, Core};
 use corelog_base::config::{BrokerConfig, Cores};
 use corelog_base::model::counted;
+use corelog_io::cpu_quota::CpuQuota;
+use corelog_io::executor::{self, Core};
 
 /// From this many cores up the controller has one to itself.
 const CORES_FOR_OWN_CONTROLLER: usize = 4;

@@ -8,11 +8,11 @@
 //! Connections and segment files are counted against their own shares, so neither can take descriptors from the other. The reserve is sized
 //! for the most descriptors that all other users have open at one time.
 
-use crate::io::descriptors::{self, OpenDescriptors};
-use crate::io::disk::OPEN_SPARE_DESCRIPTORS;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR};
+use corelog_io::descriptors::{self, OpenDescriptors};
+use corelog_io::disk::OPEN_SPARE_DESCRIPTORS;
 
 /// The part of the descriptors that are to be divided that client connections may have at most, in percent; segment files have the rest.
 const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;

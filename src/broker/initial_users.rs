@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::controller::{ControllerCommand, ScramChange};
-use crate::io::answer::answer;
-use crate::io::{executor, fs};
-use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::sasl::scram;
-use crate::server::connection_rules::ConnectionRules;
 use corelog_base::config::{BrokerConfig, INITIAL_USERS_FILE, parse_properties};
 use corelog_base::model::ScramMechanism;
+use corelog_controller::{ControllerCommand, ScramChange};
+use corelog_io::answer::answer;
+use corelog_io::{executor, fs};
+use corelog_metadata::{ClusterLevel, MetadataImage};
+use corelog_sasl::scram;
+use corelog_server::connection_rules::ConnectionRules;
 
 use super::controller_executor::ControllerExecutor;
 

@@ -4,14 +4,14 @@
 use std::collections::BTreeSet;
 
 use super::recovery::RecoveredAll;
-use crate::io::reached::Reached;
-use crate::metadata::{Loss, MetadataImage};
-use crate::shard::log_dir::LogDir;
-use crate::shard::placement;
-use crate::storage::journal::rings::{self, PreparedRing};
-use crate::storage::journal::stored::{JournalError, JournalLoss, StoredJournal};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::reached::Reached;
+use corelog_metadata::{Loss, MetadataImage};
+use corelog_shard::log_dir::LogDir;
+use corelog_shard::placement;
+use corelog_storage::journal::rings::{self, PreparedRing};
+use corelog_storage::journal::stored::{JournalError, JournalLoss, StoredJournal};
 
 /// The partitions named in one log line.
 const NAMES_PER_LINE: usize = 2_000;

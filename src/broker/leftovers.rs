@@ -3,13 +3,13 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::io::file_error::FileError;
-use crate::io::reached::Reached;
-use crate::io::{dir, fs};
-use crate::metadata::{MetadataImage, Partition};
-use crate::storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
-use crate::storage::directory::partition_directory::{Identity, PartitionDirectory};
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::file_error::FileError;
+use corelog_io::reached::Reached;
+use corelog_io::{dir, fs};
+use corelog_metadata::{MetadataImage, Partition};
+use corelog_storage::directory::partition_dir::{PartitionDirName, Removal, RemovedDirName};
+use corelog_storage::directory::partition_directory::{Identity, PartitionDirectory};
 
 /// Directories that are removed some time after the start.
 #[derive(Debug, Default)]

@@ -14,9 +14,6 @@
 
 use std::path::PathBuf;
 
-use crate::io::memory_limit::MemoryLimit;
-use crate::io::net::TLS_BYTES_PER_CONNECTION;
-use crate::shard::memory_share::MemoryShare;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{
@@ -25,6 +22,9 @@ use corelog_base::model::limits::{
     REPLY_BYTES_PER_SHARD_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX, TOUCHED_AHEAD_BYTES_MAX,
     TOUCHED_AHEAD_BYTES_MIN,
 };
+use corelog_io::memory_limit::MemoryLimit;
+use corelog_io::net::TLS_BYTES_PER_CONNECTION;
+use corelog_shard::memory_share::MemoryShare;
 
 /// Free chunks that one shard keeps at hand; more goes back to the allocator.
 const CHUNK_POOL_FREE_BYTES_MAX: usize = 32 * 1024 * 1024;

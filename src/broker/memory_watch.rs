@@ -5,10 +5,10 @@
 
 use std::time::Duration;
 
-use crate::io::memory_limit::AvailableMemory;
-use crate::io::page_allocator;
-use crate::io::periodic_thread::PeriodicThread;
-use crate::storage::cache::CacheBudget;
+use corelog_io::memory_limit::AvailableMemory;
+use corelog_io::page_allocator;
+use corelog_io::periodic_thread::PeriodicThread;
+use corelog_storage::cache::CacheBudget;
 
 /// The cache keeps this much under any pressure.
 const CACHE_BYTES_MIN: usize = 16 << 20;

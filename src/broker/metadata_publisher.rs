@@ -5,16 +5,16 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::controller::{Followed, MetadataFeed, Reply};
-use crate::io::answer::Answer;
-use crate::io::clock::Clock;
-use crate::io::executor;
-use crate::io::mesh::ForeignSendError;
-use crate::metadata::MetadataImage;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{Command, Message, MetadataApplied};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::ShardId;
+use corelog_controller::{Followed, MetadataFeed, Reply};
+use corelog_io::answer::Answer;
+use corelog_io::clock::Clock;
+use corelog_io::executor;
+use corelog_io::mesh::ForeignSendError;
+use corelog_metadata::MetadataImage;
+use corelog_shard::call::ReplyTo;
+use corelog_shard::command::{Command, Message, MetadataApplied};
 
 use super::shard_lanes::ShardLanes;
 
@@ -140,11 +140,11 @@ impl MetadataPublisher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::answer::answer;
-    use crate::io::mesh::foreign_lane;
-    use crate::io::simulation::run_alone;
-    use crate::metadata::ClusterId;
     use corelog_base::metrics::Gauge;
+    use corelog_io::answer::answer;
+    use corelog_io::mesh::foreign_lane;
+    use corelog_io::simulation::run_alone;
+    use corelog_metadata::ClusterId;
 
     #[test]
     fn a_shard_that_takes_nothing_is_a_metric_and_holds_no_reply_up_for_ever() {

@@ -6,36 +6,36 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::admin::{Phase, Readiness};
-use crate::api::fetch_session_cache::SessionSlots;
-use crate::controller::{
-    ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog, ScramChange,
-    write_meta_properties,
-};
-use crate::io::answer::{Answer, AnswerSender, answer};
-use crate::io::boot;
-use crate::io::clock::Clock;
-use crate::io::descriptors::DescriptorShare;
-use crate::io::executor::{self, Core, ExecutorThread};
-use crate::io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
-use crate::io::net::{self, BoundListener, NetError};
-use crate::metadata::{DirectoryId, MetadataImage, Registration};
-use crate::quota::Budgets;
-use crate::server::connection_rules::ConnectionRules;
-use crate::storage::cache::CacheBudget;
+use corelog_admin::{Phase, Readiness};
+use corelog_api::fetch_session_cache::SessionSlots;
 use corelog_base::config::{BrokerConfig, HostPort, SHARD_COUNT};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::limits::{MEMBERS_MAX, METADATA_UPDATES_IN_FLIGHT_MAX};
 use corelog_base::model::{BrokerEpoch, ShardId};
+use corelog_controller::{
+    ClusterWatch, Controller, ControllerCommand, ControllerError, MetadataLog, ScramChange,
+    write_meta_properties,
+};
+use corelog_io::answer::{Answer, AnswerSender, answer};
+use corelog_io::boot;
+use corelog_io::clock::Clock;
+use corelog_io::descriptors::DescriptorShare;
+use corelog_io::executor::{self, Core, ExecutorThread};
+use corelog_io::mesh::{self, ForeignReceiver, ForeignSender, foreign_lane};
+use corelog_io::net::{self, BoundListener, NetError};
+use corelog_metadata::quota::Budgets;
+use corelog_metadata::{DirectoryId, MetadataImage, Registration};
+use corelog_server::connection_rules::ConnectionRules;
+use corelog_storage::cache::CacheBudget;
 
-use crate::shard::lifecycle::created_replicas::CreatedReplicas;
-use crate::shard::lifecycle::opening;
-use crate::shard::log_dir::LogDir;
-use crate::shard::memory_share::MemoryShare;
-use crate::shard::placement;
-use crate::shard::runtime::PartitionsAtStart;
-use crate::shard::upkeep::strays::tell_of_strays;
-use crate::storage::journal::stored::StoredJournal;
+use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
+use corelog_shard::lifecycle::opening;
+use corelog_shard::log_dir::LogDir;
+use corelog_shard::memory_share::MemoryShare;
+use corelog_shard::placement;
+use corelog_shard::runtime::PartitionsAtStart;
+use corelog_shard::upkeep::strays::tell_of_strays;
+use corelog_storage::journal::stored::StoredJournal;
 
 use super::controller_executor::{ControllerExecutor, ControllerSeat};
 use super::node_life::{NodeLife, Service, StartedShards};

@@ -11,21 +11,21 @@ use std::time::Duration;
 
 use futures_lite::future;
 
-use crate::controller::{ClusterView, ControllerCommand, ControllerError, Life, ScramChange};
-use crate::io::answer::{Answer, AnswerSender, answer};
-use crate::io::executor;
-use crate::io::mesh::{ForeignReceiver, ForeignSender};
-use crate::io::planted::Planted;
-use crate::metadata::{
-    Acl, Loss, MetadataImage, Partition, Petition, Registration, SecurityRecord, Wish,
-};
-use crate::peer::ShardStream;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{Command, Message};
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::DRAIN_MS;
+use corelog_controller::{ClusterView, ControllerCommand, ControllerError, Life, ScramChange};
+use corelog_io::answer::{Answer, AnswerSender, answer};
+use corelog_io::executor;
+use corelog_io::mesh::{ForeignReceiver, ForeignSender};
+use corelog_io::planted::Planted;
+use corelog_metadata::{
+    Acl, Loss, MetadataImage, Partition, Petition, Registration, SecurityRecord, Wish,
+};
+use corelog_peer::ShardStream;
+use corelog_shard::call::ReplyTo;
+use corelog_shard::command::{Command, Message};
 
 use super::StopError;
 use super::controller_executor::ControllerExecutor;

@@ -4,16 +4,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use crate::admin::{Phase, Readiness};
-use crate::io::parallel;
-use crate::metadata::{Loss, MetadataImage};
-use crate::shard::command::UnopenedPartition;
-use crate::shard::lifecycle::created_replicas::CreatedReplicas;
-use crate::shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
-use crate::shard::log_dir::LogDir;
-use crate::storage::recovery::recover::Recovered;
+use corelog_admin::{Phase, Readiness};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::TopicPartition;
+use corelog_io::parallel;
+use corelog_metadata::{Loss, MetadataImage};
+use corelog_shard::command::UnopenedPartition;
+use corelog_shard::lifecycle::created_replicas::CreatedReplicas;
+use corelog_shard::lifecycle::opening::{OpenError, PartitionToOpen, RecoveredPartition};
+use corelog_shard::log_dir::LogDir;
+use corelog_storage::recovery::recover::Recovered;
 
 /// Recovery mostly waits for the disk, so even a small machine uses this many threads.
 const THREADS_MIN: usize = 8;

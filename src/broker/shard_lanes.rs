@@ -1,7 +1,7 @@
 //! The queues through which other threads send commands to the shards.
 
-use crate::io::mesh::ForeignSender;
-use crate::shard::command::Message;
+use corelog_io::mesh::ForeignSender;
+use corelog_shard::command::Message;
 
 /// The lanes from outside into all shards, in their order. A clone leads to the same shards.
 #[derive(Clone)]

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use super::StartError;
-use crate::admin::AdminError;
-use crate::controller::ClusterWatch;
-use crate::io::periodic_thread::PeriodicThread;
-use crate::io::tls::{ServerTls, handshake_threads};
-use crate::peer::PeerTransport;
+use corelog_admin::AdminError;
 use corelog_base::config::{ADMIN_TLS_NAME, BrokerConfig};
+use corelog_controller::ClusterWatch;
+use corelog_io::periodic_thread::PeriodicThread;
+use corelog_io::tls::{ServerTls, handshake_threads};
+use corelog_peer::PeerTransport;
 
 const RELOAD_INTERVAL: Duration = Duration::from_secs(1);
 

@@ -8,7 +8,7 @@ use kafka_protocol::protocol::StrBytes;
 use super::cluster::Cluster;
 use super::connection::Connection;
 use super::error::ClientError;
-pub use crate::metadata::{
+pub use corelog_metadata::{
     Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType,
 };
 

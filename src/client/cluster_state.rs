@@ -12,9 +12,9 @@ use super::error::ClientError;
 use super::metadata::{TopicMetadata, TopicPartition};
 use super::nodes::{DescribedCluster, HEARD_AT_JITTER_MS_MAX};
 use super::reassignments::Reassignment;
-use crate::health::{ClusterState, PartitionState, TopicState};
 use corelog_base::config::TopicConfig;
 use corelog_base::model::NodeId;
+use corelog_metadata::health::{ClusterState, PartitionState, TopicState};
 
 /// A voter is down if the controller heard from it this much earlier than from the most recent node. Comparing two timestamps of one
 /// response keeps the client's clock out of it.
@@ -151,8 +151,8 @@ fn topic_state(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::error::ErrorCode;
-    use crate::client::metadata::PartitionMetadata;
+    use crate::error::ErrorCode;
+    use crate::metadata::PartitionMetadata;
 
     #[test]
     fn a_replica_that_is_being_added_counts_neither_as_missing_nor_towards_min_isr() {

@@ -3,7 +3,7 @@
 //! It works with any broker that speaks the Kafka protocol, so it must not assume that the broker is Corelog.
 //!
 //! Owns: connections with TLS and SASL, API version negotiation, finding partition leaders, the controller and group coordinators, and typed requests for
-//! topics, configs, reassignments, offsets, records, groups and transactions.
+//! topics, configs, reassignments, offsets, records, groups and transactions. `skew` uses the client to find hot partitions.
 //! Must never know: the server side of this process, subcommands, terminals or output tables.
 //! Runs on: the calling thread, which it blocks for no longer than its timeouts. It never runs on a shard's core.
 //! After a crash: nothing here survives.
@@ -21,7 +21,8 @@ pub mod error;
 pub mod fetch;
 pub mod groups;
 pub mod isolation;
-pub(crate) mod lag;
+#[doc(hidden)]
+pub mod lag;
 pub mod log_dirs;
 pub mod membership;
 pub mod metadata;
@@ -36,7 +37,9 @@ pub mod range_assignor;
 pub mod reassignments;
 pub mod response_shapes;
 pub mod security;
-pub(crate) mod sizes;
+#[doc(hidden)]
+pub mod sizes;
+pub mod skew;
 pub mod topics;
 pub mod transactions;
 pub mod users;

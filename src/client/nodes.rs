@@ -14,12 +14,13 @@ use uuid::Uuid;
 use super::cluster::Cluster;
 use super::error::ClientError;
 use super::metadata::{host_and_port, topic_name};
-use crate::metadata::DirectoryId;
 use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use corelog_base::model::{NodeId, TimestampMs};
+use corelog_metadata::DirectoryId;
 
 /// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
-pub(crate) const HEARD_AT_JITTER_MS_MAX: i64 = 700;
+#[doc(hidden)]
+pub const HEARD_AT_JITTER_MS_MAX: i64 = 700;
 
 /// As the broker that was asked knows it.
 #[derive(Debug, Default, Serialize)]

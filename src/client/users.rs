@@ -14,8 +14,8 @@ use kafka_protocol::protocol::StrBytes;
 
 use super::cluster::Cluster;
 use super::error::ClientError;
-use crate::sasl::scram;
 use corelog_base::model::ScramMechanism;
+use corelog_sasl::scram;
 
 /// What a cluster reveals about one credential.
 #[derive(Clone, Debug, PartialEq, Eq)]

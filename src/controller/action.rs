@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use super::command::Execution;
 use super::log::Save;
-use crate::metadata::MetadataImage;
-use crate::peer::PeerMessage;
 use corelog_base::config::HostPort;
+use corelog_metadata::MetadataImage;
+use corelog_peer::PeerMessage;
 
 /// A side effect that the controller asks its caller to perform. The caller must perform actions in order.
 pub enum Action {

@@ -14,13 +14,13 @@ use std::time::Duration;
 use super::contacts::PRESENCE;
 use super::error::ControllerError;
 use super::log::founded;
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::metadata::{ClusterId, MetadataImage, Seat};
-use crate::peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 use corelog_base::config::{ClusterConfig, HostPort};
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::MEMBERS_MAX;
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+use corelog_metadata::{ClusterId, MetadataImage, Seat};
+use corelog_peer::{HeartbeatAnswer, Identity, Refusal, Snapshot};
 
 /// How long an answer or a refusal stays valid. A node that could start alone also waits this long for one.
 pub(super) const ANSWER_TIME: Duration = Duration::from_secs(1);
@@ -331,10 +331,10 @@ impl Admission {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::log::image_of;
-    use crate::metadata::{DirectoryId, LevelSupport};
+    use crate::log::image_of;
     use corelog_base::config::BrokerConfig;
     use corelog_base::model::BrokerEpoch;
+    use corelog_metadata::{DirectoryId, LevelSupport};
 
     /// An empty node whose port equals its node id.
     struct EmptyNode {

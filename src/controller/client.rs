@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use crate::controller::{ControllerCommand, Reply};
-use crate::io::answer::answer;
-use crate::io::executor;
-use crate::io::mesh::ForeignSendError;
-use crate::io::turns::Turns;
+use crate::{ControllerCommand, Reply};
+use corelog_io::answer::answer;
+use corelog_io::executor;
+use corelog_io::mesh::ForeignSendError;
+use corelog_io::turns::Turns;
 
 /// Enqueues a command for the controller's thread.
 type Send = dyn Fn(ControllerCommand) -> Result<(), ForeignSendError<ControllerCommand>>;
@@ -59,8 +59,8 @@ impl ControllerClient {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::mesh::foreign_lane;
     use corelog_base::model::ProducerId;
+    use corelog_io::mesh::foreign_lane;
     use futures_lite::future::block_on;
     use std::thread;
 

@@ -7,12 +7,12 @@ use super::error::{
     LevelError, MemberError, NotStored, ProducerIdError, ReassignmentError, SecurityChangeError,
 };
 use super::followed::Followed;
-use crate::metadata::{Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, Topic};
 use corelog_base::config::Alteration;
 use corelog_base::model::{
     BrokerEpoch, NodeId, PartitionIndex, ProducerId, ScramCredential, ScramMechanism, TopicId,
     TopicPartition,
 };
+use corelog_metadata::{Acl, AclFilter, DirectoryId, Petition, QuotaEntity, Registration, Topic};
 
 /// A callback that delivers a result to the requester, on any core.
 pub type Reply<T> = Box<dyn FnOnce(T) + Send>;

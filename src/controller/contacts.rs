@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::{Member, Nodes};
-use crate::peer::{Heartbeat, Identity, Refusal};
 use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::MEMBERS_MAX;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{Member, Nodes};
+use corelog_peer::{Heartbeat, Identity, Refusal};
 
 /// A process that was heard from within this time counts as running, and keeps its node id if another process claims the id.
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
@@ -224,8 +224,8 @@ impl Contacts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{DirectoryId, LevelSupport};
     use corelog_base::model::BrokerEpoch;
+    use corelog_metadata::{DirectoryId, LevelSupport};
 
     fn process(node: u16, incarnation: u128) -> Identity {
         let address = HostPort {

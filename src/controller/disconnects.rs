@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::Nodes;
 use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::Nodes;
 
 /// How soon after a disconnect a partition leader election is expected. Includes the time to elect a new controller first.
 pub const ELECTION_EXPECTED_WITHIN: Duration = Duration::from_millis(750);

@@ -5,14 +5,14 @@ use super::followed::NotFollowed;
 use super::log::{
     BadChange, CHANGE_BYTES_MAX, DataDirectoryError, LevelViolation, MetadataLogError,
 };
-use crate::metadata::{ClusterLevel, DirectoryId, LevelSupport};
-use crate::peer::Refusal;
 use corelog_base::config::{ConfigError, HostPort};
 use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use corelog_base::model::limits::{PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
 use corelog_base::model::{
     NodeId, PartitionIndex, TopicId, TopicName, TopicNameError, TopicPartition, counted,
 };
+use corelog_metadata::{ClusterLevel, DirectoryId, LevelSupport};
+use corelog_peer::Refusal;
 use std::sync::Arc;
 
 /// A fatal error that prevents a node from starting or makes it exit.

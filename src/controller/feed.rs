@@ -16,12 +16,12 @@ use rustc_hash::FxHashSet;
 
 use super::command::Reply;
 use super::followed::Followed;
-use crate::controller::followed::FOLLOW_METADATA_MS;
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::metadata::{MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion};
+use crate::followed::FOLLOW_METADATA_MS;
 use corelog_base::model::limits::METADATA_UPDATES_IN_FLIGHT_MAX;
 use corelog_base::model::{ShardId, TopicId, TopicName};
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+use corelog_metadata::{MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion};
 
 /// The maximum number of replies that wait for the shards. At the limit, the oldest reply times out early.
 const WAITING_REPLIES_MAX: usize = 16 * 1024;
@@ -259,10 +259,10 @@ fn without_topics(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::controller::NotFollowed;
-    use crate::io::answer::{Answer, answer};
-    use crate::metadata::{ClusterId, ImageVersion, Partition};
+    use crate::NotFollowed;
     use corelog_base::model::NodeId;
+    use corelog_io::answer::{Answer, answer};
+    use corelog_metadata::{ClusterId, ImageVersion, Partition};
 
     const NOW: Monotonic = Monotonic::ZERO;
 

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::ImageVersion;
-use crate::peer::LeaderReport;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::ImageVersion;
+use corelog_peer::LeaderReport;
 
 pub(super) struct LeaderNews {
     report: LeaderReport,

@@ -12,10 +12,10 @@ use super::plan::{Basis, add_offsets_copies, plan_reassignments};
 use super::proposals::Proposals;
 use super::quorum::Quorum;
 use super::witnesses::Witnesses;
-use crate::io::clock::Monotonic;
-use crate::metadata::{ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
-use crate::peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 use corelog_base::model::NodeId;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
+use corelog_peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
 /// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its
 /// new partitions.

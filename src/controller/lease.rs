@@ -7,11 +7,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::metadata::{ImageVersion, Nodes};
-use crate::peer::Heard;
 use corelog_base::model::NodeId;
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+use corelog_metadata::{ImageVersion, Nodes};
+use corelog_peer::Heard;
 
 /// The length of a lease as a percentage of the session timeout. The remainder allows for clock drift.
 const LEASE_PERCENT: u64 = 90;

@@ -6,11 +6,11 @@ use std::collections::BTreeMap;
 
 use super::contacts::Contacts;
 use super::error::LevelError;
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::metadata::{ClusterLevel, LevelSupport, MetadataRecord, NodeRecord, Nodes};
-use crate::peer::{Identity, Refusal};
 use corelog_base::model::NodeId;
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+use corelog_metadata::{ClusterLevel, LevelSupport, MetadataRecord, NodeRecord, Nodes};
+use corelog_peer::{Identity, Refusal};
 
 /// What the running members have announced. Empty at the newest level, which cannot rise.
 #[derive(Clone, Debug, Default)]
@@ -104,10 +104,10 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::controller::contacts::PRESENCE;
-    use crate::metadata::{ClusterId, DirectoryId, MetadataImage, Registration, Seat};
-    use crate::peer::Heartbeat;
+    use crate::contacts::PRESENCE;
     use corelog_base::model::BrokerEpoch;
+    use corelog_metadata::{ClusterId, DirectoryId, MetadataImage, Registration, Seat};
+    use corelog_peer::Heartbeat;
 
     const OLD: LevelSupport = LevelSupport::UNANNOUNCED;
     const NEW: LevelSupport = LevelSupport::of_this_release(None);

@@ -53,7 +53,7 @@ pub use log::{
     DataDirectoryError, Life, METADATA_DIRECTORY, MetadataLog, MetadataLogError, Save, SaveFailure,
     write_meta_properties,
 };
-#[cfg(test)]
-pub(crate) use plan::LonePlanner;
+#[cfg(any(test, feature = "testing"))]
+pub use plan::LonePlanner;
 pub use state::Controller;
 pub use view::{ClusterView, ClusterWatch};

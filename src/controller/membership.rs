@@ -19,14 +19,14 @@ use super::plan::Basis;
 use super::quorum::{Quorum, QuorumEvent};
 use super::requests::Requests;
 use super::view::ClusterView;
-use crate::io::clock::Monotonic;
-use crate::metadata::{DirectoryId, ImageVersion, MetadataImage, Nodes};
-use crate::peer::{
+use corelog_base::config::{BrokerConfig, HostPort};
+use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{DirectoryId, ImageVersion, MetadataImage, Nodes};
+use corelog_peer::{
     Heard, Heartbeat, HeartbeatAnswer, Identity, LeaderReport, PeerMessage, Proposal, RaftMessage,
     Refusal,
 };
-use corelog_base::config::{BrokerConfig, HostPort};
-use corelog_base::model::{BrokerEpoch, NodeId};
 
 /// After two or more consecutive failed saves, Raft is suspended for this long, as if the node were down.
 const REST_AFTER_FAILURE: Duration = Duration::from_millis(500);

@@ -5,11 +5,11 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::io::checksum_frame::checksum;
-use crate::io::clock::Monotonic;
-use crate::metadata::ImageVersion;
-use crate::peer::Proposal;
 use corelog_base::model::NodeId;
+use corelog_io::checksum_frame::checksum;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::ImageVersion;
+use corelog_peer::Proposal;
 
 /// How long the other nodes wait for the node at the head of the queue to replan. A node that misses its turn is assumed to have a slow
 /// disk and gets longer turns.

@@ -18,10 +18,10 @@ use super::error::NotStored;
 use super::log::{CHANGE_BYTES_MAX, Change};
 use super::plan::{Basis, Planner};
 use super::quorum::Quorum;
-use crate::io::clock::Monotonic;
-use crate::io::random;
-use crate::metadata::{ImageVersion, MetadataImage, Petition};
-use crate::peer::Proposal;
+use corelog_io::clock::Monotonic;
+use corelog_io::random;
+use corelog_metadata::{ImageVersion, MetadataImage, Petition};
+use corelog_peer::Proposal;
 
 /// A command fails with REQUEST_TIMED_OUT after waiting this long, unless another command succeeded during that time.
 const PATIENCE: Duration = Duration::from_secs(5);

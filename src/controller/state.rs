@@ -16,14 +16,14 @@ use super::log::{Life, NodeState, Save, SaveFailure};
 use super::membership::Membership;
 use super::quorum::{Quorum, TICK, check_snapshot};
 use super::view::{ClusterView, ClusterWatch};
-use crate::io::clock::Monotonic;
-use crate::io::random;
-use crate::metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration, Seat};
-use crate::peer::{
-    Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
-};
 use corelog_base::config::{BrokerConfig, HostPort};
 use corelog_base::model::BrokerEpoch;
+use corelog_io::clock::Monotonic;
+use corelog_io::random;
+use corelog_metadata::{ClusterLevel, LevelSupport, MetadataImage, Registration, Seat};
+use corelog_peer::{
+    Heartbeat, HeartbeatAnswer, Identity, PeerEvent, PeerMessage, Refusal, Snapshot,
+};
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(200);
 

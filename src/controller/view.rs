@@ -6,10 +6,10 @@ use std::time::Duration;
 use super::disconnects::Disconnects;
 use super::healing::HealingWatch;
 use super::lease::Grant;
-use crate::io::tls::ServerTls;
-use crate::metadata::{DirectoryId, MetadataImage};
-use crate::peer::{LeaderReport, MemberProgress, PeerTransport, RefusalCounts};
 use corelog_base::model::NodeId;
+use corelog_io::tls::ServerTls;
+use corelog_metadata::{DirectoryId, MetadataImage};
+use corelog_peer::{LeaderReport, MemberProgress, PeerTransport, RefusalCounts};
 
 #[derive(Clone, Debug)]
 pub struct ClusterView {

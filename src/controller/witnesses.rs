@@ -5,10 +5,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::Nodes;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::MEMBERS_MAX;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::Nodes;
 
 #[derive(Default)]
 pub(super) struct Witnesses {

@@ -1,14 +1,15 @@
-//! What the group coordinator and the transaction coordinator have in common: the field encoding of their records, and the outcomes of
-//! their writes.
+//! The state machines of the group coordinator (`group`) and the transaction coordinator (`transaction`).
 //!
-//! Owns: no state.
-//! Must never know: groups, transactions, shards, files.
+//! Owns: both state machines and their records. The other modules hold what they share: the field encoding and the outcomes of writes.
+//! Must never know: shards, logs, files, sockets or Kafka's requests. Neither state machine knows the other.
 //! Runs on: the shard that hosts the coordinator.
-//! After a crash: nothing survives, because this module persists nothing itself.
+//! After a crash: the shard rebuilds the state from `__consumer_offsets` and `__transaction_state`.
 
 pub mod bad_record;
 pub mod field_reader;
 pub mod field_writer;
+pub mod group;
+pub mod transaction;
 mod write_outcome;
 
 pub use write_outcome::{WriteOutcome, WriteRefused};

@@ -50,7 +50,7 @@ fn message_of(payload: &(dyn Any + Send)) -> &str {
 
 #[cfg(test)]
 mod tests {
-    use crate::io::executor::block_on;
+    use crate::executor::block_on;
 
     #[test]
     fn the_result_comes_back_from_another_thread() {

@@ -92,7 +92,7 @@ mod tests {
     fn where_the_process_works_is_there_already() {
         create_dir_all(Path::new(".")).expect("a directory");
         create_dir_all(Path::new("/")).expect("a directory");
-        create_dir_all(Path::new("src/io")).expect("a directory, from here");
+        create_dir_all(Path::new("disk")).expect("a directory, from here");
     }
 
     #[test]

@@ -236,7 +236,7 @@ mod tests {
     use std::process::{Command, Stdio};
 
     use super::*;
-    use crate::io::executor::block_on;
+    use crate::executor::block_on;
 
     const CHILD: &str = "CORELOG_TEST_LOCK_OWNER";
 

@@ -48,8 +48,8 @@ impl Event {
         poll_fn(move |cx| seat.poll(cx))
     }
 
-    #[cfg(test)]
-    pub(crate) fn waiter_count(&self) -> usize {
+    #[cfg(feature = "simulation")]
+    pub fn waiter_count(&self) -> usize {
         self.0.waiters.borrow().len()
     }
 }

@@ -8,24 +8,24 @@ use std::io;
 use super::fs::File;
 
 /// Makes one change of a file or a directory for which a full disk has room too.
-pub(crate) fn change<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    #[cfg(test)]
+pub fn change<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    #[cfg(feature = "simulation")]
     return planned::make(planned::Space::NotNeeded, make);
-    #[cfg(not(test))]
+    #[cfg(not(feature = "simulation"))]
     make()
 }
 
 /// Makes one change that may need a block more: a new name, a longer file.
-pub(crate) fn growth<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
-    #[cfg(test)]
+pub fn growth<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    #[cfg(feature = "simulation")]
     return planned::make(planned::Space::Needed, make);
-    #[cfg(not(test))]
+    #[cfg(not(feature = "simulation"))]
     make()
 }
 
 /// Writes all of `bytes` at `position`; where that is to fail, a part of it is written.
-pub(crate) fn write_all_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
-    #[cfg(test)]
+pub fn write_all_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
+    #[cfg(feature = "simulation")]
     if let Err(error) = planned::meet(planned::Space::Needed) {
         file.write_all_at(&bytes[..bytes.len() / 2], position)?;
         return Err(error);
@@ -33,8 +33,8 @@ pub(crate) fn write_all_at(file: &File, bytes: &[u8], position: u64) -> io::Resu
     file.write_all_at(bytes, position)
 }
 
-#[cfg(test)]
-pub(crate) mod planned {
+#[cfg(feature = "simulation")]
+pub mod planned {
     use std::cell::Cell;
     use std::io;
 

@@ -31,7 +31,8 @@ pub mod download;
 pub mod event;
 pub mod executor;
 pub mod exercise;
-pub(crate) mod fault_point;
+#[doc(hidden)]
+pub mod fault_point;
 pub mod file_error;
 pub mod fs;
 pub mod memory_limit;

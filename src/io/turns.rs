@@ -78,7 +78,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::io::executor::{block_on, sleep, spawn_local, timeout};
+    use crate::executor::{block_on, sleep, spawn_local, timeout};
 
     const A_MOMENT: Duration = Duration::from_millis(2);
 

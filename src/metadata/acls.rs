@@ -167,7 +167,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::metadata::{Operation, Permission};
+    use crate::{Operation, Permission};
 
     fn any_acl() -> impl Strategy<Value = Acl> {
         let parts = ("[abéè*]{1,3}", any::<[bool; 3]>());

@@ -5,7 +5,7 @@ use std::fmt;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
-use crate::io::random;
+use corelog_io::random;
 
 /// The id of a cluster, formatted as in Kafka: a UUID as 22 characters of unpadded URL-safe base64.
 #[derive(

@@ -16,11 +16,11 @@ use super::scram_credentials::ScramCredentials;
 use super::security::SecurityTables;
 use super::topic::Topic;
 use super::topic_table::TopicTable;
-use crate::io::planted::Planted;
 use corelog_base::config::{BrokerConfig, ConfigError, Overrides};
 use corelog_base::model::{
     LeaderEpoch, NodeId, ProducerId, TopicId, TopicName, TopicNameError, TopicPartition,
 };
+use corelog_io::planted::Planted;
 
 /// The index of the last metadata log entry that an image includes. Images with the same version are equal on all nodes.
 #[derive(
@@ -142,13 +142,13 @@ impl MetadataImage {
         self.topic_by_id(id.topic)?.partition(id.partition)
     }
 
-    #[cfg(test)]
-    pub(crate) fn topic_count(&self) -> usize {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn topic_count(&self) -> usize {
         self.topics().count()
     }
 
-    #[cfg(test)]
-    pub(crate) fn partition_count(&self) -> usize {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn partition_count(&self) -> usize {
         self.replica_counts.partition_count()
     }
 

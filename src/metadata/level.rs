@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use crate::io::planted::Planted;
+use corelog_io::planted::Planted;
 
 /// A level defines which records may be in the metadata log, what applying them does, and which messages the nodes may exchange. Each level
 /// includes the levels below it. The level of a cluster never decreases.

@@ -1,4 +1,5 @@
 //! The cluster's metadata: nodes, topics, partitions, dynamic configs, producer ids, ACLs, SCRAM credentials and client quotas.
+//! `authorizer`, `quota`, `balance` and `health` make decisions from that metadata, and the rest of the crate does not import them.
 //!
 //! Owns: the immutable image, the records that change it, their archived form, and the delta that tells a shard what to do.
 //! Must never know: files, which component decides on a change, or which components react to it.
@@ -7,9 +8,12 @@
 
 mod acl;
 mod acls;
+pub mod authorizer;
+pub mod balance;
 mod client_quotas;
 mod cluster_id;
 mod delta;
+pub mod health;
 mod image;
 mod level;
 mod member;
@@ -17,6 +21,7 @@ mod nodes;
 mod partition;
 mod partitions;
 mod petition;
+pub mod quota;
 mod reassignment;
 mod record;
 mod registration;

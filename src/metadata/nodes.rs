@@ -53,8 +53,8 @@ pub enum UnfittingNode {
 
 impl Nodes {
     /// Voters 1 to 3, each an unfenced broker with broker epoch 1.
-    #[cfg(test)]
-    pub(crate) fn example() -> Self {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn example() -> Self {
         let mut nodes = Self::default();
         for node in (1..=3).map(NodeId) {
             let broker = Registration::example(node, None);

@@ -15,8 +15,8 @@
 use super::nodes::Nodes;
 use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
-use crate::io::planted::Planted;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_io::planted::Planted;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {

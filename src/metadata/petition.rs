@@ -295,7 +295,7 @@ mod tests {
         assert_eq!(leader_after(&[0, 0, 0], &nodes), Some(ALL[0]));
         assert_eq!(leader_after(&[0, 0], &nodes), None);
         assert_eq!(leader_after(&[0, 0, 1], &nodes), None);
-        nodes.set_ending(ALL[2], crate::metadata::Ending::NewDirectory);
+        nodes.set_ending(ALL[2], crate::Ending::NewDirectory);
         assert_eq!(leader_after(&[0, 0, 0], &nodes), None);
     }
 

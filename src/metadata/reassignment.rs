@@ -12,8 +12,8 @@
 
 use super::nodes::Nodes;
 use super::partition::{Loss, Partition};
-use crate::io::planted::Planted;
 use corelog_base::model::{AssignmentEpoch, LeaderEpoch, NodeId, Offset};
+use corelog_io::planted::Planted;
 
 /// What a partition remembers of its reassignments. The archived layout is part of the file format.
 #[derive(

@@ -8,8 +8,8 @@ use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
 use super::security::SecurityRecord;
-use crate::io::archive;
 use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_io::archive;
 
 /// One change to the metadata. The metadata log consists of batches of these records. A snapshot is one batch that builds the whole image.
 ///

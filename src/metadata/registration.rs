@@ -3,9 +3,9 @@
 
 use super::member::DirectoryId;
 use super::partition::Loss;
-use crate::io::planted::Planted;
 use corelog_base::config::HostPort;
 use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::planted::Planted;
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub struct Registration {
@@ -59,8 +59,8 @@ impl Registration {
     }
 
     /// An unfenced broker.
-    #[cfg(test)]
-    pub(crate) fn example(node: NodeId, rack: Option<String>) -> Self {
+    #[cfg(any(test, feature = "testing"))]
+    pub fn example(node: NodeId, rack: Option<String>) -> Self {
         let address = HostPort {
             host: "broker.example".into(),
             port: 19092,

@@ -90,7 +90,7 @@ fn add<K: Ord + Copy>(counts: &mut BTreeMap<K, usize>, key: K, step: isize) {
 
 #[cfg(test)]
 mod tests {
-    use crate::metadata::{ClusterId, MetadataImage, MetadataRecord, Partition, PartitionRecord};
+    use crate::{ClusterId, MetadataImage, MetadataRecord, Partition, PartitionRecord};
     use corelog_base::model::NodeId;
 
     fn on(replicas: &[i32]) -> PartitionRecord {

@@ -1,6 +1,6 @@
 //! Tracks the fetches (long polls) that wait for more committed bytes in a partition, and the fetch sessions that watch the partition.
 
-use crate::io::planted::Planted;
+use corelog_io::planted::Planted;
 
 /// The smallest number of waiters on a partition that triggers a sweep of finished fetches. The number of connections bounds the number of
 /// waiters.

@@ -1,7 +1,7 @@
 //! The state of a replica in the follower role. A follower commits nothing itself: it takes the high watermark from its leader.
 
-use crate::io::planted::Planted;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_io::planted::Planted;
 
 #[derive(Clone, Copy, Debug)]
 pub struct Follower {

@@ -3,11 +3,11 @@
 
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::metadata::{IsrChange, Nodes};
-use crate::partition::leader::Leadership;
+use crate::leader::Leadership;
 use corelog_base::model::{BrokerEpoch, NodeId, Offset};
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+use corelog_metadata::{IsrChange, Nodes};
 
 /// The high watermark also waits for a follower in state `Out` that lags by at most this long. Otherwise a busy leader could stay ahead of
 /// the follower forever.
@@ -36,7 +36,7 @@ enum Isr {
     Proposed(IsrChange),
 }
 
-/// The state of a replica. See [`crate::metadata::Partition`].
+/// The state of a replica. See [`corelog_metadata::Partition`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Standing {
     InSync,
@@ -356,7 +356,7 @@ impl FollowerProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::Partition;
+    use corelog_metadata::Partition;
 
     const OWN: Offset = Offset(10);
 

@@ -1,10 +1,10 @@
 //! The state of a replica in the leader role: its followers and its pending acks. The state lasts for one leader epoch.
 
-use crate::io::clock::Monotonic;
-use crate::metadata::Partition;
-use crate::partition::followers::Followers;
-use crate::partition::pending_acks::PendingAcks;
+use crate::followers::Followers;
+use crate::pending_acks::PendingAcks;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::Partition;
 
 /// The leader's inputs from the metadata and the topic config.
 #[derive(Clone, Copy, Debug)]

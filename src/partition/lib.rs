@@ -1,4 +1,4 @@
-//! This broker's partition replicas and their roles: leader or follower.
+//! This broker's partition replicas and their roles: leader or follower. `replication` adds the rules of the stream between them.
 //!
 //! Owns: the rules for when a batch may be acknowledged and shown to consumers, and for which followers are in sync.
 //! Must never know: sockets, clocks, files or other cores. A waiting request is an opaque token that this module returns to the caller.
@@ -14,4 +14,5 @@ pub mod high_watermark;
 pub mod leader;
 pub mod pending_acks;
 pub mod replica;
+pub mod replication;
 pub mod transaction_guard;

@@ -2,22 +2,22 @@
 
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::LogEnd;
-use crate::partition::checked_batch::CheckedBatch;
-use crate::partition::durable_end::DurableEnd;
-use crate::partition::fetch_waiters::{FetchWaiters, WaitsForBytes};
-use crate::partition::follower::Follower;
-use crate::partition::high_watermark::HighWatermark;
-use crate::partition::leader::{Acks, Leader, Leadership, Progress};
-use crate::partition::transaction_guard::TransactionalAppend;
-use crate::storage::copied_run::CopiedRun;
-use crate::storage::log::{Admission, Ahead, Extent, Log};
-use crate::storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
-use crate::storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
+use crate::checked_batch::CheckedBatch;
+use crate::durable_end::DurableEnd;
+use crate::fetch_waiters::{FetchWaiters, WaitsForBytes};
+use crate::follower::Follower;
+use crate::high_watermark::HighWatermark;
+use crate::leader::{Acks, Leader, Leadership, Progress};
+use crate::transaction_guard::TransactionalAppend;
 use corelog_base::model::{
     CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
 };
+use corelog_io::clock::Monotonic;
+use corelog_metadata::LogEnd;
+use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::log::{Admission, Ahead, Extent, Log};
+use corelog_storage::producers::producer_state::{ProducerBatch, ProducerState, Verdict};
+use corelog_storage::transactions::transaction_state::OPEN_TRANSACTIONS_PER_PARTITION_MAX;
 
 mod transactions;
 

@@ -3,13 +3,13 @@
 //! A batch that lands after its transaction's marker would open a transaction that no coordinator ends. So the coordinator verifies a
 //! transaction before its first batch (KIP-890), and the append checks that no marker has arrived since the verification began.
 
-use crate::io::planted::Planted;
-use crate::partition::replica::ProducerRefusal;
-use crate::storage::transactions::transaction_state::{
-    OPEN_TRANSACTIONS_PER_PARTITION_MAX, TransactionState,
-};
+use crate::replica::ProducerRefusal;
 use corelog_base::model::{
     CoordinatorEpoch, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId, TransactionFlow,
+};
+use corelog_io::planted::Planted;
+use corelog_storage::transactions::transaction_state::{
+    OPEN_TRANSACTIONS_PER_PARTITION_MAX, TransactionState,
 };
 
 /// Permits the batches of one producer epoch to be appended in one leader epoch.

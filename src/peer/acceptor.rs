@@ -13,12 +13,12 @@ use super::local::{LocalEnd, PeerEvent, Sender};
 use super::refusal::{Refusal, RefusalCounts};
 use super::shard_stream::ShardStream;
 use super::stream::{StreamEnd, read_frame, write_frame, write_verdict};
-use crate::io::clock::Clock;
-use crate::io::descriptors::DescriptorShare;
-use crate::io::mesh::ForeignSender;
-use crate::io::net::{Closer, Connection, Listener, Reader, Writer};
-use crate::io::{archive, executor};
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
+use corelog_io::clock::Clock;
+use corelog_io::descriptors::DescriptorShare;
+use corelog_io::mesh::ForeignSender;
+use corelog_io::net::{Closer, Connection, Listener, Reader, Writer};
+use corelog_io::{archive, executor};
 
 /// The pieces of unfinished messages, of all connections together. The connection that brings more is closed.
 const UNFINISHED_BYTES_MAX: usize = 128 * 1024 * 1024;

@@ -12,10 +12,10 @@ use futures_lite::future;
 
 use super::frame::{FrameKind, HEADER_BYTES, Header, header_of};
 use super::stream::{SILENCE_MAX, StreamEnd};
-use crate::io::chunk::OpenChunk;
-use crate::io::executor;
-use crate::io::net::{Reader, Writer};
 use corelog_base::metrics::{Counter, ShardMetrics};
+use corelog_io::chunk::OpenChunk;
+use corelog_io::executor;
+use corelog_io::net::{Reader, Writer};
 
 /// Each end says something at least this often.
 const PULSE: Duration = Duration::from_millis(250);
@@ -63,9 +63,9 @@ impl Flow {
     }
 
     /// The two ends of one connection.
-    #[cfg(test)]
-    pub(crate) async fn example(metrics: &ShardMetrics) -> (Outflow, Inflow) {
-        use crate::io::net::{Connection, bind};
+    #[cfg(any(test, feature = "testing"))]
+    pub async fn example(metrics: &ShardMetrics) -> (Outflow, Inflow) {
+        use corelog_io::net::{Connection, bind};
         let listener = bind(([127, 0, 0, 1], 0).into(), 1)
             .unwrap()
             .remove(0)

@@ -9,7 +9,7 @@
 //! messages, each as zero or more `Piece` frames followed by one `Message` frame. The accepting node periodically sends a `Receipt`.
 
 use super::refusal::Refusal;
-use crate::io::checksum_frame::checksum;
+use corelog_io::checksum_frame::checksum;
 
 pub const PROTOCOL_VERSION: u16 = 2;
 pub const HEADER_BYTES: usize = 12;

@@ -11,12 +11,12 @@
 use std::net::IpAddr;
 
 use super::refusal::Refusal;
-use crate::io::archive;
-use crate::metadata::{
-    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, Seat,
-};
 use corelog_base::config::HostPort;
 use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::archive;
+use corelog_metadata::{
+    ClusterId, DirectoryId, LevelSupport, Member, MetadataImage, Registration, Seat,
+};
 
 /// The longest name of a host (RFC 1035).
 const HOST_BYTES_MAX: usize = 255;

@@ -16,12 +16,12 @@ use super::local::{LocalEnd, PeerEvent};
 use super::message::PeerMessage;
 
 use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, read_frame, write_frame};
-use crate::io::event::Signal;
-use crate::io::executor::{sleep, timeout};
-use crate::io::net::{self, Connection, Reader, Writer};
-use crate::io::turns::Turns;
-use crate::io::{archive, blocking};
 use corelog_base::config::HostPort;
+use corelog_io::event::Signal;
+use corelog_io::executor::{sleep, timeout};
+use corelog_io::net::{self, Connection, Reader, Writer};
+use corelog_io::turns::Turns;
+use corelog_io::{archive, blocking};
 
 /// While so much waits for a peer, further messages to it are dropped.
 const QUEUED_BYTES_MAX: usize = 4 * 1024 * 1024;

@@ -3,9 +3,9 @@
 
 use super::disk_report::DiskReport;
 use super::refusal::Refusal;
-use crate::metadata::{ClusterLevel, ImageVersion};
 use corelog_base::config::HostPort;
 use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_metadata::{ClusterLevel, ImageVersion};
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
 pub enum PeerMessage {

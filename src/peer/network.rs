@@ -12,12 +12,12 @@ use super::message::PeerMessage;
 use super::refusal::RefusalCounts;
 use super::shard_stream::ShardStream;
 use super::transport::PeerTransport;
-use crate::io::clock::Monotonic;
-use crate::io::executor::{self, Task};
-use crate::io::mesh::ForeignSender;
-use crate::io::net::BoundListener;
-use crate::io::turns::Turns;
 use corelog_base::config::HostPort;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor::{self, Task};
+use corelog_io::mesh::ForeignSender;
+use corelog_io::net::BoundListener;
+use corelog_io::turns::Turns;
 
 /// A link that has not been used for so long is closed.
 const UNUSED_MAX: Duration = Duration::from_secs(10);
@@ -110,13 +110,13 @@ impl PeerNetwork {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::mesh::foreign_lane;
-    use crate::io::net::bind;
-    use crate::io::simulation::run_alone;
-    use crate::metadata::{ClusterId, DirectoryId, LevelSupport};
-    use crate::peer::{StreamEnd, Target};
+    use crate::{StreamEnd, Target};
     use corelog_base::metrics::MetricsRegistry;
     use corelog_base::model::{BrokerEpoch, NodeId, ShardId};
+    use corelog_io::mesh::foreign_lane;
+    use corelog_io::net::bind;
+    use corelog_io::simulation::run_alone;
+    use corelog_metadata::{ClusterId, DirectoryId, LevelSupport};
 
     #[test]
     fn a_shard_accepts_a_connection_from_every_shard_of_a_large_cluster_but_not_without_limit() {

@@ -4,9 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::metadata::ClusterId;
 use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
+use corelog_metadata::ClusterId;
 
 /// Refusals that are remembered as logged. Beyond it they are only counted.
 const LOGGED_MAX: usize = 1024;

@@ -8,8 +8,8 @@
 //!
 //! The frame's checksum does not cover the batches, because each batch has its own CRC. The rkyv layout of these types is the wire format.
 
-use crate::metadata::LogEnd;
 use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_metadata::LogEnd;
 
 /// The most items in one message, so that the message fits into a frame. Further items go into the next message.
 pub const ITEMS_PER_MESSAGE_MAX: usize = 512;
@@ -157,7 +157,7 @@ pub enum Cut {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::frame::PIECE_BYTES;
+    use crate::frame::PIECE_BYTES;
 
     #[test]
     fn the_largest_messages_fit_a_frame() {

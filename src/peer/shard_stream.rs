@@ -7,12 +7,12 @@ use super::hello::{Hello, Identity, Target};
 use super::refusal::RefusalCounts;
 use super::stream::{CONNECT_TIMEOUT, StreamEnd, greet, write_verdict};
 use super::transport::PeerTransport;
-use crate::io::blocking;
-use crate::io::descriptors::DescriptorPlace;
-use crate::io::executor::timeout;
-use crate::io::net::{self, Accepted, Connection};
 use corelog_base::config::HostPort;
 use corelog_base::metrics::ShardMetrics;
+use corelog_io::blocking;
+use corelog_io::descriptors::DescriptorPlace;
+use corelog_io::executor::timeout;
+use corelog_io::net::{self, Accepted, Connection};
 
 /// A connection on its way to the shard that its hello has named; that is read, and not answered.
 pub struct ShardStream {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::frame::{FrameKind, HEADER_BYTES, Header, header_of};
 use super::hello::{Hello, Verdict};
 use super::refusal::Refusal;
-use crate::io::archive;
-use crate::io::executor::timeout;
-use crate::io::net::{Reader, Writer};
+use corelog_io::archive;
+use corelog_io::executor::timeout;
+use corelog_io::net::{Reader, Writer};
 
 /// A connection on which no whole frame arrives or leaves for so long is closed.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(3);

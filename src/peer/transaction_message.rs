@@ -11,8 +11,8 @@
 
 use super::frame::PIECE_BYTES;
 use super::refusal::Refusal;
-use crate::io::archive;
 use corelog_base::model::{LeaderEpoch, TopicPartition};
+use corelog_io::archive;
 
 /// The most partitions in one request. A transaction with more partitions on one shard sends several requests.
 pub const PARTITIONS_PER_REQUEST_MAX: usize = 512;

@@ -7,12 +7,12 @@ use std::sync::Arc;
 
 use super::refusal::Refusal;
 use super::stream::{SILENCE_MAX, StreamEnd};
-use crate::io::executor::timeout;
-use crate::io::net::Connection;
-use crate::io::tls::{
+use corelog_base::config::PeerTlsConfig;
+use corelog_io::executor::timeout;
+use corelog_io::net::Connection;
+use corelog_io::tls::{
     CertificateFacts, FailureCause, HandshakePriority, ServerTls, TlsError, TlsFailure,
 };
-use corelog_base::config::PeerTlsConfig;
 
 /// The default is plaintext. Clones share the certificates.
 #[derive(Clone, Debug, Default)]

@@ -5,10 +5,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::key_set::KeySet;
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::download::Download;
-use crate::io::periodic_thread::PeriodicThread;
 use corelog_base::config::OauthSettings;
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::download::Download;
+use corelog_io::periodic_thread::PeriodicThread;
 
 /// A larger key set is refused.
 const KEY_SET_BYTES_MAX: u64 = 1024 * 1024;

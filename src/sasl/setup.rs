@@ -8,12 +8,12 @@ use super::jwt::ClaimRules;
 use super::key_source::KeySource;
 use super::mechanism::Mechanism;
 use super::plain::PlainUsers;
-use crate::io::download::Download;
-use crate::io::{fs, tls};
 use corelog_base::config::{
     BrokerConfig, JAAS_FILE, MechanismSettings, OauthSettings, SaslSettings, decode_text,
 };
 use corelog_base::model::{Secret, TlsSettings};
+use corelog_io::download::Download;
+use corelog_io::{fs, tls};
 
 const SUPPORTED: &str = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 and OAUTHBEARER";
 

@@ -10,9 +10,9 @@ use rand::{RngExt, SeedableRng};
 use serde_json::{Value, json};
 
 use super::*;
-use crate::io::random::test_seed;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{ScramCredential, ScramMechanism, TimestampMs};
+use corelog_io::random::test_seed;
 
 const NOW: TimestampMs = TimestampMs(1_000_000);
 const USER: &str = "a=b,c";

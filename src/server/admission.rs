@@ -1,9 +1,9 @@
 //! Decides when a connection's next request may be dispatched. The check runs for every request, because one receive buffer can hold
 //! thousands of small requests.
 
-use crate::api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
-use crate::server::in_flight::{ConnectionQuota, Permit, Unfinished};
-use crate::shard::router::Router;
+use crate::in_flight::{ConnectionQuota, Permit, Unfinished};
+use corelog_api::reply_budget::{HeldReply, ReplyBudget, ReplySize};
+use corelog_shard::router::Router;
 
 /// The bounds that one connection is under.
 #[derive(Clone)]
@@ -63,13 +63,13 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::api::reply_budget::ShardReplies;
-    use crate::io::executor::{Core, sleep, spawn, spawn_local, yield_now};
-    use crate::io::mesh::seats;
-    use crate::server::in_flight::ShardQuota;
-    use crate::shard::command::Message;
+    use crate::in_flight::ShardQuota;
+    use corelog_api::reply_budget::ShardReplies;
     use corelog_base::model::ShardId;
     use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
+    use corelog_io::executor::{Core, sleep, spawn, spawn_local, yield_now};
+    use corelog_io::mesh::seats;
+    use corelog_shard::command::Message;
 
     /// Each connection has received one buffer of small requests, all of them for a shard that is busy.
     #[test]

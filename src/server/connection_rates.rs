@@ -6,10 +6,10 @@ use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::{ClientQuotas, QuotaEntity, QuotaName};
-use crate::server::rate::Rate;
+use crate::rate::Rate;
 use corelog_base::config::BrokerConfig;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{ClientQuotas, QuotaEntity, QuotaName};
 
 const IP_QUOTA_KEY: &str = "connection_creation_rate";
 
@@ -88,7 +88,7 @@ impl ConnectionRates {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord};
+    use corelog_metadata::{ClusterId, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord};
 
     #[test]
     fn each_address_has_its_own_rate_from_its_quota_or_the_default() {

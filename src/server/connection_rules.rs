@@ -3,14 +3,14 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
-use crate::api::sasl_session::ListenerLogin;
-use crate::controller::ScramChange;
-use crate::io::descriptors::DescriptorShare;
-use crate::io::worker_pool::WorkerPool;
-use crate::sasl::{Authenticator, SetupError};
-use crate::server::connection_rates::ConnectionRates;
-use crate::server::per_ip::{ConnectionsPerIp, UnresolvedOverride};
+use crate::connection_rates::ConnectionRates;
+use crate::per_ip::{ConnectionsPerIp, UnresolvedOverride};
+use corelog_api::sasl_session::ListenerLogin;
 use corelog_base::config::{BrokerConfig, ConfigError};
+use corelog_controller::ScramChange;
+use corelog_io::descriptors::DescriptorShare;
+use corelog_io::worker_pool::WorkerPool;
+use corelog_sasl::{Authenticator, SetupError};
 
 /// Password and token checks get one thread for this many shards, and at least one.
 const SHARDS_PER_LOGIN_WORKER: usize = 4;

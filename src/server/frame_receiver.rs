@@ -9,11 +9,11 @@
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::io::net::{NetError, Reader};
-use crate::io::recv::{RecvBuf, RecvPool};
-use crate::server::pace::WAKE_UP_BYTES_MAX;
+use crate::pace::WAKE_UP_BYTES_MAX;
 use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
 use corelog_base::protocol::frame::{self, FrameError, Next, SIZE_PREFIX_BYTES};
+use corelog_io::net::{NetError, Reader};
+use corelog_io::recv::{RecvBuf, RecvPool};
 
 /// Frames up to this size share a receive buffer, and one read takes as much; a larger frame is read into a buffer of its own.
 const SHARED_BUFFER_FRAME_BYTES_MAX: usize = 64 * 1024;

@@ -3,12 +3,12 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use crate::io::executor::timeout;
-use crate::io::net::Connection;
-use crate::io::tls::{HandshakePriority, ServerTls, TlsFailure};
-use crate::server::pending_logins::PendingLogins;
-use crate::shard::runtime::Shard;
+use crate::pending_logins::PendingLogins;
 use corelog_base::model::Principal;
+use corelog_io::executor::timeout;
+use corelog_io::net::Connection;
+use corelog_io::tls::{HandshakePriority, ServerTls, TlsFailure};
+use corelog_shard::runtime::Shard;
 
 /// Returns the principal of the client's certificate. `None`: the handshake has failed, and that is counted and logged.
 pub async fn run(

@@ -7,10 +7,10 @@ use std::rc::Rc;
 
 use futures_lite::future;
 
-use crate::io::event::Event;
 use corelog_base::model::limits::{
     REQUEST_BYTES_IN_FLIGHT_PER_CONNECTION_MAX, REQUEST_BYTES_IN_FLIGHT_PER_SHARD_MAX,
 };
+use corelog_io::event::Event;
 
 /// Requests of one connection that were dispatched and not yet answered. At the limit the connection is not read.
 const REQUESTS_IN_FLIGHT_PER_CONNECTION_MAX: usize = 1024;

@@ -9,21 +9,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::api::context::ApiContext;
-use crate::api::dispatch::{self, Dispatch};
-use crate::api::reply::{Reply, RequestId};
-use crate::api::sasl_session::{ListenerLogin, LoginError, Session, Turn};
-use crate::io::clock::Monotonic;
-use crate::io::descriptors::DescriptorPlace;
-use crate::io::executor;
-use crate::io::net::{Closer, Reader, Writer};
-use crate::sasl::ServerLogin;
-use crate::server::connection::ConnectionEnd;
-use crate::server::frame_receiver::ReceiveError;
-use crate::server::pending_logins::{PendingLogins, SMALL_FRAME_BYTES_MAX};
+use crate::connection::ConnectionEnd;
+use crate::frame_receiver::ReceiveError;
+use crate::pending_logins::{PendingLogins, SMALL_FRAME_BYTES_MAX};
+use corelog_api::context::ApiContext;
+use corelog_api::dispatch::{self, Dispatch};
+use corelog_api::reply::{Reply, RequestId};
+use corelog_api::sasl_session::{ListenerLogin, LoginError, Session, Turn};
 use corelog_base::model::Principal;
 use corelog_base::protocol::frame::{self, SIZE_PREFIX_BYTES};
 use corelog_base::protocol::request::{Request, RequestError};
+use corelog_io::clock::Monotonic;
+use corelog_io::descriptors::DescriptorPlace;
+use corelog_io::executor;
+use corelog_io::net::{Closer, Reader, Writer};
+use corelog_sasl::ServerLogin;
 
 /// The longest login has five frames: ApiVersions twice, SaslHandshake, and SCRAM's two messages. At the limit the connection is closed.
 const FRAME_COUNT_MAX: usize = 10;

@@ -8,8 +8,8 @@
 //! A connection with few bytes in flight wakes the shard at the first byte of a request, and once more for the rest of that request. Such a
 //! connection is not delayed, because raising the mark and lowering it again cost one system call each.
 
-use crate::io::net::LowWaterMark;
-use crate::server::response_order::ResponseOrder;
+use crate::response_order::ResponseOrder;
+use corelog_io::net::LowWaterMark;
 
 /// The most bytes that a connection lets arrive before its shard is woken for them.
 pub const WAKE_UP_BYTES_MAX: usize = 256 * 1024;

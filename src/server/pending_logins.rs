@@ -4,13 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::api::context::ApiContext;
-use crate::api::sasl_session::LoginError;
-use crate::io::clock::Monotonic;
-use crate::io::descriptors::{DescriptorPlace, DescriptorShare};
-use crate::io::net::Closer;
-use crate::server::rate::Rate;
+use crate::rate::Rate;
+use corelog_api::context::ApiContext;
+use corelog_api::sasl_session::LoginError;
 use corelog_base::metrics::Counter;
+use corelog_io::clock::Monotonic;
+use corelog_io::descriptors::{DescriptorPlace, DescriptorShare};
+use corelog_io::net::Closer;
 
 /// Connections of one shard that have not logged in. At the limit the oldest is closed, so that idle sockets cannot lock clients out.
 const PENDING_COUNT_MAX: usize = 1024;

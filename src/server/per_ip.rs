@@ -5,7 +5,7 @@ use std::collections::btree_map::Entry;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::io::net;
+use corelog_io::net;
 
 #[derive(Debug, thiserror::Error)]
 #[error("max.connections.per.ip.overrides: cannot resolve {host}: {source}")]

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 const BURST: Duration = Duration::from_secs(1);
 

@@ -7,11 +7,11 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::Poll;
 
-use crate::api::reply::{PendingReply, Reply, RequestId};
-use crate::io::clock::Monotonic;
-use crate::io::event::Event;
-use crate::server::admission::Admitted;
+use crate::admission::Admitted;
+use corelog_api::reply::{PendingReply, Reply, RequestId};
 use corelog_base::protocol::response::ResponseError;
+use corelog_io::clock::Monotonic;
+use corelog_io::event::Event;
 
 /// A dispatched request.
 pub struct Dispatched {
@@ -150,8 +150,8 @@ impl ResponseOrder {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::reply_budget::{ReplySize, ShardReplies};
-    use crate::server::in_flight::ShardQuota;
+    use crate::in_flight::ShardQuota;
+    use corelog_api::reply_budget::{ReplySize, ShardReplies};
     use futures_lite::future::{block_on, poll_once};
     use kafka_protocol::messages::ApiKey;
 

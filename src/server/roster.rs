@@ -9,9 +9,9 @@ use std::time::Duration;
 use futures_lite::future;
 use slab::Slab;
 
-use crate::api::reply_budget::ReplyBudget;
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::net::Closer;
+use corelog_api::reply_budget::ReplyBudget;
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::net::Closer;
 
 /// What a connection is doing, as the sweep sees it.
 pub struct Presence {
@@ -180,9 +180,9 @@ mod tests {
     use std::net::{Ipv4Addr, SocketAddr, TcpStream};
 
     use super::*;
-    use crate::api::reply_budget::{ReplySize, ShardReplies};
-    use crate::io::executor::block_on;
-    use crate::io::net::{Connection, bind};
+    use corelog_api::reply_budget::{ReplySize, ShardReplies};
+    use corelog_io::executor::block_on;
+    use corelog_io::net::{Connection, bind};
 
     async fn connection() -> (Connection, TcpStream) {
         let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));
@@ -286,7 +286,7 @@ mod tests {
             let late = clock.monotonic();
             presence.receiving_since.set(Some(late));
             let wait = async {
-                crate::io::executor::yield_now().await;
+                corelog_io::executor::yield_now().await;
                 assert!(presence.receiving_since.get().is_none());
                 clock.advance(Duration::from_secs(100));
             };

@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashSet;
 
-use crate::io::event::Signal;
 use corelog_base::model::TopicPartition;
+use corelog_io::event::Signal;
 
 #[derive(Default)]
 pub struct Attention {

@@ -15,8 +15,8 @@ use std::task::{Context, Poll, Waker};
 
 use slab::Slab;
 
-use crate::io::answer::{Answer, AnswerSender, answer};
 use corelog_base::model::ShardId;
+use corelog_io::answer::{Answer, AnswerSender, answer};
 
 /// The place in its caller's table of a call that waits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,28 +7,28 @@ use std::time::Duration;
 use bytes::Bytes;
 use smallvec::SmallVec;
 
-use crate::group::{GroupAnswer, GroupError, GroupRequest};
-use crate::io::clock::Monotonic;
-use crate::io::disk::DiskError;
-use crate::io::file_error::FileError;
-use crate::metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
-use crate::partition::leader::Acks;
-use crate::partition::replica::{NotLeader, ProducerRefusal};
-use crate::shard::call::{CallSlot, ReplyTo};
-use crate::shard::disk_guard::Room;
-use crate::shard::long_poll::LongPoll;
-use crate::shard::session_watch::Watch;
-use crate::shard::verification::VerifyRefusal;
-use crate::storage::producers::producer_state::ActiveProducer;
-use crate::storage::reading::reader::ReadError;
-use crate::storage::transactions::aborted_index::AbortedTransaction;
-pub use crate::transaction::TransactionReply;
-use crate::transaction::TransactionRequest;
+use crate::call::{CallSlot, ReplyTo};
+use crate::disk_guard::Room;
+use crate::long_poll::LongPoll;
+use crate::session_watch::Watch;
+use crate::verification::VerifyRefusal;
 use corelog_base::model::{
     IsolationLevel, LeaderEpoch, Marker, NodeId, Offset, TimestampMs, TopicPartition,
     TransactionFlow, TransactionalId,
 };
 use corelog_base::record::InvalidBatch;
+use corelog_coordinator::group::{GroupAnswer, GroupError, GroupRequest};
+pub use corelog_coordinator::transaction::TransactionReply;
+use corelog_coordinator::transaction::TransactionRequest;
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::DiskError;
+use corelog_io::file_error::FileError;
+use corelog_metadata::{LogEnd, MetadataImage, MetadataUpdate, MetadataVersion};
+use corelog_partition::leader::Acks;
+use corelog_partition::replica::{NotLeader, ProducerRefusal};
+use corelog_storage::producers::producer_state::ActiveProducer;
+use corelog_storage::reading::reader::ReadError;
+use corelog_storage::transactions::aborted_index::AbortedTransaction;
 
 /// What travels over the mesh.
 #[derive(Debug)]

@@ -14,8 +14,8 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicI64, AtomicU8, AtomicU64};
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::disk::FileSystemSpace;
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::FileSystemSpace;
 
 /// The file system is measured again once the broker has allocated this fraction of the space left below the next mark. So several
 /// brokers on one disk do not pass a mark together unnoticed.

@@ -16,13 +16,13 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::executor;
-use crate::io::reached::Reached;
-use crate::shard::log_dir::LogDir;
-use crate::shard::paid_until::Background;
-use crate::shard::slots::{Slot, Slots};
+use crate::log_dir::LogDir;
+use crate::paid_until::Background;
+use crate::slots::{Slot, Slots};
 use corelog_base::config::{DiskRates, ThrottleSide};
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::executor;
+use corelog_io::reached::Reached;
 
 /// Write-back of one shard in flight. Each write counts as at least `WRITE_COST_BYTES_MIN`.
 const WRITE_BACK_BYTES_MAX: usize = 1024 * 1024;

@@ -4,7 +4,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// Twice the interval at which a fetch session looks at its idle partitions, so that an idle consumer still counts.
 const RECENT: Duration = Duration::from_secs(120);

@@ -3,8 +3,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::io::event::Event;
-use crate::io::turns::Turns;
+use corelog_io::event::Event;
+use corelog_io::turns::Turns;
 
 /// At the limit recompressions wait, in the order in which they asked.
 pub struct GrowthBudget {

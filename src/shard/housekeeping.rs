@@ -3,13 +3,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::reached::Reached;
-use crate::io::{disk, executor};
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::parts::Parts;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::parts::Parts;
 use corelog_base::metrics::{Counter, Gauge};
+use corelog_io::clock::Monotonic;
+use corelog_io::reached::Reached;
+use corelog_io::{disk, executor};
 
 /// How often a shard looks after its partitions.
 const HOUSEKEEPING_MS: u64 = 100;
@@ -198,7 +198,7 @@ fn publish_gauges(parts: &Parts) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn a_failure_on_another_shard_reaches_those_who_wait_here() {

@@ -3,9 +3,9 @@
 
 use std::cell::Cell;
 
-use crate::controller::{ClusterWatch, Grant};
-use crate::io::clock::Monotonic;
-use crate::metadata::ImageVersion;
+use corelog_controller::{ClusterWatch, Grant};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::ImageVersion;
 
 #[derive(Default)]
 pub struct ShardLease {

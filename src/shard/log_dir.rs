@@ -4,10 +4,10 @@
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
-use crate::shard::disk_guard::{DiskGuard, Room};
-use crate::shard::paid_until::{PaidUntil, ThrottleBudgets};
-use crate::shard::shared_high_watermarks::SharedHighWatermarks;
-use crate::storage::journal::stored::StoredJournal;
+use crate::disk_guard::{DiskGuard, Room};
+use crate::paid_until::{PaidUntil, ThrottleBudgets};
+use crate::shared_high_watermarks::SharedHighWatermarks;
+use corelog_storage::journal::stored::StoredJournal;
 
 /// Once offline nothing is appended or confirmed in it until the broker is started anew: after a failed fsync nobody knows what
 /// the disk holds, and a second fsync would lie.
@@ -63,7 +63,7 @@ impl LogDir {
     #[cfg(test)]
     pub fn set_room(&self, room: Room) {
         self.guard()
-            .set_room(room, crate::io::clock::Monotonic::ZERO);
+            .set_room(room, corelog_io::clock::Monotonic::ZERO);
     }
 
     pub fn guard(&self) -> &DiskGuard {

@@ -10,9 +10,9 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Weak};
 
-use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::shard::call::ReplyTo;
-use crate::shard::session_watch::Watch;
+use crate::call::ReplyTo;
+use crate::session_watch::Watch;
+use corelog_partition::fetch_waiters::WaitsForBytes;
 
 /// Held by the fetch as long as it waits; owners hold it weakly, so that one that ended is forgotten.
 #[derive(Debug)]

@@ -1,8 +1,8 @@
 //! A shard's journal ring with its open file, on its way from the start sequence to the write path.
 
-use crate::io::blocking;
-use crate::io::disk::{LogFile, OpenMode};
-use crate::storage::journal::rings::PreparedRing;
+use corelog_io::blocking;
+use corelog_io::disk::{LogFile, OpenMode};
+use corelog_storage::journal::rings::PreparedRing;
 
 pub struct OpenRing {
     pub(super) prepared: PreparedRing,

@@ -3,8 +3,8 @@
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
 use corelog_base::config::ThrottleSide;
+use corelog_io::clock::Monotonic;
 
 /// Work may make up for this much unused time, such as the delay of a late timer.
 const UNUSED_MAX: Duration = Duration::from_millis(5);

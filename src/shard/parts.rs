@@ -2,45 +2,45 @@
 
 use std::rc::Rc;
 
-use crate::shard::command::PartitionError;
-use crate::shard::context::{ShardContext, ShardSetup};
-use crate::shard::groups::host::GroupHost;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::lifecycle::applier::MetadataApplier;
-use crate::shard::lifecycle::deleter::ReplicaDeleter;
-use crate::shard::lifecycle::hosting::Hosting;
-use crate::shard::lifecycle::roles::Roles;
-use crate::shard::lifecycle::truncator::Truncator;
-use crate::shard::read::lookups::Lookups;
-use crate::shard::read::polls::Polls;
-use crate::shard::read::reader::Reader;
-use crate::shard::replication::follower::fetchers::ReplicaFetchers;
-use crate::shard::replication::follower::truncations::Truncations;
-use crate::shard::replication::isr::review::IsrReview;
-use crate::shard::replication::leader::connections::FollowerConnections;
-use crate::shard::transaction_calls::calls::TransactionCalls;
-use crate::shard::transactions::host::TransactionHost;
-use crate::shard::upkeep::cleaner::Cleaner;
-use crate::shard::upkeep::remover::Remover;
-use crate::shard::upkeep::retention::Retention;
-use crate::shard::upkeep::strays::Strays;
-use crate::shard::upkeep::swapper::Swapper;
-use crate::shard::write::activity::Activity;
-use crate::shard::write::caching::Caching;
-use crate::shard::write::checkpointer::Checkpointer;
-use crate::shard::write::flusher::{Flusher, FlusherParts};
-use crate::shard::write::intake::Intake;
-use crate::shard::write::journal::Journal;
-use crate::shard::write::preallocation::Preallocation;
-use crate::shard::write::preparer::Preparer;
-use crate::shard::write::queue::WriteQueue;
-use crate::shard::write::reclaimer::Reclaimer;
-use crate::shard::write::sealer::Sealer;
-use crate::shard::write::segment_writer::SegmentWriter;
-use crate::shard::write::syncer::Syncer;
-use crate::shard::write::write_back::WriteBack;
+use crate::command::PartitionError;
+use crate::context::{ShardContext, ShardSetup};
+use crate::groups::host::GroupHost;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::lifecycle::applier::MetadataApplier;
+use crate::lifecycle::deleter::ReplicaDeleter;
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::roles::Roles;
+use crate::lifecycle::truncator::Truncator;
+use crate::read::lookups::Lookups;
+use crate::read::polls::Polls;
+use crate::read::reader::Reader;
+use crate::replication::follower::fetchers::ReplicaFetchers;
+use crate::replication::follower::truncations::Truncations;
+use crate::replication::isr::review::IsrReview;
+use crate::replication::leader::connections::FollowerConnections;
+use crate::transaction_calls::calls::TransactionCalls;
+use crate::transactions::host::TransactionHost;
+use crate::upkeep::cleaner::Cleaner;
+use crate::upkeep::remover::Remover;
+use crate::upkeep::retention::Retention;
+use crate::upkeep::strays::Strays;
+use crate::upkeep::swapper::Swapper;
+use crate::write::activity::Activity;
+use crate::write::caching::Caching;
+use crate::write::checkpointer::Checkpointer;
+use crate::write::flusher::{Flusher, FlusherParts};
+use crate::write::intake::Intake;
+use crate::write::journal::Journal;
+use crate::write::preallocation::Preallocation;
+use crate::write::preparer::Preparer;
+use crate::write::queue::WriteQueue;
+use crate::write::reclaimer::Reclaimer;
+use crate::write::sealer::Sealer;
+use crate::write::segment_writer::SegmentWriter;
+use crate::write::syncer::Syncer;
+use crate::write::write_back::WriteBack;
 
 pub struct Parts {
     pub context: Rc<ShardContext>,
@@ -248,7 +248,7 @@ impl Parts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, stored_checkpoint};
+    use crate::test_shard::{TestShard, stored_checkpoint};
     use corelog_base::model::Offset;
 
     #[test]

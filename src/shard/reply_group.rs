@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 
-use crate::shard::call::ReplyTo;
+use crate::call::ReplyTo;
 
 pub struct ReplyGroup<T> {
     replies: RefCell<Vec<Option<T>>>,

@@ -20,8 +20,8 @@
 
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
 use corelog_base::model::TimestampMs;
+use corelog_io::clock::Monotonic;
 
 /// How far the wall clock may go apart from the monotonic one between two looks, which are `HOUSEKEEPING_MS` apart. More is a jump.
 const CLOCK_STEP_MS_MAX: i64 = 60_000;
@@ -120,7 +120,7 @@ fn without_rest(ms: i64) -> i64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::clock::Clock;
+    use corelog_io::clock::Clock;
 
     const DAY_MS: i64 = 24 * 3_600_000;
     const NOW: TimestampMs = TimestampMs(20_000 * DAY_MS);

@@ -1,11 +1,11 @@
 //! Routes commands to the core that owns a partition, and routes the replies back. The router knows partitions only by id.
 
-use crate::io::mesh::Outbox;
-use crate::shard::call::{Call, CallSlot, CallTable, ReplyTo};
-use crate::shard::command::Message;
-use crate::shard::placement;
-use crate::shard::reply_group::{Complete, ReplySlot};
+use crate::call::{Call, CallSlot, CallTable, ReplyTo};
+use crate::command::Message;
+use crate::placement;
+use crate::reply_group::{Complete, ReplySlot};
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_io::mesh::Outbox;
 
 pub struct Router {
     me: ShardId,

@@ -3,12 +3,12 @@
 use std::rc::Weak;
 use std::sync::Arc;
 
-use crate::io::executor;
-use crate::metadata::Partition;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::parts::Parts;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::parts::Parts;
 use corelog_base::metrics::{LeaderSample, ReplicaSample, ShardMetrics, ShardSample};
+use corelog_io::executor;
+use corelog_metadata::Partition;
 
 /// Runs as long as the shard does. `parts` is weak because the metrics hold this task's waker and outlive the shard.
 pub async fn serve_samples(metrics: ShardMetrics, parts: Weak<Parts>) {
@@ -65,7 +65,7 @@ fn sample_leader(partition: &HostedPartition, context: &ShardContext) -> Option<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, batch, sequenced};
+    use crate::test_shard::{TestShard, batch, sequenced};
     use corelog_base::metrics::Traffic;
     use corelog_base::model::Offset;
 

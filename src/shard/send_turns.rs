@@ -7,9 +7,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::executor;
-use crate::io::turns::Turns;
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::executor;
+use corelog_io::turns::Turns;
 
 /// The responses that a connection sends together wait for a turn each time they have sent this much.
 pub const PIECE_BYTES: usize = 256 * 1024;
@@ -74,7 +74,7 @@ mod tests {
     use futures_lite::future::poll_once;
 
     use super::*;
-    use crate::io::simulation::run_alone;
+    use corelog_io::simulation::run_alone;
 
     #[test]
     fn a_long_response_waits_only_while_the_shard_has_producers() {

@@ -22,7 +22,7 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
-use crate::shard::long_poll::LongPoll;
+use crate::long_poll::LongPoll;
 
 /// The changes that owners have reported to one session. A clone shares them.
 #[derive(Clone, Debug, Default)]

@@ -5,9 +5,9 @@
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard};
 
-use crate::io::file_error::FileError;
-use crate::storage::high_watermarks::{self, HighWatermarks, StoredHighWatermark};
 use corelog_base::model::TopicPartition;
+use corelog_io::file_error::FileError;
+use corelog_storage::high_watermarks::{self, HighWatermarks, StoredHighWatermark};
 
 /// The lock is taken about once a second by each shard, and is never held during I/O.
 #[derive(Debug, Default)]

@@ -9,31 +9,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::controller::{ClusterWatch, ControllerClient};
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::simulation::{TestDisk, run_alone};
-use crate::io::{dir, executor, fs, mesh, random};
-use crate::metadata::{
-    ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Partition,
-};
-use crate::partition::leader::Acks;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{
+use crate::call::ReplyTo;
+use crate::command::{
     AppendItem, AppendRequest, MetadataApplied, PartitionError, ReadBounds, ReadItem, ReadRequest,
 };
-use crate::shard::context::ShardSetup;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::Occasion;
-use crate::shard::log_dir::LogDir;
-use crate::shard::memory_share::MemoryShare;
-use crate::shard::open_ring::OpenRing;
-use crate::shard::parts::Parts;
-use crate::shard::router::Router;
-use crate::storage::cache::CacheBudget;
-use crate::storage::checkpoint::PartitionCheckpoint;
-use crate::storage::directory::partition_directory::PartitionDirectory;
-use crate::storage::journal::rings;
-use crate::storage::journal::stored::StoredJournal;
+use crate::context::ShardSetup;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::Occasion;
+use crate::log_dir::LogDir;
+use crate::memory_share::MemoryShare;
+use crate::open_ring::OpenRing;
+use crate::parts::Parts;
+use crate::router::Router;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{MetricsRegistry, ShardFigures};
 use corelog_base::model::{
@@ -41,6 +28,19 @@ use corelog_base::model::{
 };
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_controller::{ClusterWatch, ControllerClient};
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::simulation::{TestDisk, run_alone};
+use corelog_io::{dir, executor, fs, mesh, random};
+use corelog_metadata::{
+    ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Partition,
+};
+use corelog_partition::leader::Acks;
+use corelog_storage::cache::CacheBudget;
+use corelog_storage::checkpoint::PartitionCheckpoint;
+use corelog_storage::directory::partition_directory::PartitionDirectory;
+use corelog_storage::journal::rings;
+use corelog_storage::journal::stored::StoredJournal;
 
 const DATA: &str = "/data";
 

@@ -20,11 +20,11 @@
 
 use std::collections::VecDeque;
 
-use crate::io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
-use crate::io::reached::Reached;
-use crate::storage::marks::{JournalRange, Reach};
+use crate::marks::{JournalRange, Reach};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 use corelog_base::model::{FilePosition, LogMark, Offset};
+use corelog_io::chunk::{Chunk, ChunkPool, ChunkSlice, OpenChunk};
+use corelog_io::reached::Reached;
 
 #[cfg(test)]
 mod tests;

@@ -5,8 +5,8 @@
 
 use std::path::Path;
 
-use crate::io::file_error::FileError;
-use crate::io::{atomic_file, fs};
+use corelog_io::file_error::FileError;
+use corelog_io::{atomic_file, fs};
 
 const CACHING_MARK_FILE: &str = "write.caching";
 

@@ -9,9 +9,9 @@ use corelog_base::model::{
 
 use super::index::index_builder::IndexLengths;
 use super::index::time_index::TimeIndexEntry;
-use crate::io::atomic_file;
-use crate::io::checksum_frame::{ChecksumFrame, FrameDamage};
-use crate::io::file_error::FileError;
+use corelog_io::atomic_file;
+use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
+use corelog_io::file_error::FileError;
 
 /// The file's name in the partition's directory.
 pub const CHECKPOINT_FILE: &str = "partition.checkpoint";

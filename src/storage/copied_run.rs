@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::io::chunk::OpenChunk;
-use crate::storage::log::Extent;
+use crate::log::Extent;
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_io::chunk::OpenChunk;
 
 /// Whole batches that follow each other and fit their checksums; at least one. They go into one segment, as they lie in one at the leader.
 pub struct CopiedRun {

@@ -26,8 +26,8 @@ use super::recovery::recover::{Recovered, RecoveryRules, recover};
 use super::recovery::truncation::{TruncationError, TruncationRules, truncate_to};
 use super::segment::segment_name::{CLEANED_SUFFIX, SegmentFileKind, SegmentFileName, spare_file};
 use super::snapshot::Snapshot;
-use crate::io::atomic_file;
-use crate::io::fault_point::planned::{self, Fault};
+use corelog_io::atomic_file;
+use corelog_io::fault_point::planned::{self, Fault};
 
 const RULES: RecoveryRules = RecoveryRules {
     index_interval_bytes: 100,

@@ -16,18 +16,18 @@ use std::path::Path;
 
 use rkyv::rancor;
 
-use crate::io::atomic_file;
-use crate::io::checksum_frame::ChecksumFrame;
-use crate::io::file_error::FileError;
-use crate::io::fs::{self, File};
-use crate::storage::leader_epochs::LeaderEpochs;
-use crate::storage::recovery::recover::Recovered;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::leader_epochs::LeaderEpochs;
+use crate::recovery::recover::Recovered;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::limits::{PARTITIONS_PER_CLUSTER_MAX, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{
     FilePosition, LeaderEpoch, LogMark, Offset, PartitionIndex, TopicId, TopicPartition,
 };
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::atomic_file;
+use corelog_io::checksum_frame::ChecksumFrame;
+use corelog_io::file_error::FileError;
+use corelog_io::fs::{self, File};
 
 pub const HIGH_WATERMARKS_FILE: &str = "high-watermarks.checkpoint";
 

@@ -4,8 +4,8 @@ use std::path::Path;
 
 use corelog_base::model::{LeaderEpoch, Offset};
 
-use crate::io::atomic_file;
-use crate::io::file_error::FileError;
+use corelog_io::atomic_file;
+use corelog_io::file_error::FileError;
 
 /// Kafka's name for the file, in the partition's directory.
 pub const LEADER_EPOCHS_FILE: &str = "leader-epoch-checkpoint";

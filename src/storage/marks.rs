@@ -11,8 +11,8 @@
 
 use std::collections::VecDeque;
 
-use crate::io::planted::Planted;
 use corelog_base::model::LogMark;
+use corelog_io::planted::Planted;
 
 /// A place in a log, which may lie inside a batch. The offset of `mark` is a batch boundary at or before that place.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

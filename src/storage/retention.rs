@@ -12,7 +12,7 @@
 //! then, that segment and all later segments are kept, unless the size limit deletes them. `message.timestamp.after.max.ms` limits how far
 //! in the future a timestamp may be.
 
-use crate::storage::log::Log;
+use crate::log::Log;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 /// When old segments are due (`retention.bytes`, `retention.ms`); `None` is no limit.

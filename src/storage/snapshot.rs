@@ -3,18 +3,18 @@
 
 use std::path::Path;
 
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
-use crate::storage::directory::partition_files;
-use crate::storage::index::index_builder::IndexLengths;
-use crate::storage::index::index_files::IndexTail;
-use crate::storage::leader_epochs::LeaderEpochs;
-use crate::storage::log::Log;
-use crate::storage::producers::producer_snapshot;
-use crate::storage::producers::producer_state::ProducerState;
-use crate::storage::transactions::aborted_index::SavedFiles;
-use crate::storage::transactions::index_file::IndexChanges;
+use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
+use crate::directory::partition_files;
+use crate::index::index_builder::IndexLengths;
+use crate::index::index_files::IndexTail;
+use crate::leader_epochs::LeaderEpochs;
+use crate::log::Log;
+use crate::producers::producer_snapshot;
+use crate::producers::producer_state::ProducerState;
+use crate::transactions::aborted_index::SavedFiles;
+use crate::transactions::index_file::IndexChanges;
 use corelog_base::model::{LogMark, Offset, TopicPartition};
+use corelog_io::file_error::FileError;
 
 pub struct Snapshot {
     checkpoint: PartitionCheckpoint,
@@ -73,7 +73,7 @@ impl Snapshot {
     }
 
     #[cfg(test)]
-    pub(in crate::storage) fn of_parts(
+    pub(crate) fn of_parts(
         checkpoint: PartitionCheckpoint,
         index_tail: IndexTail,
         epochs: LeaderEpochs,

@@ -16,7 +16,7 @@ use super::recovery::sealed_scan::scan_sealed;
 use super::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use super::segment::segment_walk::{Found, SegmentWalk};
 use super::transactions::index_check::{TransactionCheck, TransactionFault};
-use crate::io::file_error::FileError;
+use corelog_io::file_error::FileError;
 
 /// What was looked at, and everything in it that is not as it should be.
 #[derive(Debug, Default)]

@@ -39,13 +39,12 @@ const OUTSIDE_THE_WORLD: &[&str] = &[
     "src/admin/",
     "src/cli/",
     "src/client/",
-    "src/skew/",
     "src/main.rs",
 ];
 
 /// Who may name what of the real world, and why.
 pub const REAL_WORLD_EXCEPTIONS: &[(&str, &str, &str)] = &[(
-    "src/metrics/shard.rs",
+    "src/base/metrics/shard.rs",
     "std::thread",
     "compares the ids of threads and starts none; on one thread it has nothing to say",
 )];
@@ -125,7 +124,7 @@ mod planted {
     fn assert_found(text: &str, expected: &str) {
         for path in [
             "src/storage/scan.rs",
-            "src/broker.rs",
+            "src/broker/node.rs",
             "src/server/accept.rs",
         ] {
             let found = reasons(path, text);
@@ -205,10 +204,10 @@ mod planted {
         for text in [
             "use std::collections::{BTreeMap, VecDeque, btree_map};",
             "use rustc_hash::FxHashMap;",
-            "use crate::io::random::HashMap;",
+            "use corelog_io::random::HashMap;",
         ] {
             assert!(
-                reasons("src/group/coordinator.rs", text).is_empty(),
+                reasons("src/coordinator/group/coordinator.rs", text).is_empty(),
                 "{text}"
             );
         }
@@ -243,10 +242,10 @@ mod planted {
     #[test]
     fn an_exception_is_for_one_thing_of_one_file() {
         let thread = "use std::thread::ThreadId;";
-        assert!(reasons("src/metrics/shard.rs", thread).is_empty());
-        assert_eq!(reasons("src/metrics/api.rs", thread).len(), 1);
+        assert!(reasons("src/base/metrics/shard.rs", thread).is_empty());
+        assert_eq!(reasons("src/base/metrics/api.rs", thread).len(), 1);
         let channel = "use crossbeam::channel::Sender;";
-        assert_eq!(reasons("src/metrics/shard.rs", channel).len(), 1);
+        assert_eq!(reasons("src/base/metrics/shard.rs", channel).len(), 1);
     }
 
     #[test]
@@ -261,7 +260,7 @@ mod planted {
             "perf/src/main.rs",
             "tests/cli.rs",
             "src/controller/state/tests.rs",
-            "src/group/tests/sweep.rs",
+            "src/coordinator/group/tests/sweep.rs",
         ] {
             assert!(reasons(path, text).is_empty(), "{path}");
         }

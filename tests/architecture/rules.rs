@@ -6,40 +6,15 @@ use super::one_world::one_world;
 use super::perf_layers::perf_layers;
 use super::scanner::{Token, named_paths, root_modules, tokens};
 
-/// Which modules stand on which layer. A module imports itself and strictly lower layers.
-const LAYERS: &[(u8, &[&str])] = &[
-    (9, &["cli"]),
-    (8, &["broker"]),
-    (7, &["server", "admin"]),
-    (6, &["api"]),
-    (5, &["shard"]),
-    (
-        4,
-        &["replication", "group", "transaction", "controller", "skew"],
-    ),
-    (
-        3,
-        &[
-            "authorizer",
-            "partition",
-            "peer",
-            "client",
-            "coordinator",
-            "quota",
-        ],
-    ),
-    (
-        2,
-        &[
-            "storage", "protocol", "metadata", "balance", "health", "sasl",
-        ],
-    ),
-    (1, &["io", "record", "metrics", "config"]),
-    (0, &["model"]),
+/// Modules that share a crate, whose order Cargo cannot enforce. Each may import the rest of its crate, but none of the others in its list.
+/// The rest of the crate imports none of them.
+const UPPER_MODULES: &[(&str, &[&str])] = &[
+    ("base", &["config", "metrics", "protocol", "record"]),
+    ("metadata", &["authorizer", "balance", "health", "quota"]),
+    ("client", &["skew"]),
+    ("coordinator", &["group", "transaction"]),
+    ("partition", &["replication"]),
 ];
-
-/// What the load generator may import: what a client of another company would have.
-const PERF_IMPORTS: &[&str] = &["model", "record", "protocol", "client"];
 
 /// Where `unsafe` may stand, each with what it is for.
 pub const UNSAFE_PLACES: &[(&str, &str)] = &[
@@ -64,7 +39,7 @@ const CATCH_ALL_NAMES: &[&str] = &[
     "util", "utils", "helper", "helpers", "manager", "managers", "types", "common", "misc",
 ];
 
-/// What a folder's `mod.rs` tells before any code.
+/// What a crate's `lib.rs` says before any code.
 const MOD_DOC_PARTS: &[&str] = &["Owns", "Must never know", "Runs on", "After a crash"];
 
 #[derive(Debug)]
@@ -106,7 +81,7 @@ impl<'a> Source<'a> {
         &self.text[..tests.unwrap_or(self.text.len())]
     }
 
-    /// The modules that the file stands in: `src/io/disk.rs` is in io, disk; `src/io/mod.rs` in io; `src/lib.rs` in none.
+    /// The crate and the modules of the file: `src/io/clock.rs` is in io, clock; `src/io/lib.rs` in io; `src/lib.rs` in none.
     fn modules(&self) -> Option<Vec<&str>> {
         let path = self.path.strip_prefix("src/")?.strip_suffix(".rs")?;
         let mut modules: Vec<&str> = path.split('/').collect();
@@ -117,19 +92,12 @@ impl<'a> Source<'a> {
     }
 }
 
-fn layer_of(module: &str) -> Option<u8> {
-    LAYERS
-        .iter()
-        .find(|(_, modules)| modules.contains(&module))
-        .map(|&(layer, _)| layer)
-}
-
 /// Folders whose files and directories are those of `io::fs`.
 const FILES_THROUGH_IO: [&str; 7] = [
     "src/api/",
-    "src/broker",
+    "src/broker/",
     "src/controller/",
-    "src/group/",
+    "src/coordinator/",
     "src/partition/",
     "src/shard/",
     "src/storage/",
@@ -140,12 +108,10 @@ const FILES_OF_TESTS: [&str; 2] = ["/tests.rs", "/fault_sweep.rs"];
 
 pub fn check(source: Source<'_>) -> Vec<Violation> {
     let rules = [
-        layers,
+        upper_modules,
         shard_folders,
         main_only_calls_cli,
-        perf_imports,
         perf_layers,
-        glommio_only_in_io,
         files_through_io,
         one_world,
         unsafe_only_where_named,
@@ -157,42 +123,23 @@ pub fn check(source: Source<'_>) -> Vec<Violation> {
     rules.iter().flat_map(|rule| rule(source)).collect()
 }
 
-fn layers(source: Source<'_>) -> Vec<Violation> {
-    let Some(modules) = source.modules() else {
+fn upper_modules(source: Source<'_>) -> Vec<Violation> {
+    let modules = source.modules().unwrap_or_default();
+    let is_own_crate = |(name, _): &&(&str, _)| Some(name) == modules.first();
+    let Some((_, upper)) = UPPER_MODULES.iter().find(is_own_crate) else {
         return Vec::new();
     };
-    // lib.rs and main.rs declare; they have no layer.
-    let Some(&own) = modules.first() else {
-        return Vec::new();
-    };
-    let Some(own_layer) = layer_of(own) else {
-        return vec![source.violation(
-            1,
-            format!("{own} stands in no layer: give it a place in LAYERS first"),
-        )];
-    };
-    let mut violations = Vec::new();
-    for import in root_modules(&tokens(source.text), "crate", Some(modules.len())) {
-        let name = import.name.as_str();
-        if name == own {
-            continue;
-        }
-        match layer_of(name) {
-            Some(layer) if layer < own_layer => {}
-            Some(layer) => violations.push(source.violation(
-                import.line,
-                format!(
-                    "{own} (layer {own_layer}) imports {name} (layer {layer}): only strictly lower layers may be \
-                     imported; return a value upwards, or move what both need down"
-                ),
-            )),
-            None => violations.push(source.violation(
-                import.line,
-                format!("{own} imports crate::{name}, which is in no layer: name the module that it lives in"),
-            )),
-        }
-    }
-    violations
+    root_modules(&tokens(source.text), "crate", Some(modules.len() - 1))
+        .into_iter()
+        .filter(|import| upper.contains(&&*import.name) && modules.get(1) != Some(&&*import.name))
+        .map(|import| {
+            let reason = format!(
+                "only higher crates may import {}: return a value upwards, or move what both need down",
+                import.name
+            );
+            source.violation(import.line, reason)
+        })
+        .collect()
 }
 
 /// The folders of the shard; each uses only those before it.
@@ -213,18 +160,14 @@ const SHARD_FOLDERS: [&str; 10] = [
 const REPLICATION_FOLDERS: [&str; 4] = ["repair", "leader", "follower", "isr"];
 
 fn shard_folders(source: Source<'_>) -> Vec<Violation> {
-    let mut violations = folder_order(source, &["shard"], &SHARD_FOLDERS);
-    violations.extend(folder_order(
-        source,
-        &["shard", "replication"],
-        &REPLICATION_FOLDERS,
-    ));
+    let mut violations = folder_order(source, &[], &SHARD_FOLDERS);
+    violations.extend(folder_order(source, &["replication"], &REPLICATION_FOLDERS));
     violations
 }
 
-/// Finds imports of a later folder of the module `parent`, or of the files that wire the folders together.
+/// Finds imports of a later folder of the shard crate's module `parent`, or of the files that wire the folders together.
 fn folder_order(source: Source<'_>, parent: &[&str], folders: &[&str]) -> Vec<Violation> {
-    let directory = format!("src/{}", parent.join("/"));
+    let directory = [&["src/shard"], parent].concat().join("/");
     let is_own = |folder: &&str| source.path.starts_with(&format!("{directory}/{folder}/"));
     let Some(own) = folders.iter().position(is_own) else {
         return Vec::new();
@@ -252,37 +195,6 @@ fn main_only_calls_cli(source: Source<'_>) -> Vec<Violation> {
             source.violation(
                 import.line,
                 format!("main.rs only calls cli, not {}", import.name),
-            )
-        })
-        .collect()
-}
-
-fn perf_imports(source: Source<'_>) -> Vec<Violation> {
-    if !source.path.starts_with("perf/") {
-        return Vec::new();
-    }
-    root_modules(&tokens(source.text), "corelog", None)
-        .into_iter()
-        .filter(|import| !PERF_IMPORTS.contains(&import.name.as_str()))
-        .map(|import| {
-            let name = import.name;
-            source.violation(
-                import.line,
-                format!("perf imports corelog::{name}: it measures from outside, so it has only {PERF_IMPORTS:?}"),
-            )
-        })
-        .collect()
-}
-
-fn glommio_only_in_io(source: Source<'_>) -> Vec<Violation> {
-    if source.path.starts_with("src/io/") || source.path.starts_with("tests/") {
-        return Vec::new();
-    }
-    lines_with(source, "glommio")
-        .map(|line| {
-            source.violation(
-                line,
-                "glommio is named outside src/io: everything above must run without it",
             )
         })
         .collect()
@@ -347,7 +259,8 @@ fn file_length(source: Source<'_>) -> Vec<Violation> {
 }
 
 fn mod_doc(source: Source<'_>) -> Vec<Violation> {
-    if !source.path.ends_with("/mod.rs") || source.path.starts_with("tests/") {
+    let is_root = source.path.ends_with("/mod.rs") || source.path.ends_with("/lib.rs");
+    if !is_root || source.path.starts_with("tests/") {
         return Vec::new();
     }
     let doc: Vec<&str> = source
@@ -356,13 +269,17 @@ fn mod_doc(source: Source<'_>) -> Vec<Violation> {
         .map_while(|line| line.strip_prefix("//!"))
         .collect();
     if doc.is_empty() {
-        return vec![
-            source.violation(1, "mod.rs does not open with //!: say what the folder owns"),
-        ];
+        return vec![source.violation(1, "it does not open with //!: say what the folder owns")];
     }
     let doc = doc.join(" ");
-    // A folder that is a module of a layer says all four; a folder inside one says what it is.
-    let is_layer = source.modules().is_some_and(|modules| modules.len() == 1);
+    // A crate and its upper modules say all four; any other folder says what it is.
+    let is_layer = match source.modules().as_deref() {
+        Some([] | [_]) => true,
+        Some([own, module]) => UPPER_MODULES
+            .iter()
+            .any(|(name, upper)| name == own && upper.contains(module)),
+        _ => false,
+    };
     let missing: Vec<&str> = MOD_DOC_PARTS
         .iter()
         .copied()
@@ -442,81 +359,48 @@ mod planted {
     }
 
     #[test]
-    fn an_import_of_a_higher_or_equal_layer_is_found() {
-        assert_found(
-            "src/storage/log.rs",
-            "\nuse crate::{model, shard::Router};",
-            "log.rs:2: storage (layer 2) imports shard",
-        );
-        assert_found(
-            "src/io/disk.rs",
-            "fn f() { crate::config::x() }",
-            "imports config (layer 1)",
-        );
-        assert_found(
-            "src/io/disk.rs",
-            "use super::super::record;",
-            "imports record (layer 1)",
-        );
-        assert_found(
-            "src/broker.rs",
-            "use super::cli;",
-            "broker (layer 8) imports cli",
-        );
-        assert_found("src/api/fetch.rs", "use crate::*;", "imports crate::*");
-        assert_found("src/extra.rs", "", "stands in no layer");
-        assert!(
-            reasons(
-                "src/api/fetch.rs",
-                "use crate::{model::Offset, shard, api::x}; use super::y;"
-            )
-            .is_empty()
-        );
+    fn an_import_of_an_upper_module_of_the_same_crate_is_found() {
+        for (path, text, module) in [
+            ("src/base/model/ids.rs", "use crate::config::X;", "config"),
+            (
+                "src/base/record/crc.rs",
+                "use super::super::metrics;",
+                "metrics",
+            ),
+            (
+                "src/coordinator/group/id.rs",
+                "use crate::{transaction, x};",
+                "transaction",
+            ),
+            ("src/metadata/image.rs", "use super::health::X;", "health"),
+        ] {
+            assert_found(
+                path,
+                text,
+                &format!("only higher crates may import {module}"),
+            );
+        }
+        let fine = "use crate::{model::Offset, record::x}; use super::y;";
+        assert!(reasons("src/base/record/crc.rs", fine).is_empty());
     }
 
     #[test]
-    fn a_wrong_import_in_main_or_perf_is_found() {
+    fn a_wrong_import_in_main_is_found() {
         assert_found(
             "src/main.rs",
             "fn main() { corelog::broker::start() }",
             "main.rs only calls cli",
         );
         assert!(reasons("src/main.rs", "fn main() { corelog::cli::main() }").is_empty());
-        assert_found(
-            "perf/src/main.rs",
-            "use corelog::{record, storage::Log};",
-            "perf imports corelog::storage",
-        );
-        let fine = "use corelog::protocol::x; use super::super::y; use super::z;";
-        assert!(reasons("perf/src/main.rs", fine).is_empty());
     }
 
     #[test]
-    fn glommio_and_unsafe_outside_their_places_are_found() {
-        assert_found(
-            "src/shard/tick.rs",
-            "use glommio::timer::sleep;",
-            "glommio is named outside src/io",
-        );
-        assert_found(
-            "src/shard/tick.rs",
-            "fn f() { unsafe { g() } }",
-            "unsafe stands outside",
-        );
-        assert!(
-            reasons(
-                "src/io/disk.rs",
-                "use glommio::x; fn f() { unsafe { g() } }"
-            )
-            .is_empty()
-        );
-        assert!(
-            reasons(
-                "src/shard/tick.rs",
-                "// glommio is unsafe\nconst A: &str = \"unsafe glommio\";"
-            )
-            .is_empty()
-        );
+    fn unsafe_outside_its_places_is_found() {
+        let text = "fn f() { unsafe { g() } }";
+        assert_found("src/shard/tick.rs", text, "unsafe stands outside");
+        assert!(reasons("src/io/disk.rs", text).is_empty());
+        let words = "// unsafe\nconst A: &str = \"unsafe\";";
+        assert!(reasons("src/shard/tick.rs", words).is_empty());
     }
 
     #[test]
@@ -529,10 +413,10 @@ mod planted {
             "fn f() { std::fs::remove_file(p); }",
         ] {
             assert_found("src/storage/scan.rs", text, expected);
-            assert_found("src/broker.rs", text, expected);
+            assert_found("src/broker/node.rs", text, expected);
         }
         for (path, text) in [
-            ("src/storage/scan.rs", "use crate::io::fs;"),
+            ("src/storage/scan.rs", "use corelog_io::fs;"),
             ("src/storage/scan.rs", "mod tests { use std::fs; }"),
             ("src/cli/log_dump.rs", "use std::fs;"),
         ] {
@@ -558,10 +442,10 @@ mod planted {
             "does not open with //!",
         );
         let doc = "//! Owns: x. Must never know: y.\n//! Runs on: z.\n";
-        assert_found("src/storage/mod.rs", doc, "does not say: After a crash");
+        assert_found("src/storage/lib.rs", doc, "does not say: After a crash");
         assert!(
             reasons(
-                "src/storage/mod.rs",
+                "src/storage/lib.rs",
                 &format!("{doc}//! After a crash: w.\n")
             )
             .is_empty()
@@ -590,7 +474,7 @@ mod planted {
 
     #[test]
     fn a_part_of_the_shard_that_uses_a_later_one_is_found() {
-        let text = "use crate::shard::groups::host::GroupHost;";
+        let text = "use crate::groups::host::GroupHost;";
         assert_found("src/shard/write/intake.rs", text, "uses a later one");
         assert!(reasons("src/shard/lifecycle/roles.rs", text).is_empty());
     }

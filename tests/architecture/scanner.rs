@@ -150,7 +150,7 @@ fn word_length(rest: &str) -> usize {
 }
 
 /// The root modules that a file names by `root_word::` (`crate`, or the package's name from another package), or by as many
-/// `super::` as lead to the root. `depth` is how many modules deep the file itself is: 0 for `lib.rs`, 1 for `io/mod.rs`; `None` where
+/// `super::` as lead to the root. `depth` is how many modules deep the file itself is: 0 for `lib.rs`, 1 for `disk/mod.rs`; `None` where
 /// the root in question is another package's, which no `super::` reaches.
 pub fn root_modules(
     tokens: &[Placed<'_>],

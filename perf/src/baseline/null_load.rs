@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use corelog::client::security::Security;
+use corelog_client::security::Security;
 use serde::Serialize;
 
 use crate::kafka::client::cluster::{BrokerAddress, Topic};

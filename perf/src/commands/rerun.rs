@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use corelog::client::security::SecurityArguments;
+use corelog_client::security::SecurityArguments;
 
 use crate::results::report::{StoredError, StoredReport};
 use crate::setup::run_flags::{ArgvError, RunArgs};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Parser, ValueEnum};
-use corelog::client::security::SecurityArguments;
+use corelog_client::security::SecurityArguments;
 
 use crate::input::quantity::{self, Bytes};
 use crate::input::replay_from::ReplayFrom;

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::lock;
-use crate::admin::worker::spawn_low_priority;
+use crate::worker::spawn_low_priority;
 
 /// A younger result is returned without new work.
 const FRESH_FOR: Duration = Duration::from_secs(10);

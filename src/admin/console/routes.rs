@@ -14,8 +14,8 @@ use super::pages::{
 };
 use super::query::Query;
 use super::{Console, html};
-use crate::admin::viewer::Viewer;
-use crate::authorizer::{Operation, Resource};
+use crate::viewer::Viewer;
+use corelog_metadata::authorizer::{Operation, Resource};
 
 /// No scripts, no inline styles, and nothing from another origin. The icon is a `data:` URL.
 const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; style-src 'self'; img-src data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
@@ -26,7 +26,7 @@ enum Format {
     Json,
 }
 
-pub(in crate::admin) fn routes(console: Arc<Console>) -> Router {
+pub(crate) fn routes(console: Arc<Console>) -> Router {
     let style = async || respond(StatusCode::OK, "text/css; charset=utf-8", html::STYLE);
     Router::new()
         .route(html::STYLE_PATH, get(style))

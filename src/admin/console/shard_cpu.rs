@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::admin::process::parse_stat;
+use crate::process::parse_stat;
 
 /// By shard, including the shard's threads for blocking calls, which inherit its name. 0 where `/proc` cannot be read.
 pub(super) fn seconds(shard_count: usize) -> Vec<f64> {

@@ -12,12 +12,12 @@ use rustc_hash::FxHashMap;
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use crate::admin::own_client;
-use crate::client::connection::{ClientOptions, Connection};
-use crate::metadata::MetadataImage;
+use crate::own_client;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::ShardSample;
 use corelog_base::model::{NodeId, Offset, PartitionIndex, TopicPartition};
+use corelog_client::connection::{ClientOptions, Connection};
+use corelog_metadata::MetadataImage;
 
 /// Lookups in flight, each with one thread and one socket. Further lookups wait for a slot until their deadline.
 const LOOKUPS_MAX: usize = 8;

@@ -65,7 +65,7 @@ const _: () = assert!(TOPIC_COUNTERS.len() + TOPIC_GAUGES.len() == HOSTED_SERIES
 
 /// The result of the latest collection. Clones share it.
 #[derive(Clone, Debug, Default)]
-pub(in crate::admin) struct Families(Arc<Mutex<(TopicSeries, GroupSeries)>>);
+pub(crate) struct Families(Arc<Mutex<(TopicSeries, GroupSeries)>>);
 
 impl Families {
     pub(super) fn set(&self, topics: TopicSeries, groups: GroupSeries) {

@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use super::end_offsets::EndOffsets;
-use crate::metadata::MetadataImage;
 use corelog_base::metrics::{GroupSample, ShardSample};
 use corelog_base::model::{Offset, TopicName, TopicPartition};
 use corelog_base::record::crc::crc32c;
+use corelog_metadata::MetadataImage;
 
 /// A longer group id is shortened in labels.
 const GROUP_LABEL_BYTES_MAX: usize = 255;

@@ -18,9 +18,9 @@ use std::time::Duration;
 use tokio::sync::{Mutex, oneshot};
 use tokio::time::{Instant, timeout_at};
 
-use crate::controller::ClusterWatch;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{MetricsRegistry, ShardSample};
+use corelog_controller::ClusterWatch;
 use end_offsets::Leaders;
 use families::Families;
 use groups::GroupSelection;

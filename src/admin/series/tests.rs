@@ -8,12 +8,12 @@ use prometheus_client::registry::Registry;
 use uuid::Uuid;
 
 use super::*;
-use crate::metadata::{
-    ClusterId, MetadataImage, MetadataRecord, NodeRecord, Nodes, Partition, Registration,
-};
 use corelog_base::config::HostPort;
 use corelog_base::metrics::{GroupSample, LeaderSample, ReplicaSample, Traffic};
 use corelog_base::model::{NodeId, Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_metadata::{
+    ClusterId, MetadataImage, MetadataRecord, NodeRecord, Nodes, Partition, Registration,
+};
 
 /// Topics `a`, `b` and `c` have the ids 1 to 3. Partition 0 of each is on broker 1, and partition 1 on broker 2.
 fn image() -> MetadataImage {

@@ -4,9 +4,9 @@ use std::sync::Arc;
 
 use rustc_hash::FxHashMap;
 
-use crate::metadata::MetadataImage;
 use corelog_base::metrics::{ShardSample, Traffic};
 use corelog_base::model::{TopicId, TopicName};
+use corelog_metadata::MetadataImage;
 
 /// The series of a topic on a broker that hosts, or has hosted, one of its replicas.
 pub(super) const HOSTED_SERIES: usize = 8;

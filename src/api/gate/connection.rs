@@ -9,13 +9,13 @@ use kafka_protocol::ResponseError;
 use rustc_hash::FxHashMap;
 
 use super::{Gate, Operation, Resource, Rights};
-use crate::api::context::ApiContext;
-use crate::authorizer::Authorizer;
-use crate::io::clock::Monotonic;
-use crate::metadata::{Acls, Topic};
+use crate::context::ApiContext;
 use corelog_base::config::AuthorizerConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::TopicId;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::authorizer::Authorizer;
+use corelog_metadata::{Acls, Topic};
 
 /// At this limit, the rights on further topics are looked up in the ACL table each time.
 const CACHED_TOPICS_MAX: usize = 1024;

@@ -12,8 +12,8 @@ mod rules;
 
 use kafka_protocol::ResponseError;
 
-pub use crate::authorizer::{Operation, Resource, Rights};
 pub use connection::GateState;
+pub use corelog_metadata::authorizer::{Operation, Resource, Rights};
 pub(super) use rules::{Verdict, judge};
 
 /// What one client may do, according to the newest ACLs. Authorize before looking at a resource, so that a denial does not reveal whether

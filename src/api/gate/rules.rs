@@ -5,8 +5,8 @@ use kafka_protocol::messages::*;
 
 use super::denials::Deniable;
 use super::{Gate, Operation, Resource};
-use crate::api::dispatch::{Body, DecodeError};
-use crate::api::reply::Reply;
+use crate::dispatch::{Body, DecodeError};
+use crate::reply::Reply;
 use corelog_base::protocol::response;
 
 pub enum Verdict {
@@ -170,8 +170,8 @@ fn require<R: Deniable>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::reply::RequestId;
-    use crate::api::test_context::TestContext;
+    use crate::reply::RequestId;
+    use crate::test_context::TestContext;
     use corelog_base::protocol::versions::SERVED;
 
     #[test]

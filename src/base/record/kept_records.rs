@@ -77,8 +77,8 @@ impl KeptRecords {
     }
 
     /// The batch with the records that were pushed; none of them: only its header, so that its offsets and sequences stay known.
-    #[cfg(test)]
-    pub(crate) fn build(self) -> io::Result<Vec<u8>> {
+    #[doc(hidden)]
+    pub fn build(self) -> io::Result<Vec<u8>> {
         let mut building = self.building()?;
         while !building.step(usize::MAX)? {}
         building.finish()

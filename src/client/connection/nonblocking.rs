@@ -3,7 +3,7 @@
 use std::io::{self, IoSlice, Read, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 
-use crate::client::error::ClientError;
+use crate::error::ClientError;
 
 use super::Connection;
 

@@ -9,9 +9,9 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::StrBytes;
 
-use crate::client::error::{ClientError, ErrorCode};
-use crate::client::security::SecurityFailure;
-use crate::io::tls::explain;
+use crate::error::{ClientError, ErrorCode};
+use crate::security::SecurityFailure;
+use corelog_io::tls::explain;
 
 use super::Connection;
 use super::socket::handshake;

@@ -6,8 +6,8 @@ use std::sync::mpsc::{RecvTimeoutError, channel};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::client::error::ClientError;
-use crate::client::wait::{POLL_INTERVAL, Wait};
+use crate::error::ClientError;
+use crate::wait::{POLL_INTERVAL, Wait};
 
 use super::stream::Stream;
 

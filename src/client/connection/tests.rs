@@ -11,8 +11,8 @@ use kafka_protocol::messages::metadata_response::{
 use kafka_protocol::messages::{ApiVersionsResponse, MetadataRequest, MetadataResponse};
 
 use super::*;
-use crate::client::cluster::Cluster;
-use crate::client::metadata::topic_name;
+use crate::cluster::Cluster;
+use crate::metadata::topic_name;
 
 const OPTIONS: ClientOptions = ClientOptions {
     client_id: "test",

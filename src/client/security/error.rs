@@ -3,7 +3,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::client::error::ClientError;
+use crate::error::ClientError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum SecurityConfigError {

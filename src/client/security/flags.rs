@@ -151,9 +151,7 @@ impl SecurityArguments {
 }
 
 /// Config providers apply only to the properties of the connection, because the files that other properties name may be missing here.
-pub(crate) fn read_properties(
-    path: &Path,
-) -> Result<BTreeMap<String, String>, SecurityConfigError> {
+pub fn read_properties(path: &Path) -> Result<BTreeMap<String, String>, SecurityConfigError> {
     // The parser's reason may quote the line, which may hold a password.
     let parsed = parse_properties(&read(path)?).map_err(|error| SecurityConfigError::File {
         path: path.to_owned(),

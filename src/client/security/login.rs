@@ -1,9 +1,9 @@
 //! The SASL credentials in a client's properties.
 
-use crate::io::tls::client_config;
-use crate::sasl::jaas::{self, LoginModule};
-use crate::sasl::{ClientLogin, Mechanism};
 use corelog_base::model::{Secret, TlsSettings};
+use corelog_io::tls::client_config;
+use corelog_sasl::jaas::{self, LoginModule};
+use corelog_sasl::{ClientLogin, Mechanism};
 
 use super::error::{SecurityConfigError, SecurityFailure};
 use super::properties::{Properties, alternative_to, pem_trust_store};
@@ -27,7 +27,7 @@ const BUILT_IN_CLASSES: [(&str, &[&str]); 2] = [
     ),
 ];
 
-pub(in crate::client) enum Login {
+pub(crate) enum Login {
     Password {
         mechanism: Mechanism,
         user: String,
@@ -74,7 +74,7 @@ impl Login {
         })
     }
 
-    pub(in crate::client) fn mechanism(&self) -> Mechanism {
+    pub(crate) fn mechanism(&self) -> Mechanism {
         match self {
             Self::Password { mechanism, .. } => *mechanism,
             Self::Token(_) => Mechanism::OauthBearer,
@@ -82,7 +82,7 @@ impl Login {
     }
 
     /// A new exchange and its first message.
-    pub(in crate::client) fn start(&self) -> Result<(ClientLogin, Vec<u8>), SecurityFailure> {
+    pub(crate) fn start(&self) -> Result<(ClientLogin, Vec<u8>), SecurityFailure> {
         match self {
             Self::Password {
                 mechanism,

@@ -22,12 +22,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::ClientConfig;
 
-use crate::io::tls::{client_config, http_agent};
 use corelog_base::model::{Secret, SecurityProtocol};
+use corelog_io::tls::{client_config, http_agent};
 
 pub use error::{SecurityConfigError, SecurityFailure};
 pub use flags::SecurityArguments;
-pub(crate) use flags::read_properties;
+#[doc(hidden)]
+pub use flags::read_properties;
 pub(super) use login::Login;
 use properties::Properties;
 pub use properties::is_security_property;

@@ -9,9 +9,10 @@ use rustls::ClientConfig;
 use serde_json::Value;
 
 use corelog_base::model::Secret;
+use corelog_io::tls::http_agent;
 
+use super::basic;
 use super::error::SecurityFailure;
-use super::{basic, http};
 
 const ENDPOINT_TIMEOUT: Duration = Duration::from_secs(10);
 /// A longer response is an error.
@@ -20,7 +21,7 @@ const RESPONSE_BYTES_MAX: u64 = 1024 * 1024;
 const REUSE_DEFAULT: Duration = Duration::from_secs(10);
 const REUSE_MAX: Duration = Duration::from_secs(3600);
 
-pub(in crate::client) enum TokenSource {
+pub(crate) enum TokenSource {
     /// Read for each login, so another program can renew the token.
     File(PathBuf),
     Endpoint(Box<TokenEndpoint>),
@@ -43,7 +44,7 @@ impl TokenSource {
     }
 }
 
-pub(in crate::client) struct TokenEndpoint {
+pub(crate) struct TokenEndpoint {
     url: String,
     authorization: Secret,
     form: String,
@@ -73,7 +74,7 @@ impl TokenEndpoint {
             url: url.to_owned(),
             authorization: Secret::new(authorization),
             form: format!("grant_type=client_credentials{scope}"),
-            agent: http::agent(tls, ENDPOINT_TIMEOUT),
+            agent: http_agent(tls, ENDPOINT_TIMEOUT),
             last: Mutex::new(None),
         }
     }

@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 
-use crate::client::cluster::Cluster;
-use crate::client::configs::Resource;
-use crate::client::error::ClientError;
-use crate::client::metadata::{Broker, TopicMetadata, TopicPartition};
-use crate::client::offsets::OffsetAt;
-use crate::config::SHARD_COUNT;
-use crate::model::{self, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, placement};
+use crate::cluster::Cluster;
+use crate::configs::Resource;
+use crate::error::ClientError;
+use crate::metadata::{Broker, TopicMetadata, TopicPartition};
+use crate::offsets::OffsetAt;
+use corelog_base::config::SHARD_COUNT;
+use corelog_base::model::{self, NodeId, Offset, PartitionIndex, TimestampMs, TopicId, placement};
 
 use super::report::{HotKey, Load, PartitionLoad, ShardLoad, Skew, key_text};
 use super::sample::{Budget, KeySample};

@@ -8,12 +8,12 @@ use std::mem;
 use std::ops::{ControlFlow, Range};
 use std::time::Instant;
 
-use crate::client::cluster::Cluster;
-use crate::client::error::ClientError;
-use crate::client::fetch::{Fetched, is_out_of_range};
-use crate::client::metadata::TopicPartition;
-use crate::model::Offset;
-use crate::record::records::Record;
+use crate::cluster::Cluster;
+use crate::error::ClientError;
+use crate::fetch::{Fetched, is_out_of_range};
+use crate::metadata::TopicPartition;
+use corelog_base::model::Offset;
+use corelog_base::record::records::Record;
 
 use super::sketch::{CountedKey, KeySketch};
 

@@ -12,13 +12,13 @@ use std::time::Duration;
 
 use super::presence::{Presence, Status};
 use super::state::{HealingState, Stop};
-use crate::balance::{self, BrokerState, Goal, Obstacle, Plan};
-use crate::controller::command::Reassignment;
-use crate::io::clock::Monotonic;
-use crate::metadata::{ClusterLevel, MetadataImage, Partition};
-use crate::peer::DiskReport;
+use crate::command::Reassignment;
 use corelog_base::config::HealingConfig;
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::balance::{self, BrokerState, Goal, Obstacle, Plan};
+use corelog_metadata::{ClusterLevel, MetadataImage, Partition};
+use corelog_peer::DiskReport;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 

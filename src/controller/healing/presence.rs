@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::controller::plan::is_draining;
-use crate::io::clock::Monotonic;
-use crate::metadata::MetadataImage;
+use crate::plan::is_draining;
 use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::MetadataImage;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Status {

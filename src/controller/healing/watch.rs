@@ -4,11 +4,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use super::healer::Healer;
 use super::state::HealingState;
-use crate::controller::action::Action;
-use crate::io::clock::Monotonic;
-use crate::metadata::Nodes;
-use crate::peer::{DiskReport, Identity, PeerMessage};
+use crate::action::Action;
 use corelog_base::config::HostPort;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::Nodes;
+use corelog_peer::{DiskReport, Identity, PeerMessage};
 
 /// Clones share the same state.
 #[derive(Clone, Debug, Default)]
@@ -37,13 +37,13 @@ impl HealingWatch {
         self.shared().report = Some(report);
     }
 
-    pub(in crate::controller) fn on_question(&self, from: &HostPort) {
+    pub(crate) fn on_question(&self, from: &HostPort) {
         self.shared().asked_by = Some(from.clone());
     }
 
     /// Publishes the state of `healer`, sends its questions, and sends this broker's report if it is ready. Only the active controller has
     /// a healer.
-    pub(in crate::controller) fn exchange(
+    pub(crate) fn exchange(
         &self,
         healer: Option<(&mut Healer, &Nodes)>,
         me: &Identity,

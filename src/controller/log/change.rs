@@ -5,11 +5,11 @@
 //! | layout version | id | records (rkyv) ...
 //! ```
 
-use crate::metadata::{
+use corelog_metadata::{
     ApplyError, ClusterLevel, ImageVersion, Member, MetadataImage, MetadataRecord, NodeRecord,
     RecordError, UnfittingNode, decode_records, encode_records, layout_version_of,
 };
-use crate::peer::Snapshot;
+use corelog_peer::Snapshot;
 
 /// The maximum size of one entry. A larger change is rejected.
 pub const CHANGE_BYTES_MAX: usize = 64 * 1024 * 1024;

@@ -4,11 +4,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use super::frame_log::{FrameLog, MetadataLogError, UNFINISHED_SUFFIX};
-use crate::io::{atomic_file, dir, fs};
-use crate::metadata::{ClusterId, DirectoryId};
-use crate::storage::journal::guard::{self, META_PROPERTIES, META_PROPERTIES_BYTES_MAX};
 use corelog_base::config::parse_properties;
 use corelog_base::model::{NodeId, TopicName};
+use corelog_io::{atomic_file, dir, fs};
+use corelog_metadata::{ClusterId, DirectoryId};
+use corelog_storage::journal::guard::{self, META_PROPERTIES, META_PROPERTIES_BYTES_MAX};
 
 /// The subdirectory of the data directory that holds the metadata. It cannot collide with a partition directory, whose name ends in a
 /// number.
@@ -294,7 +294,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let data = directory.path();
         let cluster = open_as(data, 1).unwrap();
-        crate::storage::journal::rings::prepare(data, 1, 1 << 20).unwrap();
+        corelog_storage::journal::rings::prepare(data, 1, 1 << 20).unwrap();
         let node_ids = || {
             let text = fs::read_to_string(data.join(META_PROPERTIES)).unwrap();
             let entries = parse_properties(&text).unwrap().into_iter();

@@ -17,8 +17,8 @@
 use std::io;
 use std::path::Path;
 
-use crate::io::checksum_frame::checksum;
-use crate::io::fs::File;
+use corelog_io::checksum_frame::checksum;
+use corelog_io::fs::File;
 
 const MAGIC: &[u8; 4] = b"CLE1";
 const SLOT_BYTES: usize = 512;

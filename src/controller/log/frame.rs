@@ -1,7 +1,7 @@
 //! Encodes and finds the frames of the metadata log. Each batch is stored as one [`NumberedFrame`]. Sequence numbers start at 1 in each
 //! directory.
 
-use crate::io::checksum_frame::{BrokenFrame, NumberedFrame};
+use corelog_io::checksum_frame::{BrokenFrame, NumberedFrame};
 
 /// A frame of this version holds a `Save`. Frames of versions 1 and 2 predate Raft and hold records in the layout of the same version.
 pub(super) const FRAME_VERSION: u8 = 3;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use super::end_checkpoint::EndCheckpoint;
 use super::frame::{self, FrameDefect};
-use crate::io::checksum_frame::{BrokenFrame, NumberedFrame};
-use crate::io::fs::File;
-use crate::io::planted::Planted;
-use crate::io::{atomic_file, dir, fs};
+use corelog_io::checksum_frame::{BrokenFrame, NumberedFrame};
+use corelog_io::fs::File;
+use corelog_io::planted::Planted;
+use corelog_io::{atomic_file, dir, fs};
 
 /// Why the caller cannot use the contents of a valid frame.
 pub type Unusable = Box<dyn std::error::Error + Send + Sync>;

@@ -8,11 +8,11 @@ use super::data_directory::{self, DataDirectoryError};
 use super::frame::FRAME_VERSION;
 use super::frame_log::{FrameLog, MetadataLogError, Unusable};
 use super::save::{Life, NodeState, Save};
-use crate::io::archive;
-use crate::io::checksum_frame::NumberedFrame;
-use crate::io::planted::Planted;
-use crate::metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, Seat, decode_records};
 use corelog_base::config::BrokerConfig;
+use corelog_io::archive;
+use corelog_io::checksum_frame::NumberedFrame;
+use corelog_io::planted::Planted;
+use corelog_metadata::{LevelSupport, Member, MetadataImage, MetadataRecord, Seat, decode_records};
 
 pub struct MetadataLog {
     file: FrameLog,
@@ -175,10 +175,10 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::controller::log::Change;
-    use crate::metadata::{DirectoryId, NodeRecord, Registration, encode_records};
-    use crate::peer::Entry;
+    use crate::log::Change;
     use corelog_base::model::{NodeId, ProducerId};
+    use corelog_metadata::{DirectoryId, NodeRecord, Registration, encode_records};
+    use corelog_peer::Entry;
 
     fn ids(next_producer_id: i64) -> MetadataRecord {
         MetadataRecord::ProducerIdsAllocated { next_producer_id }

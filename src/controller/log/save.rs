@@ -2,9 +2,9 @@
 //! `frame::FRAME_VERSION`.
 
 use super::change::{BadChange, Change, image_of};
-use crate::metadata::{DirectoryId, Ending, ImageVersion, MetadataImage};
-use crate::peer::{Entry, Snapshot};
 use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_metadata::{DirectoryId, Ending, ImageVersion, MetadataImage};
+use corelog_peer::{Entry, Snapshot};
 
 /// The state that is made durable in one atomic write. A `Save` that has absorbed all writes represents the whole durable state.
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]

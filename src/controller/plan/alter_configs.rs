@@ -4,13 +4,13 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use super::upgrade_gate;
-use crate::controller::command::{ConfigChange, ConfigResource, SettingsChange};
-use crate::controller::error::AlterConfigError;
-use crate::metadata::{MetadataImage, MetadataRecord};
+use crate::command::{ConfigChange, ConfigResource, SettingsChange};
+use crate::error::AlterConfigError;
 use corelog_base::config::{
     AlterOperation, AlterScope, Alteration, BrokerConfig, CORDONED_LOG_DIRS, ConfigError,
     Overrides, alter, check_cordoned_dirs, check_not_cordoned, listener_override,
 };
+use corelog_metadata::{MetadataImage, MetadataRecord};
 
 /// Returns the record or the error for each change. The record is `None` if the change has no effect.
 pub(super) fn plan(

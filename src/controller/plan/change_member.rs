@@ -1,11 +1,11 @@
 //! Plans changes to the cluster's membership.
 
 use super::planner::Basis;
-use crate::controller::command::MemberChange;
-use crate::controller::error::MemberError;
-use crate::metadata::{Member, MetadataRecord, NodeRecord, Seat};
+use crate::command::MemberChange;
+use crate::error::MemberError;
 use corelog_base::config::{CORDONED_LOG_DIRS, is_cordoned};
 use corelog_base::model::NodeId;
+use corelog_metadata::{Member, MetadataRecord, NodeRecord, Seat};
 
 /// Returns the records for a membership change. Rejects a change that would leave the running voters without a majority, because that change
 /// could never be undone.

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 
 use super::placement::Placement;
-use crate::controller::command::NewPartitions;
-use crate::controller::error::{CreatePartitionsError, LayoutError};
+use crate::command::NewPartitions;
+use crate::error::{CreatePartitionsError, LayoutError};
 
-use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord, Topic};
 use corelog_base::model::NodeId;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::limits::PARTITIONS_PER_TOPIC_MAX;
+use corelog_metadata::{MetadataImage, MetadataRecord, PartitionRecord, Topic};
 
 /// Returns, for each topic, the record that adds its partitions or an error.
 pub(super) fn plan(

@@ -4,16 +4,16 @@ use std::collections::BTreeMap;
 
 use super::placement::Placement;
 use super::upgrade_gate;
-use crate::controller::command::{NewTopic, NewTopicLayout};
-use crate::controller::error::{CreateTopicError, LayoutError};
-use crate::io::random;
-use crate::metadata::{MetadataImage, MetadataRecord, PartitionRecord};
+use crate::command::{NewTopic, NewTopicLayout};
+use crate::error::{CreateTopicError, LayoutError};
 use corelog_base::config::{BrokerConfig, ConfigError, Overrides, check_topic_overrides};
 use corelog_base::model::internal_topic::{
     CLUSTER_METADATA_TOPIC, OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC,
 };
 use corelog_base::model::limits::PARTITIONS_PER_TOPIC_MAX;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicName};
+use corelog_io::random;
+use corelog_metadata::{MetadataImage, MetadataRecord, PartitionRecord};
 
 /// Returns, for each topic, the record that creates it or an error.
 pub(super) fn plan(
@@ -209,7 +209,7 @@ fn overrides(settings: &[(String, Option<String>)]) -> Result<Overrides, ConfigE
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, Partition};
+    use corelog_metadata::{ClusterId, Partition};
 
     #[test]
     fn a_name_collides_if_it_differs_only_in_dots_and_underscores() {

@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::controller::command::TopicSelector;
-use crate::controller::error::DeleteTopicError;
-use crate::metadata::{MetadataImage, Topic};
+use crate::command::TopicSelector;
+use crate::error::DeleteTopicError;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::TopicId;
 use corelog_base::model::internal_topic::is_internal;
+use corelog_metadata::{MetadataImage, Topic};
 
 /// Returns, for each selector, the topic to delete or an error.
 pub(super) fn plan(

@@ -1,9 +1,9 @@
 //! Plans preferred and unclean leader elections.
 
-use crate::controller::command::Election;
-use crate::controller::error::ElectionError;
-use crate::metadata::{MetadataImage, Partition};
+use crate::command::Election;
+use crate::error::ElectionError;
 use corelog_base::model::TopicPartition;
+use corelog_metadata::{MetadataImage, Partition};
 
 /// Returns the state of the partition after the election.
 pub(super) fn plan(

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use super::{Basis, Planner};
-use crate::controller::{ControllerCommand, Execution, NotStored};
-use crate::metadata::{ClusterId, ClusterLevel, MetadataImage, NodeRecord, Registration};
+use crate::{ControllerCommand, Execution, NotStored};
 use corelog_base::config::BrokerConfig;
+use corelog_metadata::{ClusterId, ClusterLevel, MetadataImage, NodeRecord, Registration};
 
 pub struct LonePlanner {
     planner: Planner,

@@ -12,7 +12,7 @@ mod create_partitions;
 mod create_topics;
 mod delete_topics;
 mod elect_leaders;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 mod lone_planner;
 mod offsets_copies;
 mod placement;
@@ -21,8 +21,8 @@ mod reassign;
 mod security;
 mod upgrade_gate;
 
-#[cfg(test)]
-pub(crate) use lone_planner::LonePlanner;
+#[cfg(any(test, feature = "testing"))]
+pub use lone_planner::LonePlanner;
 pub use offsets_copies::add_offsets_copies;
 pub(super) use placement::is_draining;
 pub(super) use planner::{Basis, Planner};

@@ -2,8 +2,8 @@
 
 use super::placement::{Placement, is_draining};
 use super::planner::Basis;
-use crate::metadata::MetadataRecord;
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
+use corelog_metadata::MetadataRecord;
 
 /// Adds one replica to each partition that has too few replicas and has all of them in the ISR. If the new replica raises the effective
 /// `min.insync.replicas`, writes are rejected until that replica has caught up. A partition whose replication factor an
@@ -54,9 +54,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::metadata::{ClusterId, MetadataImage, NodeRecord, Partition, Registration};
     use corelog_base::config::BrokerConfig;
     use corelog_base::model::NodeId;
+    use corelog_metadata::{ClusterId, MetadataImage, NodeRecord, Partition, Registration};
 
     /// Returns the replica count after one call of `add_offsets_copies`. The partition starts with `replicas`, and the first
     /// `in_sync_count` of them are in the ISR.

@@ -7,11 +7,11 @@
 
 use std::collections::BTreeMap;
 
-use crate::controller::error::LayoutError;
-use crate::metadata::{MetadataImage, Partition, PartitionRecord};
+use crate::error::LayoutError;
 use corelog_base::config::is_cordoned;
 use corelog_base::model::NodeId;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
+use corelog_metadata::{MetadataImage, Partition, PartitionRecord};
 
 /// Whether `node` must get no new replicas.
 pub fn is_draining(image: &MetadataImage, node: NodeId) -> bool {
@@ -231,8 +231,8 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
-    use crate::metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
     use corelog_base::config::CORDONED_LOG_DIRS;
+    use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
 
     /// Brokers 0 to 5 in three racks: 0 and 1 share a rack, and so on.
     fn six_brokers() -> Placement {

@@ -11,16 +11,16 @@ use super::{
     alter_configs, change_member, create_partitions, create_topics, delete_topics, elect_leaders,
     security,
 };
-use crate::controller::command::{ControllerCommand, Execution, Reply};
-use crate::controller::error::{NotStored, ProducerIdError, SecurityChangeError};
-use crate::controller::followed::{Followed, NotFollowed};
-use crate::controller::levels::Announcements;
-use crate::io::planted::Planted;
-use crate::metadata::{
-    Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, Topic,
-};
+use crate::command::{ControllerCommand, Execution, Reply};
+use crate::error::{NotStored, ProducerIdError, SecurityChangeError};
+use crate::followed::{Followed, NotFollowed};
+use crate::levels::Announcements;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{BrokerEpoch, NodeId, ProducerId, TopicPartition};
+use corelog_io::planted::Planted;
+use corelog_metadata::{
+    Ending, MetadataImage, MetadataRecord, NodeRecord, Petition, Registration, Topic,
+};
 
 /// The number of producer ids that a broker reserves with one change, as in Kafka. A restart discards the rest of the block.
 const PRODUCER_ID_BLOCK_COUNT: i64 = 1000;

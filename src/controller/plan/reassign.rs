@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use super::placement::is_draining;
 use super::planner::Basis;
-use crate::controller::command::Reassignment;
-use crate::controller::error::{LayoutError, ReassignmentError};
-use crate::metadata::{ClusterLevel, MetadataImage, MetadataRecord, Partition, Topic};
+use crate::command::Reassignment;
+use crate::error::{LayoutError, ReassignmentError};
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_metadata::{ClusterLevel, MetadataImage, MetadataRecord, Partition, Topic};
 
 pub struct PlannedReassignments {
     /// One result for each reassignment, in the same order.
@@ -121,9 +121,9 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
-    use crate::metadata::{ClusterId, NodeRecord, Registration};
     use corelog_base::config::BrokerConfig;
     use corelog_base::model::PartitionIndex;
+    use corelog_metadata::{ClusterId, NodeRecord, Registration};
 
     /// Brokers 1 to 3, and topic `t` on broker 1.
     fn basis(level: ClusterLevel) -> Basis {

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use crate::controller::command::{QuotaChange, ScramChange};
-use crate::controller::error::SecurityChangeError;
-use crate::metadata::{
+use crate::command::{QuotaChange, ScramChange};
+use crate::error::SecurityChangeError;
+use corelog_metadata::{
     Acl, AclFilter, ClusterLevel, MetadataImage, MetadataRecord, QuotaValue, SecurityRecord,
 };
 

@@ -1,7 +1,7 @@
 //! Rejects configs that the cluster level does not allow yet. A node of an earlier release cannot start while the metadata has such a config.
 
-use crate::metadata::{ClusterLevel, Nodes};
 use corelog_base::config::{ConfigError, Overrides, listener_override};
+use corelog_metadata::{ClusterLevel, Nodes};
 
 /// The gated configs, each with the level that introduced it and the only value that lower levels support. `None`: they reject the
 /// name itself.
@@ -89,7 +89,7 @@ pub(super) fn check(nodes: &Nodes, overrides: &Overrides) -> Result<(), ConfigEr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, MetadataImage, NodeRecord};
+    use corelog_metadata::{ClusterId, MetadataImage, NodeRecord};
 
     #[test]
     fn new_configs_are_refused_below_their_level() {

@@ -16,12 +16,12 @@ use raft::{INVALID_ID, RawNode, StateRole};
 use super::snapshot_transfers::SnapshotTransfers;
 use super::store::Store;
 use super::wire;
-use crate::controller::error::ControllerError;
-use crate::controller::log::{BadChange, Change, NodeState, Save, image_of};
-use crate::io::planted::Planted;
-use crate::io::random;
-use crate::metadata::{DirectoryId, ImageVersion, MetadataImage};
-use crate::peer::{RaftMessage, Refusal, Snapshot};
+use crate::error::ControllerError;
+use crate::log::{BadChange, Change, NodeState, Save, image_of};
+use corelog_io::planted::Planted;
+use corelog_io::random;
+use corelog_metadata::{DirectoryId, ImageVersion, MetadataImage};
+use corelog_peer::{RaftMessage, Refusal, Snapshot};
 
 pub const TICK: Duration = Duration::from_millis(50);
 const HEARTBEAT_TICKS: usize = 2;

@@ -7,9 +7,8 @@ use raft::eraftpb::{Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use super::wire;
-use crate::controller::log::{Save, snapshot_of};
-use crate::metadata::MetadataImage;
-use crate::peer;
+use crate::log::{Save, snapshot_of};
+use corelog_metadata::MetadataImage;
 
 /// The number of entries that are kept although the snapshot covers them, so that a slightly lagging follower needs no snapshot.
 const KEPT_ENTRY_COUNT: u64 = 16;
@@ -69,7 +68,7 @@ impl Store {
     }
 
     /// Builds a snapshot of the applied image. Returns `None` while a newer snapshot is being saved.
-    pub fn snapshot_of_image(&self) -> Option<peer::Snapshot> {
+    pub fn snapshot_of_image(&self) -> Option<corelog_peer::Snapshot> {
         Some(snapshot_of(
             &self.image,
             self.term(self.image.version().0).ok()?,

@@ -4,9 +4,9 @@
 use bytes::Bytes;
 use raft::eraftpb::{self, ConfState, EntryType, Message, MessageType};
 
-use crate::controller::log::{Change, image_of};
-use crate::metadata::{Member, MetadataImage, Seat};
-use crate::peer::{Entry, RaftKind, RaftMessage, Refusal, Snapshot};
+use crate::log::{Change, image_of};
+use corelog_metadata::{Member, MetadataImage, Seat};
+use corelog_peer::{Entry, RaftKind, RaftMessage, Refusal, Snapshot};
 
 /// An upper bound that no real term or index reaches. Arithmetic on smaller values does not overflow.
 const NUMBER_MAX: u64 = 1 << 62;

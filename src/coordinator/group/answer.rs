@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::state::GroupState;
-use crate::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
+use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName};
 
 /// The answer to the `GroupRequest` of the same name.
 #[derive(Clone, Debug, PartialEq)]

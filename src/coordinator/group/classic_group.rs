@@ -19,8 +19,8 @@ use super::state::GroupState;
 use super::timers::Alarm;
 use super::turn::Turn;
 use super::write::GroupRecord;
-use crate::metrics::GroupSample;
-use crate::model::{
+use corelog_base::metrics::GroupSample;
+use corelog_base::model::{
     PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName, TopicPartition, TransactionOutcome,
 };
 

@@ -19,11 +19,11 @@ use super::sweep::Sweep;
 use super::timers::{TimerKey, Timers};
 use super::turn::Turn;
 use super::write::{Effects, GroupWriteId, WriteRefused};
-use crate::io::clock::Monotonic;
-use crate::io::random::KeyedMap;
-use crate::metrics::GroupSample;
-use crate::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
-use crate::model::{ProducerId, TimestampMs, TopicId, TopicName};
+use corelog_base::metrics::GroupSample;
+use corelog_base::model::limits::GROUP_BYTES_PER_PARTITION_MAX;
+use corelog_base::model::{ProducerId, TimestampMs, TopicId, TopicName};
+use corelog_io::clock::Monotonic;
+use corelog_io::random::KeyedMap;
 
 /// Groups of one partition of `__consumer_offsets`, those included that only hold offsets. At the limit a join to a new one:
 /// GROUP_MAX_SIZE_REACHED, a commit to a new one: INVALID_COMMIT_OFFSET_SIZE.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use super::record::OffsetValue;
-use crate::model::{
+use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
     TransactionOutcome,
 };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::id::GroupId;
-use crate::model::{PartitionIndex, ProducerId, TopicName};
+use corelog_base::model::{PartitionIndex, ProducerId, TopicName};
 
 /// The partitions for which one transaction has committed offsets, by group.
 pub type CommittedPartitions = BTreeMap<GroupId, BTreeSet<(TopicName, PartitionIndex)>>;

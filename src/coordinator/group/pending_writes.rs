@@ -9,7 +9,7 @@ use super::group_offsets::StoredOffset;
 use super::id::{Generation, GroupId, MemberId};
 use super::member::Protocols;
 use super::write::GroupWriteId;
-use crate::model::{PartitionIndex, ProducerId, TopicName};
+use corelog_base::model::{PartitionIndex, ProducerId, TopicName};
 
 /// What happens once a write is on disk, and who waits for it.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::answer::{GroupAnswer, GroupError, JoinRefused};
 use super::id::{Generation, GroupId, InstanceId, MemberId};
 use super::state::GroupState;
-use crate::model::{
+use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TopicId, TopicName,
     TransactionFlow, TransactionalId,
 };

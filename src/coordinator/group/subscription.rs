@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::model::TopicName;
+use corelog_base::model::TopicName;
 
 /// The topics that a `consumer`'s metadata names: version i16, count i32, of each a string (Kafka's ConsumerProtocolSubscription;
 /// what follows differs between versions and is the assignor's). `None` where it is something else.

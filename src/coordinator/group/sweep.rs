@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::id::GroupId;
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// How often full memory for groups is looked through for what has expired, whatever `offsets.retention.check.interval.ms` says.
 const GROUP_SWEEP_WHEN_FULL_MS: u64 = 10_000;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::id::{GroupId, MemberId};
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// What a deadline is for.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]

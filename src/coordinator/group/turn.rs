@@ -6,8 +6,8 @@ use super::pending_writes::{Awaited, PendingWrites};
 use super::rules::GroupRules;
 use super::timers::Timers;
 use super::write::{Effects, GroupRecord, GroupWrite};
-use crate::io::clock::Monotonic;
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
+use corelog_io::clock::Monotonic;
 
 /// One call of the coordinator: what a group needs of it, and what comes of it.
 pub struct Turn<'a, T> {

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 
 use super::answer::{GroupAnswer, GroupError};
-pub use crate::coordinator::WriteRefused;
-use crate::model::TopicId;
+pub use crate::WriteRefused;
+use corelog_base::model::TopicId;
 
 /// Names one write of a coordinator. Later writes have higher numbers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

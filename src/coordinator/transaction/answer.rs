@@ -2,8 +2,8 @@
 
 use super::request::Producer;
 use super::state::TransactionState;
-use crate::coordinator::WriteRefused;
-use crate::model::{ProducerId, TimestampMs, TopicPartition, TransactionalId};
+use crate::WriteRefused;
+use corelog_base::model::{ProducerId, TimestampMs, TopicPartition, TransactionalId};
 
 pub type TransactionReply = Result<TransactionAnswer, TransactionError>;
 

@@ -17,14 +17,14 @@ use super::producer_transaction::{ProducerTransaction, Step};
 use super::record;
 use super::request::{InitRequest, Producer, TransactionRequest};
 use super::state::TransactionState;
-use crate::config::TransactionConfig;
-use crate::coordinator::WriteOutcome;
-use crate::coordinator::bad_record::BadRecord;
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::model::{
+use crate::WriteOutcome;
+use crate::bad_record::BadRecord;
+use corelog_base::config::TransactionConfig;
+use corelog_base::model::{
     TimestampMs, TopicId, TopicName, TopicPartition, TransactionFlow, TransactionalId,
 };
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
 
 /// The record's key stores the length in 16 bits. Longer: `InvalidId`.
 const ID_BYTES_MAX: usize = i16::MAX as usize;

@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::answer::TransactionReply;
 use super::request::Producer;
-use crate::model::{TopicPartition, TransactionFlow, TransactionOutcome, TransactionalId};
+use corelog_base::model::{TopicPartition, TransactionFlow, TransactionOutcome, TransactionalId};
 
 /// Names one write of a coordinator. Later writes have higher numbers.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]

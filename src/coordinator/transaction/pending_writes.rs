@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::answer::{TransactionError, TransactionReply};
 use super::effects::{Effects, TransactionWriteId};
-use crate::coordinator::WriteOutcome;
-use crate::model::TransactionalId;
+use crate::WriteOutcome;
+use corelog_base::model::TransactionalId;
 
 #[derive(Debug)]
 struct PendingWrite<T> {

@@ -5,8 +5,10 @@ use std::collections::BTreeSet;
 use super::answer::{DescribedTransaction, TransactionAnswer, TransactionError, TransactionReply};
 use super::request::{InitRequest, Producer};
 use super::state::TransactionState::{self, Complete, Empty, Ongoing, Prepare};
-use crate::model::TransactionOutcome::{self, Abort, Commit};
-use crate::model::{ProducerEpoch, ProducerId, TimestampMs, TopicPartition, TransactionFlow};
+use corelog_base::model::TransactionOutcome::{self, Abort, Commit};
+use corelog_base::model::{
+    ProducerEpoch, ProducerId, TimestampMs, TopicPartition, TransactionFlow,
+};
 
 /// No producer gets this epoch, so that there is always one to fence with.
 const FENCING_ONLY_EPOCH: ProducerEpoch = ProducerEpoch(i16::MAX);

@@ -21,10 +21,10 @@ use bytes::Bytes;
 use super::producer_transaction::ProducerTransaction;
 use super::request::Producer;
 use super::state::TransactionState;
-use crate::coordinator::bad_record::{BadRecord, RecordPart};
-use crate::coordinator::field_reader::FieldReader;
-use crate::coordinator::field_writer::FieldWriter;
-use crate::model::{
+use crate::bad_record::{BadRecord, RecordPart};
+use crate::field_reader::FieldReader;
+use crate::field_writer::FieldWriter;
+use corelog_base::model::{
     PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId, TopicName, TopicPartition,
     TransactionFlow, TransactionalId,
 };

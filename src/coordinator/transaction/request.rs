@@ -1,6 +1,6 @@
 //! The requests that a transaction coordinator executes.
 
-use crate::model::{
+use corelog_base::model::{
     ProducerEpoch, ProducerId, TopicPartition, TransactionFlow, TransactionOutcome, TransactionalId,
 };
 

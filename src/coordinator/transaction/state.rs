@@ -6,7 +6,7 @@
 //!   +------------------------------------init------------------------------------+
 //! ```
 
-use crate::model::TransactionOutcome::{self, Abort, Commit};
+use corelog_base::model::TransactionOutcome::{self, Abort, Commit};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionState {

@@ -4,7 +4,7 @@ use std::io;
 use std::path::Path;
 
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 
 /// The space of a file system as `df` counts it: what only root may use belongs to nobody.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use rustix::fs::OFlags;
 use super::dma_open::{self, descriptor_of};
 use super::error::Cause;
 use super::{DiskError, DiskOperation, ReadBytes};
-use crate::io::chunk::Chunk;
-use crate::io::executor;
+use crate::chunk::Chunk;
+use crate::executor;
 #[cfg(feature = "simulation")]
-use crate::io::simulation::{self, DeviceFile, SimulatedOpen};
-use crate::io::turns::Turns;
+use crate::simulation::{self, DeviceFile, SimulatedOpen};
+use crate::turns::Turns;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;
 

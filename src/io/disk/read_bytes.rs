@@ -35,7 +35,7 @@ impl Parcel {
 }
 
 /// Frees the buffers of this executor's reads that were dropped elsewhere.
-pub(crate) fn collect_returned_reads() {
+pub fn collect_returned_reads() {
     HOME.with(|home| {
         while let Some(parcel) = home.pop() {
             parcel.open_at_home();

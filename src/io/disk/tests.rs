@@ -7,9 +7,9 @@ use bytes::Bytes;
 use futures_lite::future::poll_once;
 
 use super::*;
-use crate::io::chunk::{Chunk, ChunkPool};
-use crate::io::executor::{Core, block_on, sleep, spawn, spawn_local};
-use crate::io::os_error::OsErrorKind;
+use crate::chunk::{Chunk, ChunkPool};
+use crate::executor::{Core, block_on, sleep, spawn, spawn_local};
+use crate::os_error::OsErrorKind;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;
 

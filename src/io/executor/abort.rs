@@ -32,7 +32,7 @@ pub(super) fn abort_process_on_panic_here() {
 mod tests {
     use std::process::Command;
 
-    use crate::io::executor::{Core, spawn, spawn_local};
+    use crate::executor::{Core, spawn, spawn_local};
 
     const CHILD: &str = "CORELOG_TEST_PANICKING_SHARD";
 

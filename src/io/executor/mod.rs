@@ -15,7 +15,7 @@ mod thread;
 mod tick;
 mod time;
 
-pub(in crate::io) use outside_work::on_blocking_thread;
+pub(crate) use outside_work::on_blocking_thread;
 pub use runtime::block_on;
 pub use task::{Task, spawn_background, spawn_local, yield_if_needed, yield_now};
 pub use thread::{Core, ExecutorError, ExecutorThread, available_cores, spawn, spawn_small};

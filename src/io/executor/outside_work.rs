@@ -33,9 +33,7 @@ impl Drop for UnderWay {
 
 /// Awaits `work`, a call on a blocking thread. Dropping the future leaves the call under way, and the executor waits for it at its
 /// end. `work` must not start before it is polled: after `close` it is never polled, and this never completes.
-pub(in crate::io) async fn on_blocking_thread<T: 'static>(
-    work: impl Future<Output = T> + 'static,
-) -> T {
+pub(crate) async fn on_blocking_thread<T: 'static>(work: impl Future<Output = T> + 'static) -> T {
     // A timer holds the waker. Without one glommio would drop the caller's task, and release what it holds between two of its steps.
     while IS_CLOSED.get() {
         time::sleep(Duration::from_secs(60)).await;
@@ -71,8 +69,8 @@ mod tests {
 
     use futures_lite::future::poll_once;
 
-    use crate::io::blocking;
-    use crate::io::executor::{block_on, spawn_local, yield_now};
+    use crate::blocking;
+    use crate::executor::{block_on, spawn_local, yield_now};
 
     #[test]
     fn an_executor_ends_after_the_blocking_calls_that_nobody_awaits_any_more() {

@@ -8,7 +8,7 @@ use glommio::{LocalExecutor, LocalExecutorBuilder, Placement, PoolPlacement};
 use super::task::Queues;
 use super::thread::{Core, ExecutorError};
 use super::{outside_work, tick, time};
-use crate::io::disk;
+use crate::disk;
 use corelog_base::model::limits::{
     BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS,
 };

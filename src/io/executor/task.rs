@@ -9,7 +9,7 @@ use std::time::Duration;
 use glommio::{Latency, Shares, TaskQueueHandle};
 
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 
 /// The time slice after which a task that asks gives way, and the longest that a busy executor lets completions wait.
 const PREEMPT_AFTER_MS: u64 = 1;
@@ -159,8 +159,8 @@ mod tests {
     use std::rc::Rc;
 
     use super::*;
-    use crate::io::executor::block_on;
-    use crate::io::oneshot::oneshot;
+    use crate::executor::block_on;
+    use crate::oneshot::oneshot;
 
     #[test]
     fn a_dropped_task_is_cancelled_and_a_detached_one_runs() {

@@ -7,7 +7,7 @@ use crossbeam::channel;
 
 use super::{abort, runtime, task};
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 use corelog_base::model::limits::{READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS};
 
 /// At `TICK_MS` an executor that has nothing to do takes 0.6 % of a core. This is still within a period of `pulse`.
@@ -168,7 +168,7 @@ where
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::executor::block_on;
+    use crate::executor::block_on;
 
     #[test]
     fn the_main_task_runs_on_a_thread_of_that_name_and_its_result_is_joined() {

@@ -17,10 +17,10 @@ use std::time::Duration;
 use super::pulse::{self, Heart};
 use super::task::{self, Task};
 use super::time;
-use crate::io::disk;
-use crate::io::event::Event;
+use crate::disk;
+use crate::event::Event;
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 
 thread_local! {
     static TICKS: RefCell<Event> = RefCell::new(Event::new());

@@ -7,7 +7,7 @@ use futures_lite::future;
 use glommio::timer::Timer;
 
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 
 /// The time was over first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -35,7 +35,7 @@ pub async fn timeout<T>(limit: Duration, future: impl Future<Output = T>) -> Res
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::executor::block_on;
+    use crate::executor::block_on;
 
     #[test]
     fn a_future_that_is_done_in_time_gives_its_result() {

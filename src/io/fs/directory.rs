@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use super::Metadata;
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 
 /// What is in a directory, in no order.
 #[derive(Debug)]

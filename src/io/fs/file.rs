@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::Metadata;
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 
 /// An open file.
 #[derive(Debug)]

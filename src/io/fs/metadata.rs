@@ -3,7 +3,7 @@ use std::os::unix::fs::MetadataExt;
 use std::time::UNIX_EPOCH;
 
 #[cfg(feature = "simulation")]
-use crate::io::simulation;
+use crate::simulation;
 use corelog_base::model::TimestampMs;
 
 /// What a file system says of a file.

@@ -7,7 +7,7 @@ use std::task::{Poll, Waker};
 
 use crossbeam::queue::ArrayQueue;
 
-use crate::io::executor::next_tick;
+use crate::executor::next_tick;
 
 struct Lane<T> {
     queue: ArrayQueue<T>,

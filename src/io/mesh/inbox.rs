@@ -7,7 +7,7 @@ use glommio::channels::shared_channel::ConnectedReceiver;
 use super::outbox::Outbox;
 use super::seat::Waiting;
 #[cfg(feature = "simulation")]
-use crate::io::simulation::SimulatedLane;
+use crate::simulation::SimulatedLane;
 
 pub(super) enum Receiving<T: Send + 'static> {
     Real(ConnectedReceiver<Vec<T>>),

@@ -7,9 +7,9 @@ use glommio::channels::shared_channel::{self, SharedReceiver, SharedSender};
 
 use super::inbox::{Inbox, Receiving};
 use super::outbox::{Lane, Outbox, Sending};
-use crate::io::executor::{Task, spawn_local};
+use crate::executor::{Task, spawn_local};
 #[cfg(feature = "simulation")]
-use crate::io::simulation::{self, SimulatedLane};
+use crate::simulation::{self, SimulatedLane};
 
 /// Batches on one lane of the mesh. At the limit what was pushed stays with its sender and joins the next batch.
 pub const MESH_LANE_BATCHES_MAX: usize = 64;

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::*;
-use crate::io::executor::{Core, ExecutorThread, block_on, sleep, spawn, spawn_local, timeout};
-use crate::io::mesh::seat::MESH_LANE_BATCHES_MAX;
+use crate::executor::{Core, ExecutorThread, block_on, sleep, spawn, spawn_local, timeout};
+use crate::mesh::seat::MESH_LANE_BATCHES_MAX;
 use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
 /// One executor per member, each of which runs `main` on its end.

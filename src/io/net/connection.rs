@@ -18,11 +18,11 @@ use super::Accepted;
 use super::error::{ConnectionOperation, NetError, io_error};
 use super::sender::Sender;
 use super::tls_session::{RECORD_BYTES, TlsSession};
-use crate::io::executor::yield_if_needed;
+use crate::executor::yield_if_needed;
 #[cfg(test)]
-use crate::io::recv::RecvBuf;
+use crate::recv::RecvBuf;
 #[cfg(feature = "simulation")]
-use crate::io::simulation::{self, SimulatedAccepted, SimulatedStream};
+use crate::simulation::{self, SimulatedAccepted, SimulatedStream};
 
 /// A connection of one executor. Dropping both halves closes it.
 pub struct Connection {

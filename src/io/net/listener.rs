@@ -12,7 +12,7 @@ use super::Connection;
 use super::error::{NetError, io_error};
 use super::tls_session::TlsSession;
 #[cfg(feature = "simulation")]
-use crate::io::simulation::{self, SimulatedAccepted, SimulatedListener};
+use crate::simulation::{self, SimulatedAccepted, SimulatedListener};
 
 /// Silence on a connection after which the kernel asks whether the peer still lives.
 const TCP_KEEPALIVE_AFTER_S: u64 = 300;
@@ -136,8 +136,8 @@ enum Listening {
 }
 
 impl Listener {
-    #[cfg(test)]
-    pub(crate) fn local_addr(&self) -> SocketAddr {
+    #[cfg(feature = "simulation")]
+    pub fn local_addr(&self) -> SocketAddr {
         self.address
     }
 
@@ -235,7 +235,7 @@ mod tests {
     use std::os::fd::OwnedFd;
 
     use super::*;
-    use crate::io::executor::{Core, block_on, spawn, timeout};
+    use crate::executor::{Core, block_on, spawn, timeout};
 
     const ANY_PORT: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 

@@ -8,7 +8,7 @@ use std::io::{self, IoSlice, PipeReader, PipeWriter, Read};
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::ptr;
 
-use crate::io::page_allocator;
+use crate::page_allocator;
 use corelog_base::model::limits::PAGE_BYTES;
 
 /// The most slices that one call takes (the kernel's UIO_MAXIOV).
@@ -139,7 +139,7 @@ fn empty(pipe: &mut PipeReader, mut left_bytes: u64) -> io::Result<()> {
 }
 
 /// Makes the pipe refer to as many bytes of `parts` as it has room for. All parts must be lendable.
-pub(in crate::io) fn lend_to_pipe(pipe: &PipeWriter, parts: &[IoSlice<'_>]) -> io::Result<usize> {
+pub(crate) fn lend_to_pipe(pipe: &PipeWriter, parts: &[IoSlice<'_>]) -> io::Result<usize> {
     parts.iter().for_each(|part| page_allocator::lend(part));
     let (slices, flags) = (parts.as_ptr().cast(), libc::SPLICE_F_NONBLOCK);
     // SAFETY: `IoSlice` has the layout of `iovec`. The bytes never change, and the allocator renews their pages before it reuses them.

@@ -6,10 +6,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
-use crate::io::chunk::ChunkPool;
-use crate::io::executor::{block_on, sleep, spawn_local, timeout};
-use crate::io::page_allocator;
-use crate::io::recv::RecvPool;
+use crate::chunk::ChunkPool;
+use crate::executor::{block_on, sleep, spawn_local, timeout};
+use crate::page_allocator;
+use crate::recv::RecvPool;
 
 fn listen() -> Listener {
     let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));

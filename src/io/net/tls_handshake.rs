@@ -9,8 +9,8 @@ use rustls::{ClientConfig, ClientConnection, ServerConnection};
 
 use super::Connection;
 use super::tls_session::{TlsSession, poll_feed, poll_flush};
-use crate::io::executor::{sleep, timeout};
-use crate::io::tls::{FailureCause, HandshakePriority, ServerTls, TlsFailure, handshake_threads};
+use crate::executor::{sleep, timeout};
+use crate::tls::{FailureCause, HandshakePriority, ServerTls, TlsFailure, handshake_threads};
 
 /// How long a failed handshake waits for the other side to close. Closing with unread bytes would reset the connection and lose the alert.
 const ALERT_WAIT: Duration = Duration::from_millis(200);

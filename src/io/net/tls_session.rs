@@ -13,7 +13,7 @@ use std::task::{Context, Poll, Waker, ready};
 use smallvec::SmallVec;
 
 use super::connection::Socket;
-use crate::io::tls::explain;
+use crate::tls::explain;
 
 const PLAINTEXT_BYTES_PER_RECORD_MAX: usize = 16 * 1024;
 

@@ -29,7 +29,7 @@ fn lend_to_pipe(block: Block) -> std::io::PipeReader {
     let (reader, writer) = std::io::pipe().unwrap();
     let page = &bytes_of(block)[..PAGE_BYTES];
     assert_eq!(
-        crate::io::net::lend_to_pipe(&writer, &[IoSlice::new(page)]).unwrap(),
+        crate::net::lend_to_pipe(&writer, &[IoSlice::new(page)]).unwrap(),
         PAGE_BYTES
     );
     reader
@@ -61,7 +61,7 @@ fn freed_small_blocks_merge_into_huge_pages_that_go_back_to_the_kernel() {
 
 #[test]
 fn blocks_do_not_overlap_and_lent_bytes_never_change_whatever_may_be_parked() {
-    let mut random = rand::rngs::StdRng::seed_from_u64(crate::io::random::test_seed());
+    let mut random = rand::rngs::StdRng::seed_from_u64(crate::random::test_seed());
     for parked_bytes_max in [0, 1 << 20, usize::MAX] {
         let allocator = PageAllocator::new();
         allocator.lock().parked_bytes_max = parked_bytes_max;

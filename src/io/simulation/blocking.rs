@@ -43,7 +43,7 @@ struct Answer<T> {
 }
 
 /// The panic of the work comes back as an error. Dropping the future leaves the work under way.
-pub(in crate::io) fn on_blocking_thread<T: 'static>(
+pub(crate) fn on_blocking_thread<T: 'static>(
     work: impl FnOnce() -> T + 'static,
 ) -> impl Future<Output = Result<T, Box<dyn Any + Send>>> {
     let here = here().expect("a blocking call is made by a task");
@@ -114,7 +114,7 @@ fn wait_ns(rng: &mut rand::rngs::StdRng) -> u64 {
 }
 
 /// The call that runs now takes so much longer. What else happens meanwhile happens after it.
-pub(in crate::io) fn pause(duration: Duration) {
+pub(crate) fn pause(duration: Duration) {
     let world = world();
     let mut state = world.state.borrow_mut();
     state.stalled_ns += u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX / 4);
@@ -173,7 +173,7 @@ impl Shared {
 
 /// Runs `work` for all items, in any order. Where the process dies in one of them, some others come some operations further, as
 /// those that run beside it do, and the results are not all.
-pub(in crate::io) fn run_parallel<T, R>(
+pub(crate) fn run_parallel<T, R>(
     mut items: Vec<T>,
     thread_count: usize,
     work: impl Fn(T) -> R,

@@ -5,11 +5,11 @@ use std::rc::Rc;
 
 use super::node::NodeId;
 use super::world::Shared;
-use crate::io::planted::Planted;
+use crate::planted::Planted;
 
 /// Where code runs: on a node, in one of its lives (a start begins a new one).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::io) struct Here {
+pub(crate) struct Here {
     pub node: NodeId,
     pub life: u32,
     /// `None` in a blocking call, and in a start.
@@ -23,17 +23,17 @@ thread_local! {
 }
 
 /// Nothing outside a simulation.
-pub(in crate::io) fn here() -> Option<Here> {
+pub(crate) fn here() -> Option<Here> {
     HERE.get()
 }
 
 /// What is planted in the world of the code that runs.
-pub(in crate::io) fn planted_here() -> Option<Planted> {
+pub(crate) fn planted_here() -> Option<Planted> {
     here().and(PLANTED.get())
 }
 
 /// How often the machine of the code that runs has started anew.
-pub(in crate::io) fn boot_count() -> Option<u32> {
+pub(crate) fn boot_count() -> Option<u32> {
     let node = here()?.node;
     Some(world().state.borrow().node(node).boot_count)
 }

@@ -89,7 +89,7 @@ pub(super) struct DeviceCall {
 
 /// A file of an executor.
 #[derive(Debug)]
-pub(in crate::io) struct DeviceFile {
+pub(crate) struct DeviceFile {
     file: SimulatedFile,
     here: Here,
     inode: Inode,

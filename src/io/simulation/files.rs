@@ -12,7 +12,7 @@ use super::context::{Here, here, world, world_if_any};
 use super::disk::{Disk, Inode, Stat};
 use super::node::{Life, Node};
 use super::world::State;
-use crate::io::clock::Clock;
+use crate::clock::Clock;
 
 /// What an operation does, as far as faults look at it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -194,18 +194,18 @@ fn perform_as<T>(
 }
 
 /// The clock of the current node.
-pub(in crate::io) fn clock() -> Option<Clock> {
+pub(crate) fn clock() -> Option<Clock> {
     let here = here()?;
     Some(world().state.borrow().node(here.node).clock.clone())
 }
 
 /// Draws from the world's seed, for identities and the keys of maps.
-pub(in crate::io) fn random_u64() -> u64 {
+pub(crate) fn random_u64() -> u64 {
     world().state.borrow_mut().rng.random()
 }
 
 /// Used and free bytes of the current node's file system.
-pub(in crate::io) fn space(path: &Path) -> io::Result<(u64, u64)> {
+pub(crate) fn space(path: &Path) -> io::Result<(u64, u64)> {
     perform(Operation::Look, &path.display(), |disk, _| {
         disk.find(path)?;
         let used = disk.used_bytes();
@@ -213,28 +213,28 @@ pub(in crate::io) fn space(path: &Path) -> io::Result<(u64, u64)> {
     })
 }
 
-pub(in crate::io) fn stat(path: &Path) -> io::Result<Stat> {
+pub(crate) fn stat(path: &Path) -> io::Result<Stat> {
     perform(Operation::Look, &path.display(), |disk, _| {
         Ok(disk.stat(disk.find(path)?))
     })
 }
 
 /// The names in a directory, in an order that is the seed's.
-pub(in crate::io) fn list(path: &Path) -> io::Result<Vec<OsString>> {
+pub(crate) fn list(path: &Path) -> io::Result<Vec<OsString>> {
     use rand::seq::SliceRandom;
     let mut names = perform(Operation::Open, &path.display(), |disk, _| disk.list(path))?;
     names.shuffle(&mut world().state.borrow_mut().rng);
     Ok(names)
 }
 
-pub(in crate::io) fn create_dir(path: &Path) -> io::Result<()> {
+pub(crate) fn create_dir(path: &Path) -> io::Result<()> {
     perform(Operation::Create, &path.display(), |disk, now_ms| {
         disk.create_directory(path, now_ms).map(drop)
     })
 }
 
 /// With those that are missing above it, one operation each.
-pub(in crate::io) fn create_dir_all(path: &Path) -> io::Result<()> {
+pub(crate) fn create_dir_all(path: &Path) -> io::Result<()> {
     if stat(path).is_ok_and(|it| it.is_directory) {
         return Ok(());
     }
@@ -245,7 +245,7 @@ pub(in crate::io) fn create_dir_all(path: &Path) -> io::Result<()> {
 }
 
 /// With all that is in it, one operation each.
-pub(in crate::io) fn remove_dir_all(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_dir_all(path: &Path) -> io::Result<()> {
     for name in list(path)? {
         let path = path.join(name);
         match stat(&path)?.is_directory {
@@ -257,7 +257,7 @@ pub(in crate::io) fn remove_dir_all(path: &Path) -> io::Result<()> {
 }
 
 /// The whole of a file.
-pub(in crate::io) fn read(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     let file = SimulatedOpen::default().open(path)?;
     let size_bytes = file.stat()?.size_bytes;
     let mut bytes = vec![0; usize::try_from(size_bytes).expect("a small file")];
@@ -272,31 +272,31 @@ pub(in crate::io) fn read(path: &Path) -> io::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-pub(in crate::io) fn remove_dir(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_dir(path: &Path) -> io::Result<()> {
     perform(Operation::Remove, &path.display(), |disk, _| {
         disk.remove_directory(path)
     })
 }
 
-pub(in crate::io) fn remove_file(path: &Path) -> io::Result<()> {
+pub(crate) fn remove_file(path: &Path) -> io::Result<()> {
     perform(Operation::Remove, &path.display(), |disk, _| {
         disk.remove_file(path)
     })
 }
 
-pub(in crate::io) fn rename(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn rename(from: &Path, to: &Path) -> io::Result<()> {
     let what = format!("{} to {}", from.display(), to.display());
     perform(Operation::Rename, &what, |disk, _| disk.rename(from, to))
 }
 
-pub(in crate::io) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
+pub(crate) fn hard_link(from: &Path, to: &Path) -> io::Result<()> {
     let what = format!("{} as {}", from.display(), to.display());
     perform(Operation::Link, &what, |disk, _| disk.link(from, to))
 }
 
 /// How a file is to be opened.
 #[derive(Clone, Copy, Debug, Default)]
-pub(in crate::io) struct SimulatedOpen {
+pub(crate) struct SimulatedOpen {
     pub write: bool,
     pub create: bool,
     pub create_new: bool,
@@ -305,7 +305,7 @@ pub(in crate::io) struct SimulatedOpen {
 
 /// An open file of a process.
 #[derive(Debug)]
-pub(in crate::io) struct SimulatedFile {
+pub(crate) struct SimulatedFile {
     here: Here,
     inode: Inode,
     path: PathBuf,

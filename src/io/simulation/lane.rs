@@ -14,7 +14,7 @@ struct Queue<T> {
 }
 
 /// Both ends; a clone is the same lane.
-pub(in crate::io) struct SimulatedLane<T>(Arc<Mutex<Queue<T>>>);
+pub(crate) struct SimulatedLane<T>(Arc<Mutex<Queue<T>>>);
 
 impl<T> Clone for SimulatedLane<T> {
     fn clone(&self) -> Self {

@@ -12,7 +12,6 @@
 //!
 //! This module needs the `simulation` feature, which release builds do not enable.
 
-#[cfg(test)]
 mod alone;
 mod blocking;
 mod context;
@@ -32,27 +31,27 @@ mod tests;
 mod trace;
 mod world;
 
-pub(in crate::io) use blocking::{on_blocking_thread, pause, run_parallel};
-pub(in crate::io) use context::here;
-pub(in crate::io) use context::planted_here;
-pub(in crate::io) use device::DeviceFile;
-pub(in crate::io) use disk::Stat;
-pub(in crate::io) use files::{
+pub(crate) use blocking::{on_blocking_thread, pause, run_parallel};
+pub(crate) use context::here;
+pub(crate) use context::planted_here;
+pub(crate) use device::DeviceFile;
+pub(crate) use disk::Stat;
+pub(crate) use files::{
     SimulatedFile, SimulatedOpen, clock, create_dir, create_dir_all, hard_link, list, random_u64,
     read, remove_dir, remove_dir_all, remove_file, rename, space, stat,
 };
-pub(in crate::io) use lane::SimulatedLane;
-pub(in crate::io) use network::{SimulatedAccepted, SimulatedListener, bind, connect};
-pub(in crate::io) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_here};
-pub(in crate::io) use socket::SimulatedStream;
-pub(in crate::io) use task::{SimulatedTask, spawn};
+pub(crate) use lane::SimulatedLane;
+pub(crate) use network::{SimulatedAccepted, SimulatedListener, bind, connect};
+pub(crate) use schedule::{Spawned, sleep, spawn_executor, tick_event, yields_here};
+pub(crate) use socket::SimulatedStream;
+pub(crate) use task::{SimulatedTask, spawn};
 
-#[cfg(test)]
+#[doc(hidden)]
 pub use alone::{TestDisk, run_alone};
-pub(in crate::io) use context::boot_count;
+pub(crate) use context::boot_count;
 pub use disk::PowerLoss;
 pub use faults::{DiskFaults, NetworkFaults};
 pub use node::NodeId;
 pub use onlooker::Files;
 pub use world::{DiskCopy, Outcome, Running, World, tell};
-pub(in crate::io) use world::{count_reached, truncation_interval};
+pub(crate) use world::{count_reached, truncation_interval};

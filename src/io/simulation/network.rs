@@ -267,13 +267,13 @@ fn os_error(number: i32) -> io::Error {
 
 /// A listening socket of a process.
 #[derive(Debug)]
-pub(in crate::io) struct SimulatedListener {
+pub(crate) struct SimulatedListener {
     id: u64,
 }
 
 /// An accepted connection.
 #[derive(Debug)]
-pub(in crate::io) struct SimulatedAccepted {
+pub(crate) struct SimulatedAccepted {
     stream: SimulatedStream,
     peer: SocketAddr,
 }
@@ -293,7 +293,7 @@ impl SimulatedAccepted {
 }
 
 /// So many listeners at one address of the current node; with port 0 at a free one.
-pub(in crate::io) fn bind(
+pub(crate) fn bind(
     address: SocketAddr,
     count: usize,
 ) -> io::Result<Vec<(SimulatedListener, SocketAddr)>> {
@@ -368,7 +368,7 @@ impl Drop for SimulatedListener {
 }
 
 /// Connects to a listener of any node. It takes a moment, and fails where nobody listens.
-pub(in crate::io) async fn connect(peer: SocketAddr) -> io::Result<SimulatedStream> {
+pub(crate) async fn connect(peer: SocketAddr) -> io::Result<SimulatedStream> {
     let until_ns = {
         let world = world();
         let state = &mut *world.state.borrow_mut();

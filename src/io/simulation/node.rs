@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::disk::{Disk, Inode};
 use super::faults::DiskFaults;
-use crate::io::clock::Clock;
+use crate::clock::Clock;
 use corelog_base::model::TimestampMs;
 
 /// By the order in which they were added.

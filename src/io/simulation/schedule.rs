@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use super::context::{self, Here, enter, here, world};
 use super::node::Life;
 use super::world::Shared;
-use crate::io::event::Event;
+use crate::event::Event;
 use corelog_base::model::limits::TICK_MS;
 
 /// The longest that one turn of a task takes of the world's time.
@@ -265,7 +265,7 @@ impl Shared {
 
 /// An executor's main task under way, and its result.
 #[derive(Debug)]
-pub(in crate::io) struct Spawned<T>(Arc<Mutex<Option<T>>>);
+pub(crate) struct Spawned<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> Spawned<T> {
     pub fn is_finished(&self) -> bool {
@@ -283,7 +283,7 @@ impl<T> Spawned<T> {
 }
 
 /// Starts an executor of the current node. Its main task's first turn comes later; its other tasks end with it.
-pub(in crate::io) fn spawn_executor<T, F, M>(name: &str, main: F) -> Spawned<T>
+pub(crate) fn spawn_executor<T, F, M>(name: &str, main: F) -> Spawned<T>
 where
     T: 'static,
     F: FnOnce() -> M + 'static,
@@ -360,7 +360,7 @@ pub(super) fn cancel_task(id: TaskId) {
 }
 
 /// Whether a task that may give way should; `None` outside a simulation.
-pub(in crate::io) fn yields_here() -> Option<bool> {
+pub(crate) fn yields_here() -> Option<bool> {
     here()?;
     let world = world();
     let mut state = world.state.borrow_mut();
@@ -369,7 +369,7 @@ pub(in crate::io) fn yields_here() -> Option<bool> {
 }
 
 /// Waits until the node's own clock has gone on by `duration`, to the nanosecond: who waits for the rest of a time finds it over.
-pub(in crate::io) async fn sleep(duration: Duration) {
+pub(crate) async fn sleep(duration: Duration) {
     let here = here().expect("only tasks sleep");
     let until = {
         let world = world();
@@ -414,7 +414,7 @@ pub(super) fn wait_until(until_ns: u64) -> impl Future<Output = ()> {
 }
 
 /// The event of the current executor's next tick.
-pub(in crate::io) fn tick_event() -> Option<Event> {
+pub(crate) fn tick_event() -> Option<Event> {
     let executor = here()?.executor?;
     let world = world();
     let state = &mut *world.state.borrow_mut();

@@ -14,7 +14,7 @@ const WAY_BYTES_MAX: usize = 256 << 10;
 
 /// Dropping it closes the connection's end.
 #[derive(Debug)]
-pub(in crate::io) struct SimulatedStream {
+pub(crate) struct SimulatedStream {
     connection: ConnectionId,
     /// Which of the two ends.
     at: usize,

@@ -18,7 +18,7 @@ struct Join<T> {
 
 /// Dropped without `detach`, it cancels the task.
 #[derive(Debug)]
-pub(in crate::io) struct SimulatedTask<T> {
+pub(crate) struct SimulatedTask<T> {
     id: Option<TaskId>,
     join: Rc<RefCell<Join<T>>>,
     is_detached: bool,
@@ -41,7 +41,7 @@ impl<T> Drop for Over<T> {
 }
 
 /// With `runs_now` the task runs to its first wait inside this call.
-pub(in crate::io) fn spawn<T: 'static>(
+pub(crate) fn spawn<T: 'static>(
     future: impl Future<Output = T> + 'static,
     runs_now: bool,
 ) -> SimulatedTask<T> {

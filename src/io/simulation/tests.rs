@@ -5,11 +5,11 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::{DiskFaults, NodeId, Outcome, PowerLoss, World};
-use crate::io::chunk::ChunkPool;
-use crate::io::disk::{LogFile, OpenMode};
-use crate::io::executor::{self, sleep, spawn_background, spawn_local, timeout, yield_now};
-use crate::io::net::{self, Connection};
-use crate::io::{blocking, fs};
+use crate::chunk::ChunkPool;
+use crate::disk::{LogFile, OpenMode};
+use crate::executor::{self, sleep, spawn_background, spawn_local, timeout, yield_now};
+use crate::net::{self, Connection};
+use crate::{blocking, fs};
 use corelog_base::model::FilePosition;
 
 const MINUTE: Duration = Duration::from_secs(60);

@@ -23,9 +23,9 @@ use super::network::Network;
 use super::node::{Life, Node, NodeId};
 use super::schedule::{Due, Ready, Schedule, Spawned, spawn_executor};
 use super::trace::Trace;
-use crate::io::clock::Clock;
-use crate::io::planted::Planted;
-use crate::io::reached::Reached;
+use crate::clock::Clock;
+use crate::planted::Planted;
+use crate::reached::Reached;
 use corelog_base::model::TimestampMs;
 
 /// 2026-01-01, when every world begins.
@@ -128,14 +128,14 @@ pub fn tell(line: fmt::Arguments<'_>) {
     }
 }
 
-pub(in crate::io) fn count_reached(path: Reached) {
+pub(crate) fn count_reached(path: Reached) {
     if context::here().is_some() {
         context::world().state.borrow_mut().reached_counts[path as usize] += 1;
     }
 }
 
 /// See [`World::set_truncation_interval`].
-pub(in crate::io) fn truncation_interval() -> Option<Duration> {
+pub(crate) fn truncation_interval() -> Option<Duration> {
     context::here()?;
     context::world().state.borrow().truncation_interval
 }

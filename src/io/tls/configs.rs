@@ -25,7 +25,7 @@ pub fn client_config(settings: &TlsSettings) -> Result<Arc<ClientConfig>, TlsErr
 }
 
 /// For a client with default settings whose trust store holds `certificates`.
-pub(in crate::io) fn client_config_trusting(
+pub(crate) fn client_config_trusting(
     certificates: Vec<CertificateDer<'static>>,
 ) -> Result<Arc<ClientConfig>, TlsError> {
     let settings = TlsSettings::default();

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 
 use crossbeam::channel::{Receiver, Sender, unbounded};
 
-use crate::io::executor::sleep;
-use crate::io::mesh::{ForeignSender, foreign_lane};
-use crate::io::turns::Turns;
+use crate::executor::sleep;
+use crate::mesh::{ForeignSender, foreign_lane};
+use crate::turns::Turns;
 
 const CORES_PER_THREAD: usize = 4;
 
@@ -69,7 +69,7 @@ fn steps() -> Option<&'static Sender<Step>> {
 }
 
 /// Lets rustls process the bytes that it has been given.
-pub(in crate::io) async fn process(
+pub(crate) async fn process(
     tls: Box<rustls::Connection>,
     priority: HandshakePriority,
 ) -> Processed {

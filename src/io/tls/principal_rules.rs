@@ -167,7 +167,7 @@ mod tests {
     }
 
     proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(crate::io::random::test_seed()), ..ProptestConfig::default() })]
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(crate::random::test_seed()), ..ProptestConfig::default() })]
 
         #[test]
         fn rules_that_end_in_default_name_every_subject(

@@ -10,11 +10,11 @@
 use std::net::IpAddr;
 
 use super::host_pattern::HostPattern;
-use crate::config::AuthorizerConfig;
-use crate::metadata::{
+use crate::{
     Acl, Acls, MetadataImage, Operation, PatternAcls, PatternType, Permission, ResourceType,
 };
-use crate::model::Principal;
+use corelog_base::config::AuthorizerConfig;
+use corelog_base::model::Principal;
 
 /// A resource need not exist to be authorized.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -161,7 +161,7 @@ fn implied_by(operation: Operation) -> Option<Operation> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, SecurityRecord};
+    use crate::{ClusterId, SecurityRecord};
 
     /// Each ACL is `PERMISSION USER HOST OPERATION TOPIC`. A topic that ends in `-` is a prefix.
     fn image_with(acls: &[&str]) -> MetadataImage {

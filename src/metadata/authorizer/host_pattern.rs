@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::str::FromStr;
 
-use crate::metadata::Acl;
+use crate::Acl;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HostPattern {

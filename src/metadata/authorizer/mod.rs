@@ -11,4 +11,4 @@ mod host_pattern;
 pub use decision::{Authorizer, Resource, Rights, allows};
 pub use host_pattern::{HostPattern, InvalidHost};
 
-pub use crate::metadata::Operation;
+pub use crate::Operation;

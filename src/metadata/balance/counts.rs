@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use super::layout::{BrokerIndex, ExhaustedPairs, Layout};
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// How many movable replicas are compared for one move. The limit keeps the cost of a plan linear in its number of moves.
 const CANDIDATES_MAX: usize = 48;

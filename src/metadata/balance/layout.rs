@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use smallvec::SmallVec;
 
 use super::{Broker, BrokerState, Move, Partition};
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// A broker's position in the layout. Positions follow the order of the node ids.
 pub(super) type BrokerIndex = usize;

@@ -26,7 +26,7 @@ mod repair;
 #[cfg(test)]
 mod tests;
 
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 use layout::Layout;
 
 #[derive(Clone, Debug, PartialEq, Eq)]

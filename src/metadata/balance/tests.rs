@@ -5,7 +5,7 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::io::random::test_seed;
+use corelog_io::random::test_seed;
 
 const GB: u64 = 1_000_000_000;
 

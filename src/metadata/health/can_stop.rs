@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use super::problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 use super::state::{ClusterState, PartitionState};
-use crate::model::{NodeId, counted};
+use corelog_base::model::{NodeId, counted};
 
 #[derive(Clone, Debug, Serialize)]
 pub struct StopReport {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::problem::{Problem, ProblemKind, Remedy, named};
 use super::verdict::{HealthReport, Verdict};
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// Brokers reject produce requests from 95 % by default.
 pub const NEARLY_FULL_RATIO: f64 = 0.9;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::state::{ClusterState, PartitionState};
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// A report for a human stays short however many brokers are down.
 const DRAIN_REMEDIES_MAX: usize = 3;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::model::NodeId;
+use corelog_base::model::NodeId;
 
 /// A node whose metadata is older than this has lost the active controller, which renews it five times a second. Only the age shows that
 /// on an observer: Raft gives an observer no election timeout, so it remembers its last leader indefinitely.

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::problem::{AffectedPartition, Problem, ProblemKind, Remedy, named};
 use super::state::{ClusterState, PartitionState};
-use crate::model::{NodeId, counted};
+use corelog_base::model::{NodeId, counted};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]

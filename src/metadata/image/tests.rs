@@ -1,7 +1,7 @@
 //! Tests of applying records to the metadata image.
 
 use super::*;
-use crate::metadata::TopicChange;
+use crate::TopicChange;
 use corelog_base::model::PartitionIndex;
 
 fn partitions(count: usize) -> Vec<PartitionRecord> {

@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// How much unused quota a client may spend at once, as the time in which its rate earns that much.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::budget::{Budget, Windows};
 use super::rate::{Rate, Sharers};
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// At this limit, further clients with the same rate share one budget until others expire.
 const BUDGETS_MAX: usize = 20_000;

@@ -4,8 +4,8 @@ use std::hash::{Hash, Hasher};
 
 use siphasher::sip::SipHasher13;
 
-use crate::metadata::{ClientQuotas, QuotaEntity, QuotaName};
-use crate::model::Principal;
+use crate::{ClientQuotas, QuotaEntity, QuotaName};
+use corelog_base::model::Principal;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Direction {
@@ -83,7 +83,7 @@ fn hash(client_id: &str) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, MetadataImage, NodeRecord, QuotaValue, SecurityRecord};
+    use crate::{ClusterId, MetadataImage, NodeRecord, QuotaValue, SecurityRecord};
 
     /// Each entry has a user and a client id: a name, `*` for the default, or nothing. Its rate is its position from 1.
     fn find(entries: &[(&str, &str)], user: &str, client_id: &str) -> Option<Rate> {

@@ -1,5 +1,5 @@
 use super::*;
-use crate::metadata::{IsrChange, LogEnd, MetadataRecord, Petition, Wish, encode_records};
+use crate::{IsrChange, LogEnd, MetadataRecord, Petition, Wish, encode_records};
 use corelog_base::model::{BrokerEpoch, PartitionIndex, TopicId, TopicPartition};
 
 const ID: TopicPartition = TopicPartition {

@@ -1,14 +1,14 @@
 //! The part of a replica that concerns transactions: their checks at an append, and the last stable offset.
 
-use crate::io::planted::Planted;
-use crate::partition::checked_batch::CheckedBatch;
-use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::partition::high_watermark::bytes_between;
-use crate::partition::transaction_guard::{self, TransactionalAppend};
+use crate::checked_batch::CheckedBatch;
+use crate::fetch_waiters::WaitsForBytes;
+use crate::high_watermark::bytes_between;
+use crate::transaction_guard::{self, TransactionalAppend};
 use corelog_base::model::{
     FilePosition, IsolationLevel, LogMark, Offset, Sequence, TimestampMs, TransactionFlow,
 };
 use corelog_base::record::{RecordBatchHeader, marker};
+use corelog_io::planted::Planted;
 
 use super::{ProducerRefusal, Replica};
 

@@ -3,11 +3,11 @@
 
 use std::ops::Range;
 
-use crate::io::planted::Planted;
-use crate::metadata::LogEnd;
-use crate::model::Offset;
-use crate::peer::replication_message::{Cut, Position};
-use crate::storage::leader_epochs::LeaderEpochs;
+use corelog_base::model::Offset;
+use corelog_io::planted::Planted;
+use corelog_metadata::LogEnd;
+use corelog_peer::replication_message::{Cut, Position};
+use corelog_storage::leader_epochs::LeaderEpochs;
 
 /// The leader's verdict on the log of a follower that subscribes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -74,7 +74,7 @@ pub fn cut_at(epochs: &LeaderEpochs, log: Range<Offset>, common: LogEnd) -> Opti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::LeaderEpoch;
+    use corelog_base::model::LeaderEpoch;
 
     fn epochs(starts: &[(i32, i64)]) -> LeaderEpochs {
         let mut epochs = LeaderEpochs::default();

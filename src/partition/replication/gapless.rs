@@ -5,11 +5,11 @@
 
 use bytes::Bytes;
 
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{FilePosition, LeaderEpoch, Offset};
-use crate::record::header::RecordBatchHeader;
-use crate::storage::leader_epochs::LeaderEpochs;
-use crate::storage::reading::byte_run::ByteRun;
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_base::record::header::RecordBatchHeader;
+use corelog_storage::leader_epochs::LeaderEpochs;
+use corelog_storage::reading::byte_run::ByteRun;
 
 #[derive(Debug)]
 pub struct Gapless {
@@ -103,8 +103,8 @@ impl Gapless {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::LeaderEpoch;
     use crate::replication::run_check::tests::{check, run};
+    use corelog_base::model::LeaderEpoch;
 
     fn gapless(batches: &[(i64, i32)]) -> Option<Gapless> {
         let (mut epochs, mut read) = (

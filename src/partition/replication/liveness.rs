@@ -1,6 +1,6 @@
 //! What a leader knows about the follower at the other end of a connection, from the follower's reports and from their absence.
 
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// A follower reports at every heartbeat of the connection. After this many heartbeats without a report, it counts as unreachable.
 pub const SILENT_HEARTBEAT_COUNT: u32 = 5;

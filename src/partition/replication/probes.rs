@@ -6,9 +6,9 @@
 
 use rustc_hash::FxHashMap;
 
-use crate::model::{LeaderEpoch, Offset, TopicPartition};
-use crate::partition::followers::ProbeRound;
-use crate::peer::replication_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
+use crate::followers::ProbeRound;
+use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
+use corelog_peer::replication_message::{Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
 
 /// The subscriptions that one probe covers: at most one per partition.
 pub type Probed = FxHashMap<TopicPartition, (Ticket, ProbeRound)>;
@@ -79,8 +79,8 @@ impl Probes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{PartitionIndex, TopicId};
-    use crate::peer::replication_message::wants_receipt;
+    use corelog_base::model::{PartitionIndex, TopicId};
+    use corelog_peer::replication_message::wants_receipt;
 
     fn request(probes: &mut Probes, index: i32) {
         let ticket = Ticket {

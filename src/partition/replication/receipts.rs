@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// How long a catch-up message may wait in queues before the limit is lowered.
 const QUEUED_MAX: Duration = Duration::from_millis(1);

@@ -7,10 +7,10 @@
 //! A follower applies its replication throttle by holding back acknowledgements. The leader sends no more than its window, so the held
 //! acknowledgements limit the rate of these subscriptions without slowing the others on the same connection.
 
-use crate::metadata::LogEnd;
-use crate::model::Offset;
-use crate::peer::replication_message::Ticket;
 use crate::replication::run_check::RunCheck;
+use corelog_base::model::Offset;
+use corelog_metadata::LogEnd;
+use corelog_peer::replication_message::Ticket;
 
 #[derive(Debug)]
 pub struct ReceiveState {
@@ -100,7 +100,7 @@ impl ReceiveState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
+    use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId, TopicPartition};
 
     fn end(offset: i64) -> LogEnd {
         LogEnd {

@@ -1,7 +1,7 @@
 //! Decides when a follower sends a report to its leader, and fills in the fields that concern the whole connection.
 
-use crate::peer::replication_message::{FromFollower, ITEMS_PER_MESSAGE_MAX, Report, Ticket};
 use crate::replication::window::WINDOW_BYTES_MAX;
+use corelog_peer::replication_message::{FromFollower, ITEMS_PER_MESSAGE_MAX, Report, Ticket};
 
 #[derive(Debug, Default)]
 pub struct Reports {

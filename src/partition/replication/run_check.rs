@@ -2,9 +2,9 @@
 
 use std::ops::RangeInclusive;
 
-use crate::model::limits::RECORD_BATCH_HEADER_BYTES;
-use crate::model::{LeaderEpoch, Offset};
-use crate::record::header::{CrcCheck, RecordBatchHeader};
+use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
+use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BadRun {
@@ -129,8 +129,8 @@ impl RunCheck {
 #[cfg(test)]
 pub(super) mod tests {
     use super::*;
-    use crate::model::TimestampMs;
-    use crate::record::encode::BatchBuilder;
+    use corelog_base::model::TimestampMs;
+    use corelog_base::record::encode::BatchBuilder;
 
     /// Encodes a batch of one record for each `(offset, leader epoch)` pair.
     pub fn run(batches: &[(i64, i32)]) -> Vec<u8> {

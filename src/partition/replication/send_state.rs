@@ -15,9 +15,9 @@
 
 use std::rc::Rc;
 
-use crate::model::Offset;
-use crate::partition::followers::ProbeRound;
+use crate::followers::ProbeRound;
 use crate::replication::window::{InFlight, Lane, Window};
+use corelog_base::model::Offset;
 
 #[derive(Debug)]
 pub struct SendState {
@@ -123,7 +123,7 @@ impl SendState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::partition::followers::Followers;
+    use crate::followers::Followers;
     use crate::replication::window::WINDOW_BYTES_MAX;
 
     fn subscribed_at(from: i64) -> (SendState, Rc<Window>) {

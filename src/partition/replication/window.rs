@@ -11,7 +11,7 @@ use std::cell::Cell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::model::Offset;
+use corelog_base::model::Offset;
 
 /// The window stays within these bounds, whatever size the follower grants.
 pub const WINDOW_BYTES_MIN: usize = 256 * 1024;

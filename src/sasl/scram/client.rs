@@ -8,7 +8,7 @@ use super::NO_CHANNEL_BINDING;
 use super::keys::{
     ITERATIONS_MAX, ITERATIONS_MIN, client_key, credential, new_nonce, salted_password, sign, xor,
 };
-use crate::sasl::client_login::ClientLoginError;
+use crate::client_login::ClientLoginError;
 use corelog_base::model::ScramMechanism;
 
 /// An exchange that waits for the server's first message.

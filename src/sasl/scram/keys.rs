@@ -5,8 +5,8 @@ use std::num::NonZeroU32;
 use aws_lc_rs::constant_time::verify_slices_are_equal;
 use aws_lc_rs::{digest, hmac, pbkdf2};
 
-use crate::io::random;
 use corelog_base::model::{ScramCredential, ScramMechanism};
+use corelog_io::random;
 
 /// Kafka's range.
 pub const ITERATIONS_MIN: u32 = 4096;

@@ -6,8 +6,8 @@ use base64::prelude::BASE64_STANDARD;
 
 use super::NO_CHANNEL_BINDING;
 use super::keys::{decoy_credential, hash, key_bytes, new_nonce, sign, xor};
-use crate::sasl::authenticator::ScramLookup;
-use crate::sasl::failure::LoginFailure::{self, Malformed};
+use crate::authenticator::ScramLookup;
+use crate::failure::LoginFailure::{self, Malformed};
 use corelog_base::model::{ScramCredential, ScramMechanism};
 
 /// A longer message is refused. This bounds what an exchange keeps and what a shard hashes.

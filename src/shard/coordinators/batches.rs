@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use crate::partition::transaction_guard::TransactionGuard;
 use corelog_base::model::{ProducerEpoch, ProducerId, Sequence};
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::Attributes;
+use corelog_partition::transaction_guard::TransactionGuard;
 
 /// The writes of one iteration share a batch up to this size. Further writes begin another batch.
 const STATE_BATCH_BYTES: usize = 256 * 1024;

@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
-use crate::coordinator::WriteOutcome;
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::shard::coordinators::batches::StateBatch;
-use crate::shard::coordinators::state_writer::{self, StateWriter};
-use crate::shard::coordinators::tenure::{self, NotServing, Tenure};
-use crate::shard::reply_group::ReplySlot;
+use crate::coordinators::batches::StateBatch;
+use crate::coordinators::state_writer::{self, StateWriter};
+use crate::coordinators::tenure::{self, NotServing, Tenure};
+use crate::reply_group::ReplySlot;
 use corelog_base::model::Offset;
+use corelog_coordinator::WriteOutcome;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
 
 pub type Reply<H> = Result<<H as HostedCoordinator>::Answer, <H as HostedCoordinator>::Error>;
 

@@ -3,12 +3,12 @@
 
 use std::rc::Rc;
 
-use crate::io::executor;
-use crate::shard::call::ReplyTo;
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::tenure::NotServing;
-use crate::shard::hosted::table::PartitionTable;
+use crate::call::ReplyTo;
+use crate::context::ShardContext;
+use crate::coordinators::tenure::NotServing;
+use crate::hosted::table::PartitionTable;
 use corelog_base::model::TopicPartition;
+use corelog_io::executor;
 
 /// Where the answers of the coordinators of `partitions` go. An answer whose check fails becomes NOT_COORDINATOR.
 pub fn after_leader_checks<A: 'static, E: From<NotServing> + 'static>(

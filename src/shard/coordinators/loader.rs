@@ -3,24 +3,24 @@
 use std::mem;
 use std::time::Duration;
 
-use crate::coordinator::bad_record::BadRecord;
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::io::turns::{Turn, Turns};
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, resign};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::storage::log::ReadPlan;
-use crate::storage::reading::batch_selection::Wanted;
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::read_steps::ReadSteps;
-use crate::storage::reading::reader::{ReadError, read_batches};
+use crate::context::ShardContext;
+use crate::coordinators::hosted_coordinator::{HostedCoordinator, resign};
+use crate::hosted::partition::HostedPartition;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::InflateBounds;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::{Record, RecordReader};
+use corelog_coordinator::bad_record::BadRecord;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_io::turns::{Turn, Turns};
+use corelog_storage::log::ReadPlan;
+use corelog_storage::reading::batch_selection::Wanted;
+use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::reading::reader::{ReadError, read_batches};
 
 /// How long a load waits after a read that the disk failed.
 const LOAD_RETRY_MS: u64 = 1_000;

@@ -7,20 +7,20 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::coordinator::{WriteOutcome, WriteRefused};
-use crate::io::event::{Event, Signal};
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::shard::call::Call;
-use crate::shard::command::{AppendReply, MarkerItem, PartitionError};
-use crate::shard::coordinators::batches::StateBatch;
-use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
-use crate::shard::coordinators::late_appends::{LateAppend, LateAppends};
-use crate::shard::hosted::token::AppendReceipt;
-use crate::shard::reply_group::ReplySlot;
-use crate::shard::write::intake::Intake;
+use crate::call::Call;
+use crate::command::{AppendReply, MarkerItem, PartitionError};
+use crate::coordinators::batches::StateBatch;
+use crate::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::coordinators::late_appends::{LateAppend, LateAppends};
+use crate::hosted::token::AppendReceipt;
+use crate::reply_group::ReplySlot;
+use crate::write::intake::Intake;
 use corelog_base::record::InvalidBatch;
 use corelog_base::record::marker::MARKER_BYTES_MAX;
+use corelog_coordinator::{WriteOutcome, WriteRefused};
+use corelog_io::event::{Event, Signal};
+use corelog_io::executor;
+use corelog_io::planted::Planted;
 
 /// A batch that waits for its acknowledgement.
 struct OwnAppend<W> {

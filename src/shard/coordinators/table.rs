@@ -6,18 +6,18 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::io::executor;
-use crate::io::turns::Turns;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{CoordinatorItem, PartitionError};
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, Reply, resign};
-use crate::shard::coordinators::leader_checks::after_leader_checks;
-use crate::shard::coordinators::state_writer::settle;
-use crate::shard::coordinators::tenure::NotServing;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::reply_group::{Complete, ReplyGroup};
+use crate::call::ReplyTo;
+use crate::command::{CoordinatorItem, PartitionError};
+use crate::context::ShardContext;
+use crate::coordinators::hosted_coordinator::{HostedCoordinator, Reply, resign};
+use crate::coordinators::leader_checks::after_leader_checks;
+use crate::coordinators::state_writer::settle;
+use crate::coordinators::tenure::NotServing;
+use crate::hosted::table::PartitionTable;
+use crate::reply_group::{Complete, ReplyGroup};
 use corelog_base::model::TopicPartition;
+use corelog_io::executor;
+use corelog_io::turns::Turns;
 
 /// How long a stop waits for writes to be acknowledged. After that their clients get NOT_COORDINATOR.
 const STOP_AWAITS_WRITES: Duration = Duration::from_secs(10);

@@ -5,13 +5,13 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::event::Signal;
-use crate::io::executor;
-use crate::metadata::MetadataImage;
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
-use crate::shard::hosted::partition::HostedPartition;
+use crate::context::ShardContext;
+use crate::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::hosted::partition::HostedPartition;
+use corelog_io::clock::Monotonic;
+use corelog_io::event::Signal;
+use corelog_io::executor;
+use corelog_metadata::MetadataImage;
 
 /// The shortest wait of a coordinator's timer.
 const TICK_MIN: Duration = Duration::from_millis(1);

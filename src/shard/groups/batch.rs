@@ -1,11 +1,9 @@
 //! Turns the writes of a group coordinator into batches.
 
-use crate::group::{GroupWrite, GroupWriteId};
-use crate::shard::coordinators::batches::{
-    BatchPacker, StateBatch, VerifiedProducer, record_bytes_max,
-};
+use crate::coordinators::batches::{BatchPacker, StateBatch, VerifiedProducer, record_bytes_max};
 use corelog_base::model::{ProducerId, TimestampMs, TopicId, TransactionOutcome};
 use corelog_base::record::records::RecordHeaders;
+use corelog_coordinator::group::{GroupWrite, GroupWriteId};
 
 /// An offset with its own expiry time has a value of version 1, which has no topic id. The id's 16 bytes go into this record header, which
 /// Kafka's tools and older nodes ignore.

@@ -3,22 +3,22 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::group::GroupRules;
-use crate::io::executor;
-use crate::metadata::MetadataDelta;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{AppendReply, GroupItem, GroupReply, MarkerItem};
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::table::CoordinatorTable;
-use crate::shard::groups::hosted_groups::HostedGroups;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::reply_group::{Complete, ReplyGroup};
-use crate::shard::write::intake::Intake;
+use crate::call::ReplyTo;
+use crate::command::{AppendReply, GroupItem, GroupReply, MarkerItem};
+use crate::context::ShardContext;
+use crate::coordinators::table::CoordinatorTable;
+use crate::groups::hosted_groups::HostedGroups;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::reply_group::{Complete, ReplyGroup};
+use crate::write::intake::Intake;
 use corelog_base::config::GroupConfig;
 use corelog_base::metrics::{Gauge, GroupSample};
 use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
+use corelog_coordinator::group::GroupRules;
+use corelog_io::executor;
+use corelog_metadata::MetadataDelta;
 
 pub struct GroupHost {
     context: Rc<ShardContext>,

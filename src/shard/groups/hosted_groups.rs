@@ -6,30 +6,30 @@ mod transactions;
 use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
 
-use crate::coordinator::WriteOutcome;
-use crate::group::{
-    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules,
-};
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::io::turns::Turns;
-use crate::metadata::MetadataImage;
-use crate::shard::command::GroupReply;
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::batches::{StateBatch, VerifiedProducer};
-use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
-use crate::shard::coordinators::loader::{self, Unreadable};
-use crate::shard::coordinators::state_writer::{StateWriter, apply_late_appends};
-use crate::shard::coordinators::tenure::{NotServing, Tenure};
-use crate::shard::groups::batch::{LogWrite, QueuedWrite, batches_of, topic_id_in};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::reply_group::ReplySlot;
-use crate::shard::write::intake::Intake;
+use crate::command::GroupReply;
+use crate::context::ShardContext;
+use crate::coordinators::batches::{StateBatch, VerifiedProducer};
+use crate::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
+use crate::coordinators::loader::{self, Unreadable};
+use crate::coordinators::state_writer::{StateWriter, apply_late_appends};
+use crate::coordinators::tenure::{NotServing, Tenure};
+use crate::groups::batch::{LogWrite, QueuedWrite, batches_of, topic_id_in};
+use crate::hosted::partition::HostedPartition;
+use crate::reply_group::ReplySlot;
+use crate::write::intake::Intake;
 use corelog_base::metrics::{Counter, Latency};
 use corelog_base::model::{Offset, TimestampMs, TopicId, TopicName};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::marker;
 use corelog_base::record::records::Record;
+use corelog_coordinator::WriteOutcome;
+use corelog_coordinator::group::{
+    CommitRequest, Coordinator, Effects, GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules,
+};
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_io::turns::Turns;
+use corelog_metadata::MetadataImage;
 
 /// Groups that a change of all of them takes at a time; between these others may run.
 const GROUPS_PER_SLICE: usize = 100;

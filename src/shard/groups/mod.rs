@@ -1,4 +1,4 @@
-//! Hosts the coordinators of consumer groups. The group logic itself is in `crate::group`.
+//! Hosts the coordinators of consumer groups. The group logic itself is in `corelog_coordinator::group`.
 //!
 //! Owns: what the shared hosting in `coordinators` needs to know about groups, their memory limit, and the removal of deleted topics' offsets.
 //! Must never know: how leaders are chosen.

@@ -3,8 +3,8 @@
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
-use crate::io::clock::Monotonic;
-use crate::io::disk::DiskError;
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::DiskError;
 
 pub struct Appends {
     last_at: Cell<Monotonic>,

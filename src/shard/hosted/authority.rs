@@ -17,13 +17,13 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::partition::followers::{Followers, ProbeRound};
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
 use corelog_base::model::LeaderEpoch;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_partition::followers::{Followers, ProbeRound};
 
 /// How long a request waits for a leader check. After that the client is told to look for the leader.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);

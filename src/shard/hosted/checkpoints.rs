@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use crate::io::clock::Monotonic;
 use corelog_base::model::Offset;
+use corelog_io::clock::Monotonic;
 
 /// What is on disk, and what is under way, of one partition.
 #[derive(Debug)]

@@ -4,8 +4,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::io::blocking;
-use crate::io::turns::{Turn, Turns};
+use corelog_io::blocking;
+use corelog_io::turns::{Turn, Turns};
 
 pub struct Directory {
     path: Arc<Path>,

@@ -3,9 +3,9 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::{Loss, Partition};
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{Loss, Partition};
 
 /// The back-off between a setback and the next subscription.
 const REST: Duration = Duration::from_millis(500);

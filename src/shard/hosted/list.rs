@@ -4,8 +4,8 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::ListKind;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::ListKind;
 
 /// Contains each partition at most once.
 pub struct PartitionList {
@@ -62,7 +62,7 @@ impl PartitionList {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn a_partition_stands_in_it_once_until_it_is_taken() {

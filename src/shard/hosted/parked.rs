@@ -5,10 +5,10 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::partition::checked_batch::CheckedBatch;
-use crate::shard::hosted::token::AppendToken;
-use crate::storage::copied_run::CopiedRun;
-use crate::storage::log::Extent;
+use crate::hosted::token::AppendToken;
+use corelog_partition::checked_batch::CheckedBatch;
+use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::log::Extent;
 
 /// Whose batch it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use crate::io::clock::Monotonic;
+use corelog_io::clock::Monotonic;
 
 /// Names a `PartitionList`. A shard has one list of each kind.
 #[derive(Clone, Copy, Debug)]

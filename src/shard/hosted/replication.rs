@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use crate::metadata::Partition;
 use corelog_base::model::Offset;
+use corelog_metadata::Partition;
 
 #[derive(Default)]
 pub struct Replication {

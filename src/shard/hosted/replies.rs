@@ -2,14 +2,14 @@
 
 use std::rc::Rc;
 
-use crate::io::planted::Planted;
-use crate::partition::leader::Acks;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::{HostedPartition, HostedProgress};
-use crate::shard::hosted::token::AppendToken;
-use crate::shard::long_poll::DataWaiter;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::partition::{HostedPartition, HostedProgress};
+use crate::hosted::token::AppendToken;
+use crate::long_poll::DataWaiter;
 use corelog_base::metrics::Counter;
+use corelog_io::planted::Planted;
+use corelog_partition::leader::Acks;
 
 pub struct Replies {
     context: Rc<ShardContext>,

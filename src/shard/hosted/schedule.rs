@@ -4,10 +4,10 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::io::clock::Monotonic;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::Deadline;
-use crate::storage::log::LogId;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::Deadline;
+use corelog_io::clock::Monotonic;
+use corelog_storage::log::LogId;
 
 /// Contains each partition at most once. The partition's `places` also have its time.
 pub struct Schedule {

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::{Rc, Weak};
 
-use crate::shard::attention::Attention;
+use crate::attention::Attention;
 use corelog_base::model::TopicPartition;
 
 pub struct Streams {

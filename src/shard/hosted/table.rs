@@ -8,11 +8,11 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::metadata::Loss;
-use crate::shard::command::{PartitionError, ReadClient};
-use crate::shard::hosted::health::Damage;
-use crate::shard::hosted::partition::HostedPartition;
+use crate::command::{PartitionError, ReadClient};
+use crate::hosted::health::Damage;
+use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
+use corelog_metadata::Loss;
 
 #[derive(Default)]
 pub struct PartitionTable {
@@ -168,7 +168,7 @@ pub fn check_epoch(current: LeaderEpoch, given: LeaderEpoch) -> Result<(), Parti
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn a_partition_is_open_or_pending_or_unknown() {

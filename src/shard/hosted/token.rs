@@ -3,16 +3,16 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::io::clock::Monotonic;
-use crate::partition::leader::Acks;
-use crate::partition::transaction_guard::TransactionalAppend;
-use crate::shard::command::{AppendReply, PartitionError};
-use crate::shard::context::ShardContext;
-use crate::shard::growth_budget::Growth;
-use crate::shard::reply_group::ReplySlot;
+use crate::command::{AppendReply, PartitionError};
+use crate::context::ShardContext;
+use crate::growth_budget::Growth;
+use crate::reply_group::ReplySlot;
 use corelog_base::metrics::{Gauge, Stage};
 use corelog_base::model::Offset;
 use corelog_base::model::api_key::PRODUCE;
+use corelog_io::clock::Monotonic;
+use corelog_partition::leader::Acks;
+use corelog_partition::transaction_guard::TransactionalAppend;
 
 /// Holds a batch's base offset from the moment it is appended. An error alone does not say whether the batch is in the log.
 pub type AppendReceipt = Rc<Cell<Option<Offset>>>;

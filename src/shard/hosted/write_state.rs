@@ -7,8 +7,8 @@
 
 use std::cell::Cell;
 
-use crate::io::turns::Turns;
-use crate::storage::journal::ring::BlockSequence;
+use corelog_io::turns::Turns;
+use corelog_storage::journal::ring::BlockSequence;
 
 #[derive(Default)]
 pub struct WriteState {

@@ -10,22 +10,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::metadata::{
+use crate::call::ReplyTo;
+use crate::command::MetadataApplied;
+use crate::context::ShardContext;
+use crate::groups::host::GroupHost;
+use crate::hosted::table::{Occasion, PartitionTable};
+use crate::lifecycle::deleter::ReplicaDeleter;
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::opening::PartitionToOpen;
+use crate::lifecycle::queue::MetadataQueue;
+use crate::lifecycle::roles::Roles;
+use corelog_base::metrics::{Counter, Gauge};
+use corelog_io::executor;
+use corelog_metadata::{
     MetadataDelta, MetadataImage, MetadataUpdate, MetadataVersion, PartitionChange, Topic,
     TopicChange,
 };
-use crate::shard::call::ReplyTo;
-use crate::shard::command::MetadataApplied;
-use crate::shard::context::ShardContext;
-use crate::shard::groups::host::GroupHost;
-use crate::shard::hosted::table::{Occasion, PartitionTable};
-use crate::shard::lifecycle::deleter::ReplicaDeleter;
-use crate::shard::lifecycle::hosting::Hosting;
-use crate::shard::lifecycle::opening::PartitionToOpen;
-use crate::shard::lifecycle::queue::MetadataQueue;
-use crate::shard::lifecycle::roles::Roles;
-use corelog_base::metrics::{Counter, Gauge};
 
 /// How long after one attempt to open the partitions that could not be opened the next one follows.
 const PENDING_PARTITIONS_RETRY_MS: u64 = 1_000;
@@ -234,8 +234,8 @@ impl MetadataApplier {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::MetadataRecord;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
+    use corelog_metadata::MetadataRecord;
 
     #[test]
     fn an_update_waits_for_the_one_before_and_each_is_reported_with_its_version() {

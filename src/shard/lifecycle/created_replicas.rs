@@ -15,14 +15,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::io::checksum_frame::ChecksumFrame;
-use crate::io::file_error::FileError;
-use crate::io::{archive, atomic_file, dir};
-use crate::metadata::MetadataImage;
-use crate::shard::placement;
+use crate::placement;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{ShardId, TopicId, TopicPartition};
+use corelog_io::checksum_frame::ChecksumFrame;
+use corelog_io::file_error::FileError;
+use corelog_io::{archive, atomic_file, dir};
+use corelog_metadata::MetadataImage;
 
 const FILE_NAME: &str = "created-replicas";
 
@@ -165,8 +165,8 @@ fn shard_path(log_dir: &Path, shard: ShardId) -> PathBuf {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{ClusterId, MetadataRecord, Partition};
     use corelog_base::model::{NodeId, PartitionIndex};
+    use corelog_metadata::{ClusterId, MetadataRecord, Partition};
 
     /// Of two shards, shard 0 owns this topic's even partitions.
     const TOPIC: u128 = 2;

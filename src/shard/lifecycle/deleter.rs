@@ -16,25 +16,25 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::file_error::FileError;
-use crate::io::planted::Planted;
-use crate::io::reached::Reached;
-use crate::io::{blocking, dir, executor};
-use crate::metadata::{MetadataDelta, Topic};
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::lifecycle::hosting::Hosting;
-use crate::shard::log_dir::LogDir;
-use crate::shard::upkeep::remover::Remover;
-use crate::shard::upkeep::slow_removal;
-use crate::shard::write::journal::Journal;
-use crate::storage::directory::partition_directory::PartitionDirectory;
-use crate::storage::log::Log;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::lifecycle::hosting::Hosting;
+use crate::log_dir::LogDir;
+use crate::upkeep::remover::Remover;
+use crate::upkeep::slow_removal;
+use crate::write::journal::Journal;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
+use corelog_io::file_error::FileError;
+use corelog_io::planted::Planted;
+use corelog_io::reached::Reached;
+use corelog_io::{blocking, dir, executor};
+use corelog_metadata::{MetadataDelta, Topic};
+use corelog_storage::directory::partition_directory::PartitionDirectory;
+use corelog_storage::log::Log;
 
 /// Revocations that run together share their syncs of the journal.
 const REVOCATIONS_AT_ONCE_MAX: usize = 64;
@@ -212,11 +212,11 @@ fn set_aside_reassigned(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::fs;
-    use crate::io::simulation::DiskFaults;
-    use crate::metadata::{MetadataRecord, Nodes, Partition};
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
     use corelog_base::model::{NodeId, Offset};
+    use corelog_io::fs;
+    use corelog_io::simulation::DiskFaults;
+    use corelog_metadata::{MetadataRecord, Nodes, Partition};
     use futures_lite::future;
 
     #[test]

@@ -3,23 +3,23 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::io::turns::{Turn, Turns};
-use crate::io::{blocking, executor};
-use crate::metadata::Loss;
-use crate::shard::command::{PartitionError, UnopenedPartition};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::{Occasion, PartitionTable};
-use crate::shard::lifecycle::created_replicas::TopicList;
-use crate::shard::lifecycle::opening::{
+use crate::command::{PartitionError, UnopenedPartition};
+use crate::context::ShardContext;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::{Occasion, PartitionTable};
+use crate::lifecycle::created_replicas::TopicList;
+use crate::lifecycle::opening::{
     OpenError, Opened, PartitionToOpen, RecoveredPartition, open_all, tell_of_losses,
 };
-use crate::shard::lifecycle::roles::Roles;
-use crate::shard::upkeep::strays::{Strays, tell_of_strays};
-use crate::shard::write::flusher::Flusher;
-use crate::storage::log::LogId;
-use crate::storage::reading::retired_files::Retired;
+use crate::lifecycle::roles::Roles;
+use crate::upkeep::strays::{Strays, tell_of_strays};
+use crate::write::flusher::Flusher;
+use corelog_io::turns::{Turn, Turns};
+use corelog_io::{blocking, executor};
+use corelog_metadata::Loss;
+use corelog_storage::log::LogId;
+use corelog_storage::reading::retired_files::Retired;
 
 pub struct Hosting {
     context: Rc<ShardContext>,
@@ -207,7 +207,7 @@ impl Hosting {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn a_partition_that_finds_no_room_is_reported_and_opened_when_there_is_some() {

@@ -10,34 +10,34 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use crate::io::file_error::FileError;
-use crate::io::planted::Planted;
-use crate::io::reached::Reached;
-use crate::io::{dir, fs};
-use crate::metadata::{Loss, Partition, Topic};
-use crate::partition::replica::Replica;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::checkpoints::Checkpointed;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::Occasion;
-use crate::shard::lifecycle::created_replicas::{CreatedReplicas, TopicList};
-use crate::shard::log_dir::LogDir;
-use crate::storage::caching_mark;
-use crate::storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
-use crate::storage::directory::partition_metadata::PartitionMetadata;
-use crate::storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
-use crate::storage::log::{Log, LogId, LogSettings};
-use crate::storage::recovery::recover::{
-    FoundLog, Recovered, RecoveryError, RecoveryRules, recover,
-};
-use crate::storage::segment::active_segment::RollRules;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::storage::segment::segment_times::SegmentTimes;
+use crate::context::ShardContext;
+use crate::hosted::checkpoints::Checkpointed;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::Occasion;
+use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
+use crate::log_dir::LogDir;
 use corelog_base::config::{ConfigError, TopicConfig};
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{
     AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition,
 };
+use corelog_io::file_error::FileError;
+use corelog_io::planted::Planted;
+use corelog_io::reached::Reached;
+use corelog_io::{dir, fs};
+use corelog_metadata::{Loss, Partition, Topic};
+use corelog_partition::replica::Replica;
+use corelog_storage::caching_mark;
+use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
+use corelog_storage::directory::partition_metadata::PartitionMetadata;
+use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
+use corelog_storage::log::{Log, LogId, LogSettings};
+use corelog_storage::recovery::recover::{
+    FoundLog, Recovered, RecoveryError, RecoveryRules, recover,
+};
+use corelog_storage::segment::active_segment::RollRules;
+use corelog_storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_storage::segment::segment_times::SegmentTimes;
 
 /// Recovered partitions that are synced each by itself. For more the file system is synced as a whole, which also waits for what other
 /// programs have written to it.

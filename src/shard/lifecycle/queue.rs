@@ -4,8 +4,8 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use crate::io::event::Signal;
-use crate::io::planted::Planted;
+use corelog_io::event::Signal;
+use corelog_io::planted::Planted;
 
 /// The controller sends no more than `METADATA_UPDATES_IN_FLIGHT_MAX` ahead.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::io::executor;
+    use corelog_io::executor;
 
     #[test]
     fn a_change_waits_for_the_one_before_however_long_that_takes() {

@@ -4,23 +4,23 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::metadata::Partition;
-use crate::partition::follower::Follower;
-use crate::partition::leader::Leadership;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::groups::host::GroupHost;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::lifecycle::opening::log_settings;
-use crate::shard::transactions::host::TransactionHost;
-use crate::shard::upkeep::retention::Retention;
-use crate::shard::write::activity::Activity;
-use crate::shard::write::syncer::Syncer;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::groups::host::GroupHost;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::lifecycle::opening::log_settings;
+use crate::transactions::host::TransactionHost;
+use crate::upkeep::retention::Retention;
+use crate::write::activity::Activity;
+use crate::write::syncer::Syncer;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::internal_topic::is_internal;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_metadata::Partition;
+use corelog_partition::follower::Follower;
+use corelog_partition::leader::Leadership;
 
 /// How long a leader that has become a follower keeps its clients waiting for the new one to be ready.
 const NEW_LEADER_AWAITED: Duration = Duration::from_millis(50);
@@ -194,10 +194,10 @@ impl Roles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::Nodes;
-    use crate::partition::leader::Acks;
-    use crate::shard::test_shard::{TestShard, batch, sequenced};
+    use crate::test_shard::{TestShard, batch, sequenced};
     use corelog_base::model::{NodeId, Offset};
+    use corelog_metadata::Nodes;
+    use corelog_partition::leader::Acks;
 
     fn state_of(shard: &TestShard, partition: &HostedPartition) -> Partition {
         let image = shard.parts.context.newest_image();

@@ -5,17 +5,17 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::{executor, random};
+use corelog_io::{executor, random};
 
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::lifecycle::hosting::Hosting;
-use crate::shard::lifecycle::roles::Roles;
-use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
-use crate::storage::recovery::truncation::TruncationError;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::roles::Roles;
+use crate::lifecycle::truncator::{NotTruncated, Truncator};
 use corelog_base::model::NodeId;
+use corelog_storage::recovery::truncation::TruncationError;
 
 /// How long a copy plays the role at the most.
 const UNCONFIRMED_MS_MAX: u64 = 2_000;

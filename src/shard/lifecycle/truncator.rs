@@ -13,20 +13,20 @@
 use std::path::Path;
 use std::rc::Rc;
 
-use crate::io::turns::Turn;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::health::Damage;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::{Occasion, PartitionTable};
-use crate::shard::lifecycle::hosting::Hosting;
-use crate::shard::lifecycle::opening::PartitionToOpen;
-use crate::shard::write::checkpointer::Checkpointer;
-use crate::shard::write::journal::Journal;
-use crate::storage::recovery::truncation;
-use crate::storage::recovery::truncation::{TruncationError, TruncationRules};
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::health::Damage;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::{Occasion, PartitionTable};
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::opening::PartitionToOpen;
+use crate::write::checkpointer::Checkpointer;
+use crate::write::journal::Journal;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
+use corelog_io::turns::Turn;
+use corelog_storage::recovery::truncation;
+use corelog_storage::recovery::truncation::{TruncationError, TruncationRules};
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTruncated {
@@ -207,11 +207,11 @@ impl Truncator {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::executor;
-    use crate::io::simulation::DiskFaults;
-    use crate::metadata::MetadataRecord;
-    use crate::shard::command::DeleteBefore;
-    use crate::shard::test_shard::{TestShard, builder, file_count, sequenced, stored_checkpoint};
+    use crate::command::DeleteBefore;
+    use crate::test_shard::{TestShard, builder, file_count, sequenced, stored_checkpoint};
+    use corelog_io::executor;
+    use corelog_io::simulation::DiskFaults;
+    use corelog_metadata::MetadataRecord;
     use futures_lite::future;
     use std::pin::pin;
     use std::sync::Arc;

@@ -1,7 +1,7 @@
 //! Counts the bytes that the partitions of a fetch have available, before anything is read.
 
-use crate::shard::command::ReadBounds;
-use crate::storage::log::Ahead;
+use crate::command::ReadBounds;
+use corelog_storage::log::Ahead;
 
 /// What of a fetch's partitions has been counted.
 pub struct Count {

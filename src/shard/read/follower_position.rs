@@ -11,12 +11,12 @@
 //! subscription sends the consumer to the leader in the last two cases, because the leader may have later records. It does the same with a
 //! `read_committed` consumer that has reached its last stable offset.
 
-use crate::io::planted::Planted;
-use crate::metadata::LogEnd;
-use crate::shard::command::{PartitionError, ReadClient, ReadItem};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::check_epoch;
+use crate::command::{PartitionError, ReadClient, ReadItem};
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::check_epoch;
+use corelog_io::planted::Planted;
+use corelog_metadata::LogEnd;
 
 /// Returns the end of the last common epoch if the consumer's records diverge from the log.
 pub fn check(

@@ -3,19 +3,19 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::shard::command::{
+use crate::command::{
     EpochEndItem, EpochEndReply, ListOffsetsItem, ListOffsetsReply, ListedOffset, LogSize,
     OffsetAt, PartitionError, ProducersReply, ReadClient,
 };
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::{PartitionTable, check_epoch};
-use crate::shard::slots::Slots;
-use crate::storage::log::SegmentKey;
-use crate::storage::reading::newest_record::{NewestOf, newest_timestamp};
-use crate::storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::{PartitionTable, check_epoch};
+use crate::slots::Slots;
 use corelog_base::model::limits::SLOW_CHECKS_PER_SHARD_MAX;
 use corelog_base::model::{IsolationLevel, LeaderEpoch, Offset, TimestampMs, TopicPartition};
+use corelog_storage::log::SegmentKey;
+use corelog_storage::reading::newest_record::{NewestOf, newest_timestamp};
+use corelog_storage::reading::reader::{FoundByTime, ReadError, TimestampedOffset, find_by_time};
 
 /// Batches whose header promises a later time than any record of theirs that reads, which a question for the newest record meets before it is
 /// answered with none.
@@ -270,7 +270,7 @@ impl Lookups {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn an_epoch_without_records_ends_where_the_one_before_does() {

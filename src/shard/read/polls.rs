@@ -4,15 +4,15 @@ use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Weak;
 
-use crate::io::executor;
-use crate::partition::fetch_waiters::WaitsForBytes;
-use crate::shard::command::{PartitionError, ReadItem, WatchItem};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::long_poll::{DataWaiter, LongPoll};
-use crate::shard::read::count::counted_bytes;
-use crate::shard::read::position::check_position;
+use crate::command::{PartitionError, ReadItem, WatchItem};
+use crate::context::ShardContext;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::long_poll::{DataWaiter, LongPoll};
+use crate::read::count::counted_bytes;
+use crate::read::position::check_position;
+use corelog_io::executor;
+use corelog_partition::fetch_waiters::WaitsForBytes;
 
 /// Partitions of one request that are looked at before others may run, where the request is not a read.
 const READ_ITEMS_PER_SLICE: usize = 1024;
@@ -118,9 +118,9 @@ impl Polls {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::call::ReplyTo;
-    use crate::shard::session_watch::SessionChanges;
-    use crate::shard::test_shard::TestShard;
+    use crate::call::ReplyTo;
+    use crate::session_watch::SessionChanges;
+    use crate::test_shard::TestShard;
     use corelog_base::model::{LeaderEpoch, Offset, TopicPartition};
     use std::sync::Arc;
 

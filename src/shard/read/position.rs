@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::metadata::LogEnd;
-use crate::shard::command::{PartitionError, ReadClient, ReadItem, ReadReply};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::{PartitionTable, check_epoch};
-use crate::shard::read::follower_position;
-use crate::shard::read::replica_selector::preferred_replica;
+use crate::command::{PartitionError, ReadClient, ReadItem, ReadReply};
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::{PartitionTable, check_epoch};
+use crate::read::follower_position;
+use crate::read::replica_selector::preferred_replica;
 use corelog_base::model::NodeId;
+use corelog_io::executor;
+use corelog_metadata::LogEnd;
 
 /// For this long after an election a fetch waits for the new leader's high watermark, even if other partitions have records. Clients back off
 /// much longer after an error.
@@ -152,7 +152,7 @@ fn is_rejection(reply: &ReadReply) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
     use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 
     #[test]

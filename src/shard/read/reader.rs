@@ -4,29 +4,29 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{
+use crate::call::ReplyTo;
+use crate::command::{
     PartitionError, ReadBounds, ReadDone, ReadItem, ReadReply, ReadRequest, Unread,
 };
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::read::count::{Count, counted_bytes};
-use crate::shard::read::position::{
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::read::count::{Count, counted_bytes};
+use crate::read::position::{
     await_new_leaders, check_position, confirm_rejections, needs_second_look,
 };
-use crate::shard::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
-use crate::storage::log::{Ahead, ReadPlace, ReadPlan};
-use crate::storage::reading::batch_selection::Wanted;
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::read_steps::ReadSteps;
-use crate::storage::reading::reader::{ReadError, read_batches};
+use crate::read::reply::{aborted_removal_count, detoured, done, nothing, with_records};
 use corelog_base::metrics::{Counter, Stage};
 use corelog_base::model::IsolationLevel;
 use corelog_base::model::api_key::FETCH;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_storage::log::{Ahead, ReadPlace, ReadPlan};
+use corelog_storage::reading::batch_selection::Wanted;
+use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::reading::reader::{ReadError, read_batches};
 
 /// Steps that looking up one partition of a read counts as.
 const READ_STEPS_PER_ITEM: usize = 4;
@@ -520,10 +520,10 @@ impl ReadProgress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
-    use crate::storage::log::SegmentKey;
-    use crate::storage::reading::retired_files::Retired;
+    use crate::test_shard::TestShard;
     use corelog_base::model::Offset;
+    use corelog_storage::log::SegmentKey;
+    use corelog_storage::reading::retired_files::Retired;
     use futures_lite::future;
 
     #[test]

@@ -1,8 +1,8 @@
 //! Kafka's `RackAwareReplicaSelector` (KIP-392), for a consumer in another rack than the leader.
 
-use crate::metadata::{ClusterLevel, MetadataImage};
-use crate::partition::followers::Followers;
 use corelog_base::model::{NodeId, Offset};
+use corelog_metadata::{ClusterLevel, MetadataImage};
+use corelog_partition::followers::Followers;
 
 /// The most caught-up follower that is in the rack of the broker `rack_of` and can serve `offset`. `None` if the leader must serve it.
 pub fn preferred_replica(
@@ -27,11 +27,11 @@ pub fn preferred_replica(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::clock::Monotonic;
-    use crate::metadata::{NodeRecord, Registration};
-    use crate::partition::followers::SubscriptionId;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
     use corelog_base::model::BrokerEpoch;
+    use corelog_io::clock::Monotonic;
+    use corelog_metadata::{NodeRecord, Registration};
+    use corelog_partition::followers::SubscriptionId;
 
     const ID: SubscriptionId = SubscriptionId {
         life: BrokerEpoch(1),

@@ -2,15 +2,15 @@
 
 use smallvec::SmallVec;
 
-use crate::io::planted::Planted;
-use crate::io::reached::Reached;
-use crate::shard::command::{ReadDone, ReadItem, Unread};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::read::position::Detour;
-use crate::storage::reading::byte_run::ByteRun;
+use crate::command::{ReadDone, ReadItem, Unread};
+use crate::hosted::partition::HostedPartition;
+use crate::read::position::Detour;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, IsolationLevel, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::planted::Planted;
+use corelog_io::reached::Reached;
+use corelog_storage::reading::byte_run::ByteRun;
 
 pub fn nothing() -> ByteRun {
     ByteRun::starting_at(FilePosition::ZERO)

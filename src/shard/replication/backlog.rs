@@ -1,20 +1,20 @@
 //! Reads batches from memory or disk, in the gapless form that a follower appends. The blocks that it reads from disk do not stay in the
 //! cache.
 
-use crate::io::blocking;
-use crate::replication::gapless::Gapless;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::storage::cleaner;
-use crate::storage::log::ReadPlan;
-use crate::storage::reading::batch_selection::Wanted;
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::read_steps::ReadSteps;
-use crate::storage::reading::reader::read_batches;
-use crate::storage::recovery::sealed_scan::has_compaction_gaps;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::blocking;
+use corelog_partition::replication::gapless::Gapless;
+use corelog_storage::cleaner;
+use corelog_storage::log::ReadPlan;
+use corelog_storage::reading::batch_selection::Wanted;
+use corelog_storage::reading::byte_run::ByteRun;
+use corelog_storage::reading::read_steps::ReadSteps;
+use corelog_storage::reading::reader::read_batches;
+use corelog_storage::recovery::sealed_scan::has_compaction_gaps;
 
 /// The offset at which a new replica starts. It is a batch boundary at or before the log start offset.
 pub fn first_offset(partition: &HostedPartition) -> Offset {
@@ -201,11 +201,11 @@ async fn was_compacted(partition: &HostedPartition, offset: Offset) -> Result<bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::{executor, fs};
-    use crate::shard::test_shard::TestShard;
-    use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
+    use crate::test_shard::TestShard;
     use corelog_base::metrics::Counter;
     use corelog_base::model::NodeId;
+    use corelog_io::{executor, fs};
+    use corelog_storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
 
     #[test]
     fn a_missing_segment_is_damage_for_replication_and_for_lookups() {

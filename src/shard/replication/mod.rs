@@ -1,4 +1,4 @@
-//! Replicates partitions from leader shards to follower shards. The rules are in `crate::replication`; this folder does the I/O.
+//! Replicates partitions from leader shards to follower shards. The rules are in `corelog_partition::replication`; this folder does the I/O.
 //!
 //! Each part uses only the parts before it:
 //!

@@ -8,10 +8,10 @@
 //! No throttle applies to a follower that the high watermark may wait for, or to records above the high watermark. So a throttle never
 //! delays a producer.
 
-use crate::metadata::{ImageVersion, MetadataImage};
-use crate::shard::context::ShardContext;
+use crate::context::ShardContext;
 use corelog_base::config::{Overrides, ThrottleSide};
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_metadata::{ImageVersion, MetadataImage};
 
 /// The throttles of one subscription. They are looked up again when the metadata image has changed.
 pub struct Throttles {
@@ -102,7 +102,7 @@ impl Throttles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn the_throttles_follow_the_lists_and_the_isr() {

@@ -17,24 +17,24 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::executor;
-use crate::partition::leader::Acks;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{
+use crate::call::ReplyTo;
+use crate::command::{
     AppendItem, AppendRequest, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
     ReadBounds, ReadClient, ReadDone, ReadItem, ReadRequest,
 };
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::reply_group::ReplySlot;
-use crate::shard::test_shard::TestShard;
-use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use crate::hosted::partition::HostedPartition;
+use crate::reply_group::ReplySlot;
+use crate::test_shard::TestShard;
+use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 use corelog_base::model::{
     CoordinatorEpoch, IsolationLevel, LeaderEpoch, Marker, Offset, ProducerEpoch, ProducerId,
     Sequence, TransactionFlow, TransactionOutcome, TransactionalId,
 };
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::{Attributes, RecordBatchHeader, marker};
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::executor;
+use corelog_partition::leader::Acks;
 
 use IsolationLevel::{ReadCommitted, ReadUncommitted};
 use TransactionFlow::{Classic, V2};

@@ -1,6 +1,6 @@
-use crate::partition::replica::ProducerRefusal;
-use crate::shard::test_shard::{file_count, sequenced};
+use crate::test_shard::{file_count, sequenced};
 use corelog_base::metrics::Counter;
+use corelog_partition::replica::ProducerRefusal;
 
 use super::*;
 
@@ -138,7 +138,7 @@ fn a_producer_does_not_expire_while_its_transaction_is_open() {
         log.send((1, 0), 0).await.unwrap();
         log.send((2, 0), 0).await.unwrap();
         log.end((2, 0), Commit).await.unwrap();
-        let short_expiry = crate::metadata::MetadataRecord::BrokerSettingsReplaced {
+        let short_expiry = corelog_metadata::MetadataRecord::BrokerSettingsReplaced {
             node_id: None,
             settings: vec![("producer.id.expiration.ms".into(), "1000".into())],
         };

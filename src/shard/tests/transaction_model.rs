@@ -3,9 +3,9 @@
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use crate::partition::replica::ProducerRefusal;
-use crate::shard::command::DeleteBefore;
-use crate::storage::verify::verify_partition;
+use crate::command::DeleteBefore;
+use corelog_partition::replica::ProducerRefusal;
+use corelog_storage::verify::verify_partition;
 
 use super::*;
 

@@ -1,12 +1,12 @@
 use std::sync::Arc;
 
-use crate::io::atomic_file;
-use crate::shard::command::{ListOffsetsItem, OffsetAt};
-use crate::shard::long_poll::LongPoll;
-use crate::shard::test_shard::file_count;
-use crate::storage::copied_run::CopiedRun;
-use crate::storage::verify::verify_partition;
+use crate::command::{ListOffsetsItem, OffsetAt};
+use crate::long_poll::LongPoll;
+use crate::test_shard::file_count;
 use corelog_base::model::{NodeId, TimestampMs};
+use corelog_io::atomic_file;
+use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::verify::verify_partition;
 
 use super::*;
 
@@ -68,7 +68,7 @@ fn a_marker_above_the_high_watermark_releases_nothing_and_can_be_truncated() {
         assert_eq!(log.last_stable_offset(), 0);
         assert_eq!(log.truncate(1).await, 1);
         assert_eq!(file_count(&log.partition, ".txnindex"), 1);
-        let alone = |state: &mut crate::metadata::Partition| state.isr.truncate(1);
+        let alone = |state: &mut corelog_metadata::Partition| state.isr.truncate(1);
         log.shard.change_partition(&log.partition, alone).await;
         assert_eq!(log.send((1, 0), 1).await.unwrap(), 1);
         log.end((1, 0), Commit).await.unwrap();
@@ -94,7 +94,7 @@ fn a_follower_derives_the_transactions_from_the_batches_that_it_receives() {
             .records
             .concat();
         log.partition = log.shard.create("follower", &[]).await;
-        let with_leader = |state: &mut crate::metadata::Partition| {
+        let with_leader = |state: &mut corelog_metadata::Partition| {
             state.replicas.push(NodeId(2));
             state.isr.push(NodeId(2));
         };
@@ -175,10 +175,10 @@ fn compaction_removes_aborted_records_and_later_their_marker_but_not_while_a_rep
         assert_eq!(compact().await, [0, 1, 3, 4, 5]);
         assert_eq!(file_count(&log.partition, ".txnindex"), 0);
         let partition = &log.partition;
-        let away = |state: &mut crate::metadata::Partition| state.replicas.push(NodeId(2));
+        let away = |state: &mut corelog_metadata::Partition| state.replicas.push(NodeId(2));
         log.shard.change_partition(partition, away).await;
         assert_eq!(compact().await, [0, 1, 3, 4, 5]);
-        let gone = |state: &mut crate::metadata::Partition| state.replicas.truncate(1);
+        let gone = |state: &mut corelog_metadata::Partition| state.replicas.truncate(1);
         log.shard.change_partition(partition, gone).await;
         assert_eq!(compact().await, [0, 1, 4, 5]);
         assert_eq!(log.committed(0, ALL).await[..2], [0, 4]);

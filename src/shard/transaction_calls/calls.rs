@@ -5,18 +5,18 @@ use std::collections::BTreeMap;
 use std::pin::Pin;
 use std::rc::Rc;
 
-use crate::io::executor;
-use crate::io::oneshot::OneshotReceiver;
-use crate::metadata::ClusterLevel;
-use crate::peer::transaction_message::{Request, Response, Verification, Verify};
-use crate::shard::command::Command;
-use crate::shard::context::ShardContext;
-use crate::shard::transaction_calls::link::{Destination, Link};
-use crate::shard::transaction_calls::local::{LocalCall, LocalShards};
-use crate::shard::transaction_calls::server::TransactionServer;
-use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use crate::command::Command;
+use crate::context::ShardContext;
+use crate::transaction_calls::link::{Destination, Link};
+use crate::transaction_calls::local::{LocalCall, LocalShards};
+use crate::transaction_calls::server::TransactionServer;
+use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_base::model::{TopicPartition, TransactionFlow};
+use corelog_io::executor;
+use corelog_io::oneshot::OneshotReceiver;
+use corelog_metadata::ClusterLevel;
+use corelog_peer::transaction_message::{Request, Response, Verification, Verify};
 
 /// A clone sends over the same connections.
 #[derive(Clone)]

@@ -6,18 +6,18 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::archive;
-use crate::io::clock::Monotonic;
-use crate::io::event::Signal;
-use crate::io::oneshot::{OneshotReceiver, OneshotSender, oneshot};
-use crate::metadata::MetadataImage;
-use crate::peer::transaction_message::{
+use crate::context::ShardContext;
+use crate::placement;
+use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};
+use corelog_io::archive;
+use corelog_io::clock::Monotonic;
+use corelog_io::event::Signal;
+use corelog_io::oneshot::{OneshotReceiver, OneshotSender, oneshot};
+use corelog_metadata::MetadataImage;
+use corelog_peer::transaction_message::{
     Request, RequestNumber, Requests, Response, Responses, take_message,
 };
-use crate::peer::{Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, Target, UntilEnd};
-use crate::shard::context::ShardContext;
-use crate::shard::placement;
-use corelog_base::model::{BrokerEpoch, NodeId, ShardId, TopicPartition};
+use corelog_peer::{Identity, Inflow, Outflow, Refusal, ShardStream, StreamEnd, Target, UntilEnd};
 
 /// The most unanswered requests on one connection. A further request fails at once.
 pub const REQUESTS_IN_FLIGHT_MAX: usize = 4096;

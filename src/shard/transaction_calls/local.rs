@@ -3,20 +3,22 @@
 use std::cell::OnceCell;
 use std::rc::Rc;
 
-use crate::io::planted::Planted;
-use crate::partition::replica::ProducerRefusal;
-use crate::peer::transaction_message::{
-    MarkerResult, Request, Response, Verification, Verify, WriteMarkers,
-};
-use crate::shard::call::{Call, ReplyTo};
-use crate::shard::command::{
+use crate::call::{Call, ReplyTo};
+use crate::command::{
     AppendReply, Command, MarkerItem, MarkerSender, Message, PartitionError, TransactionItem,
 };
-use crate::shard::context::ShardContext;
-use crate::transaction::{Producer, TransactionError, TransactionReply, TransactionRequest};
+use crate::context::ShardContext;
 use corelog_base::model::{
     CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, ShardId, TransactionFlow,
     TransactionOutcome, TransactionalId,
+};
+use corelog_coordinator::transaction::{
+    Producer, TransactionError, TransactionReply, TransactionRequest,
+};
+use corelog_io::planted::Planted;
+use corelog_partition::replica::ProducerRefusal;
+use corelog_peer::transaction_message::{
+    MarkerResult, Request, Response, Verification, Verify, WriteMarkers,
 };
 
 pub struct LocalShards {
@@ -202,7 +204,7 @@ fn marker_result_of(reply: AppendReply) -> MarkerResult {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
     use corelog_base::model::{LeaderEpoch, Offset};
 
     #[test]

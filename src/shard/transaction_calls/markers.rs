@@ -3,17 +3,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::peer::transaction_message::{
-    MarkerResult, PARTITIONS_PER_REQUEST_MAX, Request, Response, WriteMarkers,
-};
-use crate::shard::context::ShardContext;
-use crate::shard::transaction_calls::calls::{Sent, TransactionCalls};
-use crate::shard::transaction_calls::link::Destination;
+use crate::context::ShardContext;
+use crate::transaction_calls::calls::{Sent, TransactionCalls};
+use crate::transaction_calls::link::Destination;
 use corelog_base::model::{
     LeaderEpoch, Marker, TopicPartition, TransactionFlow, TransactionOutcome,
+};
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_peer::transaction_message::{
+    MarkerResult, PARTITIONS_PER_REQUEST_MAX, Request, Response, WriteMarkers,
 };
 
 /// The pause before the failed markers are sent again. It doubles after each round.

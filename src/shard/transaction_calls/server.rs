@@ -4,17 +4,17 @@ use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use crate::io::event::Signal;
-use crate::io::{archive, executor};
-use crate::metadata::ClusterLevel;
-use crate::peer::transaction_message::{
+use crate::context::ShardContext;
+use crate::transaction_calls::link::REQUESTS_IN_FLIGHT_MAX;
+use crate::transaction_calls::local::LocalShards;
+use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_io::event::Signal;
+use corelog_io::{archive, executor};
+use corelog_metadata::ClusterLevel;
+use corelog_peer::transaction_message::{
     Request, RequestNumber, Requests, Response, Responses, take_message,
 };
-use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
-use crate::shard::context::ShardContext;
-use crate::shard::transaction_calls::link::REQUESTS_IN_FLIGHT_MAX;
-use crate::shard::transaction_calls::local::LocalShards;
-use corelog_base::model::{BrokerEpoch, NodeId};
+use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, UntilEnd};
 
 pub struct TransactionServer {
     context: Rc<ShardContext>,

@@ -2,20 +2,20 @@
 
 use std::rc::Rc;
 
-use crate::io::executor;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{TransactionItem, TransactionReply};
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::hosted_coordinator::HostedCoordinator;
-use crate::shard::coordinators::table::CoordinatorTable;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::transaction_calls::calls::TransactionCalls;
-use crate::shard::transactions::hosted_transactions::{HostedTransactions, SharedMemory};
-use crate::shard::write::intake::Intake;
+use crate::call::ReplyTo;
+use crate::command::{TransactionItem, TransactionReply};
+use crate::context::ShardContext;
+use crate::coordinators::hosted_coordinator::HostedCoordinator;
+use crate::coordinators::table::CoordinatorTable;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::transaction_calls::calls::TransactionCalls;
+use crate::transactions::hosted_transactions::{HostedTransactions, SharedMemory};
+use crate::write::intake::Intake;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
 use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
+use corelog_io::executor;
 
 pub struct TransactionHost {
     context: Rc<ShardContext>,

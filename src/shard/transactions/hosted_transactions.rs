@@ -7,29 +7,29 @@ use std::time::Duration;
 
 use futures_lite::FutureExt;
 
-use crate::coordinator::WriteOutcome;
-use crate::io::clock::Monotonic;
-use crate::io::event::Event;
-use crate::io::executor;
-use crate::io::turns::Turns;
-use crate::shard::context::ShardContext;
-use crate::shard::coordinators::batches::{BatchPacker, StateBatch, record_bytes_max};
-use crate::shard::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
-use crate::shard::coordinators::loader::{self, Unreadable};
-use crate::shard::coordinators::state_writer::{StateWriter, apply_late_appends};
-use crate::shard::coordinators::tenure::{NotServing, Tenure};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::reply_group::ReplySlot;
-use crate::shard::transaction_calls::calls::TransactionCalls;
-use crate::shard::write::intake::Intake;
-use crate::transaction::{
-    Coordinator, Effects, Memory, PreparedTransaction, Time, TransactionAnswer, TransactionError,
-    TransactionReply, TransactionRequest, TransactionWriteId,
-};
+use crate::context::ShardContext;
+use crate::coordinators::batches::{BatchPacker, StateBatch, record_bytes_max};
+use crate::coordinators::hosted_coordinator::{HostedCoordinator, start_tasks};
+use crate::coordinators::loader::{self, Unreadable};
+use crate::coordinators::state_writer::{StateWriter, apply_late_appends};
+use crate::coordinators::tenure::{NotServing, Tenure};
+use crate::hosted::partition::HostedPartition;
+use crate::reply_group::ReplySlot;
+use crate::transaction_calls::calls::TransactionCalls;
+use crate::write::intake::Intake;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{CoordinatorEpoch, Marker, TransactionOutcome};
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::Record;
+use corelog_coordinator::WriteOutcome;
+use corelog_coordinator::transaction::{
+    Coordinator, Effects, Memory, PreparedTransaction, Time, TransactionAnswer, TransactionError,
+    TransactionReply, TransactionRequest, TransactionWriteId,
+};
+use corelog_io::clock::Monotonic;
+use corelog_io::event::Event;
+use corelog_io::executor;
+use corelog_io::turns::Turns;
 
 /// How long a coordinator waits after a partition has refused its epoch. Normally it resigns before it tries again.
 const FENCED_MARKERS_RETRY: Duration = Duration::from_secs(1);

@@ -1,4 +1,4 @@
-//! Hosts the transaction coordinators. The rules of transactions are in `crate::transaction`.
+//! Hosts the transaction coordinators. The rules of transactions are in `corelog_coordinator::transaction`.
 //!
 //! Owns: what the shared hosting in `coordinators` needs to know about transactions, the tasks that write markers, and the memory limit of
 //! transactional ids.

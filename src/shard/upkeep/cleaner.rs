@@ -7,27 +7,27 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::io::clock::Monotonic;
-use crate::io::{blocking, executor};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::paid_until::Background;
-use crate::shard::upkeep::swapper::Swapper;
-use crate::shard::write::checkpointer::Checkpointer;
-use crate::shard::write::preparer::Preparer;
-use crate::storage::cleaner::checkpoint;
-use crate::storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
-use crate::storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
-use crate::storage::cleaner::segment_group::SegmentGroup;
-use crate::storage::cleaner::segment_source::SegmentSource;
-use crate::storage::cleaner::transaction_filter::TransactionFilter;
-use crate::storage::log::LogId;
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::paid_until::Background;
+use crate::upkeep::swapper::Swapper;
+use crate::write::checkpointer::Checkpointer;
+use crate::write::preparer::Preparer;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::limits::CLEANED_BATCH_WINDOWS;
 use corelog_base::model::{Offset, TimestampMs};
+use corelog_io::clock::Monotonic;
+use corelog_io::{blocking, executor};
+use corelog_storage::cleaner::checkpoint;
+use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
+use corelog_storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
+use corelog_storage::cleaner::segment_group::SegmentGroup;
+use corelog_storage::cleaner::segment_source::SegmentSource;
+use corelog_storage::cleaner::transaction_filter::TransactionFilter;
+use corelog_storage::log::LogId;
+use corelog_storage::segment::sealed_segment::SealedSegment;
 
 /// How long a log is left alone whose compaction failed.
 const CLEANING_RETRY_MS: u64 = 10_000;
@@ -409,7 +409,7 @@ impl Cleaner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
     use corelog_base::model::NodeId;
 
     const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact")];

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use crate::io::clock::Monotonic;
 use corelog_base::model::Offset;
+use corelog_io::clock::Monotonic;
 
 /// By when they are due. A broker that ends before leaves them to its next start.
 #[derive(Debug, Default)]

@@ -4,11 +4,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::peer::DiskReport;
-use crate::shard::context::ShardContext;
-use crate::shard::write::space_check::check_space;
+use crate::context::ShardContext;
+use crate::write::space_check::check_space;
 use corelog_base::model::TopicPartition;
+use corelog_io::executor;
+use corelog_peer::DiskReport;
 
 /// How often the log directory's file system is looked at.
 const DISK_GUARD_MS: u64 = 500;
@@ -49,9 +49,9 @@ impl DiskWatch {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::command::PartitionError;
-    use crate::shard::disk_guard::Room;
-    use crate::shard::test_shard::TestShard;
+    use crate::command::PartitionError;
+    use crate::disk_guard::Room;
+    use crate::test_shard::TestShard;
 
     #[test]
     fn produce_is_refused_while_the_disk_is_full_and_taken_again_after() {

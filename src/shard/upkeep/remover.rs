@@ -5,13 +5,13 @@ use std::path::Path;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::{blocking, executor};
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::upkeep::deleted_files::{DeletedFiles, DeletedSegment};
-use crate::shard::upkeep::slow_removal;
-use crate::storage::directory::partition_files;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::upkeep::deleted_files::{DeletedFiles, DeletedSegment};
+use crate::upkeep::slow_removal;
 use corelog_base::model::Offset;
+use corelog_io::{blocking, executor};
+use corelog_storage::directory::partition_files;
 
 pub struct Remover {
     context: Rc<ShardContext>,
@@ -80,7 +80,7 @@ impl Remover {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, file_count};
+    use crate::test_shard::{TestShard, file_count};
 
     #[test]
     fn deleted_files_wait_for_their_delay_unless_space_is_short() {

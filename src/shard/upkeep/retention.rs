@@ -15,24 +15,24 @@ use std::time::Duration;
 
 use rustc_hash::FxHashSet;
 
-use crate::io::executor;
-use crate::io::os_error::Shortage;
-use crate::metadata::Partition;
-use crate::shard::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::upkeep::remover::Remover;
-use crate::shard::write::checkpointer::Checkpointer;
-use crate::shard::write::preparer::Preparer;
-use crate::storage::directory::partition_files;
-use crate::storage::log::LogId;
-use crate::storage::reading::retired_files::Retired;
-use crate::storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::command::{DeleteBefore, DeleteRecordsReply, PartitionError};
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::upkeep::remover::Remover;
+use crate::write::checkpointer::Checkpointer;
+use crate::write::preparer::Preparer;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::executor;
+use corelog_io::os_error::Shortage;
+use corelog_metadata::Partition;
+use corelog_storage::directory::partition_files;
+use corelog_storage::log::LogId;
+use corelog_storage::reading::retired_files::Retired;
+use corelog_storage::retention::{Due, DueSegments, RetentionRules, oldest_newest};
+use corelog_storage::segment::sealed_segment::SealedSegment;
 
 /// How often what is due is looked for while the disk guard refuses produce, if `log.retention.check.interval.ms` is longer.
 const GUARDED_RETENTION_MS: u64 = 5_000;
@@ -439,7 +439,7 @@ fn bases_of(segments: &[Rc<SealedSegment>]) -> Vec<Offset> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, file_count, stored_checkpoint};
+    use crate::test_shard::{TestShard, file_count, stored_checkpoint};
 
     fn start(partition: &HostedPartition) -> Offset {
         partition.replica.borrow().log().start()

@@ -5,11 +5,11 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::io::fs::File;
-use crate::io::{blocking, fs};
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::paid_until::Background;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::paid_until::Background;
+use corelog_io::fs::File;
+use corelog_io::{blocking, fs};
 
 /// How much of a file one truncation frees.
 const REMOVAL_STEP_BYTES: u64 = 1024 * 1024;
@@ -89,7 +89,7 @@ fn cut(path: &Path) -> io::Result<Step> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
 
     fn file(shard: &TestShard, name: &str, bytes: u64) -> PathBuf {
         let path = shard

@@ -6,15 +6,15 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::file_error::FileError;
-use crate::io::{blocking, executor};
-use crate::metadata::MetadataImage;
-use crate::shard::context::ShardContext;
-use crate::shard::upkeep::slow_removal;
-use crate::storage::directory::partition_dir::{Removal, RemovedDirName};
-use crate::storage::directory::partition_directory::Identity;
+use crate::context::ShardContext;
+use crate::upkeep::slow_removal;
 use corelog_base::config::Overrides;
+use corelog_io::clock::Monotonic;
+use corelog_io::file_error::FileError;
+use corelog_io::{blocking, executor};
+use corelog_metadata::MetadataImage;
+use corelog_storage::directory::partition_dir::{Removal, RemovedDirName};
+use corelog_storage::directory::partition_directory::Identity;
 
 /// How long a stray directory waits that could not be looked into.
 const STRAY_RETRY_MS: u64 = 10_000;

@@ -4,27 +4,27 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::file_error::FileError;
-use crate::io::os_error::Shortage;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::{HostedPartition, HostedReplica};
-use crate::shard::hosted::replies::Replies;
-use crate::shard::upkeep::remover::Remover;
-use crate::storage::cleaner::checkpoint;
-use crate::storage::cleaner::cleaned_file::CleanedSegment;
-use crate::storage::cleaner::cleaning::CleaningError;
-use crate::storage::cleaner::segment_group::SegmentGroup;
-use crate::storage::cleaner::swap;
-use crate::storage::cleaner::swap::Swap;
-use crate::storage::directory::partition_files;
-use crate::storage::reading::retired_files::Retired;
-use crate::storage::segment::segment_name::CLEANED_SUFFIX;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::{HostedPartition, HostedReplica};
+use crate::hosted::replies::Replies;
+use crate::upkeep::remover::Remover;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
+use corelog_io::executor;
+use corelog_io::file_error::FileError;
+use corelog_io::os_error::Shortage;
+use corelog_storage::cleaner::checkpoint;
+use corelog_storage::cleaner::cleaned_file::CleanedSegment;
+use corelog_storage::cleaner::cleaning::CleaningError;
+use corelog_storage::cleaner::segment_group::SegmentGroup;
+use corelog_storage::cleaner::swap;
+use corelog_storage::cleaner::swap::Swap;
+use corelog_storage::directory::partition_files;
+use corelog_storage::reading::retired_files::Retired;
+use corelog_storage::segment::segment_name::CLEANED_SUFFIX;
 
 pub struct Swapper {
     context: Rc<ShardContext>,
@@ -234,8 +234,8 @@ impl Swapper {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::simulation::DiskFaults;
-    use crate::shard::test_shard::{TestShard, file_count};
+    use crate::test_shard::{TestShard, file_count};
+    use corelog_io::simulation::DiskFaults;
 
     #[test]
     fn readers_find_the_newest_record_at_every_moment_of_a_swap() {

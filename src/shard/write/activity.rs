@@ -7,19 +7,19 @@ use std::time::Duration;
 
 use futures_lite::future;
 
-use crate::io::disk::OpenMode;
-use crate::io::{executor, fs};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::Deadline;
-use crate::shard::hosted::preparation::Spare;
-use crate::shard::hosted::schedule::Schedule;
-use crate::shard::write::caching;
-use crate::shard::write::checkpointer::Checkpointer;
-use crate::shard::write::sealer::Sealer;
-use crate::storage::segment::segment_name;
+use crate::context::ShardContext;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::Deadline;
+use crate::hosted::preparation::Spare;
+use crate::hosted::schedule::Schedule;
+use crate::write::caching;
+use crate::write::checkpointer::Checkpointer;
+use crate::write::sealer::Sealer;
 use corelog_base::model::FilePosition;
+use corelog_io::disk::OpenMode;
+use corelog_io::{executor, fs};
+use corelog_storage::segment::segment_name;
 
 /// A partition that was not appended to for this long gives back its prepared space, chunks and open files.
 const IDLE_AFTER_MS: u64 = 10_000;
@@ -213,7 +213,7 @@ impl Activity {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, batch};
+    use crate::test_shard::{TestShard, batch};
     use corelog_base::model::Offset;
 
     #[test]

@@ -3,18 +3,18 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::Deadline;
-use crate::shard::hosted::schedule::Schedule;
-use crate::shard::hosted::write_state::CachingMark;
-use crate::shard::write::queue::WriteQueue;
-use crate::shard::write::syncer::flush_interval;
-use crate::storage::appender::Urgency;
-use crate::storage::caching_mark;
+use crate::context::ShardContext;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::Deadline;
+use crate::hosted::schedule::Schedule;
+use crate::hosted::write_state::CachingMark;
+use crate::write::queue::WriteQueue;
+use crate::write::syncer::flush_interval;
 use corelog_base::model::internal_topic::is_internal;
+use corelog_io::executor;
+use corelog_storage::appender::Urgency;
+use corelog_storage::caching_mark;
 
 /// Write-back is due this much before `flush.ms` is over, because the shard looks for due work only once per tick.
 const TICK_ALLOWANCE: Duration = Duration::from_millis(100);

@@ -5,15 +5,12 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::io::executor;
-use crate::partition::checked_batch::CheckedBatch;
-use crate::partition::leader::Acks;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::growth_budget::{Growth, GrowthBudget};
-use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::slots::Slots;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::growth_budget::{Growth, GrowthBudget};
+use crate::hosted::parked::{BatchSource, UncheckedBatch};
+use crate::hosted::partition::HostedPartition;
+use crate::slots::Slots;
 use corelog_base::config::{self, CompressionType, TopicConfig};
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::CHECK_STEP_BYTES;
@@ -23,6 +20,9 @@ use corelog_base::record::validate::{Validation, validate_within};
 use corelog_base::record::{
     Compression, RecordBatchHeader, RecordValidation, TimestampType, ValidBatch, ValidationRules,
 };
+use corelog_io::executor;
+use corelog_partition::checked_batch::CheckedBatch;
+use corelog_partition::leader::Acks;
 
 /// The first step of such a check, in bytes of a CRC or bytes that are inflated: less than a millisecond with the slowest codec.
 const CHECK_FIRST_STEP_BYTES: usize = 256 * 1024;
@@ -287,8 +287,8 @@ fn rules_for(config: &TopicConfig, source: BatchSource) -> ValidationRules {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::disk_guard::Room;
-    use crate::shard::test_shard::{TestShard, batch, builder};
+    use crate::disk_guard::Room;
+    use crate::test_shard::{TestShard, batch, builder};
     use corelog_base::record::Codec;
 
     #[test]

@@ -10,17 +10,17 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::checkpoints::{Checkpointed, SavedPoint};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::write::queue::WriteQueue;
-use crate::shard::write::syncer::Syncer;
-use crate::storage::appender::Urgency;
-use crate::storage::snapshot::Snapshot;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::checkpoints::{Checkpointed, SavedPoint};
+use crate::hosted::partition::HostedPartition;
+use crate::write::queue::WriteQueue;
+use crate::write::syncer::Syncer;
 use corelog_base::model::Offset;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_storage::appender::Urgency;
+use corelog_storage::snapshot::Snapshot;
 
 /// How long a checkpoint that nobody waits for, and that finds no room, waits before it is tried again.
 const CHECKPOINT_RETRY_MS: u64 = 1_000;
@@ -154,7 +154,7 @@ fn snapshot_of(partition: &HostedPartition) -> Snapshot {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, stored_checkpoint};
+    use crate::test_shard::{TestShard, stored_checkpoint};
 
     #[test]
     fn a_checkpoint_syncs_the_log_and_stores_the_high_watermark_apart_from_the_end() {

@@ -12,20 +12,20 @@
 
 use std::rc::Rc;
 
-use crate::io::executor;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::list::PartitionList;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::ListKind;
-use crate::shard::write::activity::Activity;
-use crate::shard::write::caching::Caching;
-use crate::shard::write::journal::Journal;
-use crate::shard::write::queue::WriteQueue;
-use crate::shard::write::segment_writer::SegmentWriter;
-use crate::shard::write::syncer::Syncer;
-use crate::shard::write::write_back::{Next, WriteBack};
-use crate::storage::appender::Urgency;
-use crate::storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
+use crate::context::ShardContext;
+use crate::hosted::list::PartitionList;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::ListKind;
+use crate::write::activity::Activity;
+use crate::write::caching::Caching;
+use crate::write::journal::Journal;
+use crate::write::queue::WriteQueue;
+use crate::write::segment_writer::SegmentWriter;
+use crate::write::syncer::Syncer;
+use crate::write::write_back::{Next, WriteBack};
+use corelog_io::executor;
+use corelog_storage::appender::Urgency;
+use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 
 #[cfg(test)]
 mod tests;

@@ -5,11 +5,11 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::{blocking, executor};
-use crate::metadata::Partition;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::table::PartitionTable;
-use crate::storage::high_watermarks::{self, StoredHighWatermark};
+use crate::context::ShardContext;
+use crate::hosted::table::PartitionTable;
+use corelog_io::{blocking, executor};
+use corelog_metadata::Partition;
+use corelog_storage::high_watermarks::{self, StoredHighWatermark};
 
 /// A change waits for one round of its own shard and one of the writing shard. The rest of the interval is left for the leader's message
 /// to its followers and for the write.
@@ -84,12 +84,12 @@ impl HighWatermarkSaver {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::{atomic_file, fs};
-    use crate::shard::command::PartitionError;
-    use crate::shard::hosted::partition::HostedPartition;
-    use crate::shard::test_shard::TestShard;
-    use crate::storage::high_watermarks::HIGH_WATERMARKS_FILE;
+    use crate::command::PartitionError;
+    use crate::hosted::partition::HostedPartition;
+    use crate::test_shard::TestShard;
     use corelog_base::model::{NodeId, Offset};
+    use corelog_io::{atomic_file, fs};
+    use corelog_storage::high_watermarks::HIGH_WATERMARKS_FILE;
 
     /// It has two replicas, and the leader acknowledges alone.
     async fn replicated(shard: &TestShard, name: &str) -> Rc<HostedPartition> {

@@ -7,30 +7,30 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::partition::checked_batch::CheckedBatch;
-use crate::partition::leader::Acks;
-use crate::partition::replica::{Outcome, ProducerRefusal};
-use crate::shard::call::{Call, ReplyTo};
-use crate::shard::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
-use crate::shard::context::ShardContext;
-use crate::shard::growth_budget::Growth;
-use crate::shard::hosted::parked::{BatchSource, Parked, UncheckedBatch};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::hosted::token::{AppendReceipt, AppendToken};
-use crate::shard::reply_group::{Complete, ReplyGroup, ReplySlot};
-use crate::shard::write::checker::Checker;
-use crate::shard::write::flusher::Flusher;
-use crate::shard::write::preparer::Preparer;
-use crate::storage::copied_run::CopiedRun;
-use crate::storage::log::Admission;
+use crate::call::{Call, ReplyTo};
+use crate::command::{AppendDone, AppendReply, AppendRequest, PartitionError};
+use crate::context::ShardContext;
+use crate::growth_budget::Growth;
+use crate::hosted::parked::{BatchSource, Parked, UncheckedBatch};
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::hosted::token::{AppendReceipt, AppendToken};
+use crate::reply_group::{Complete, ReplyGroup, ReplySlot};
+use crate::write::checker::Checker;
+use crate::write::flusher::Flusher;
+use crate::write::preparer::Preparer;
 use corelog_base::metrics::{Counter, Stage};
 use corelog_base::model::api_key::PRODUCE;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_partition::checked_batch::CheckedBatch;
+use corelog_partition::leader::Acks;
+use corelog_partition::replica::{Outcome, ProducerRefusal};
+use corelog_storage::copied_run::CopiedRun;
+use corelog_storage::log::Admission;
 
 mod transactions;
 
@@ -451,8 +451,8 @@ fn release_when_written(growth: Growth, partition: Rc<HostedPartition>, end: Off
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::disk_guard::Room;
-    use crate::shard::test_shard::{TestShard, batch, builder};
+    use crate::disk_guard::Room;
+    use crate::test_shard::{TestShard, batch, builder};
     use corelog_base::metrics::Gauge;
     use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TimestampMs};
     use corelog_base::record::Codec;

@@ -9,15 +9,15 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::turns::Turns;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::write::activity::Activity;
-use crate::shard::write::space_check::check_space;
+use crate::context::ShardContext;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::HostedPartition;
+use crate::write::activity::Activity;
+use crate::write::space_check::check_space;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PREPARE_STEP_BYTES_MIN;
+use corelog_io::executor;
+use corelog_io::turns::Turns;
 
 /// What an active partition may preallocate on top of a quarter of its log.
 const BASE_BYTES: u64 = 256 * 1024;
@@ -99,11 +99,11 @@ impl Preallocation {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::disk::FileSystemSpace;
-    use crate::io::fs;
-    use crate::shard::command::{DeleteBefore, PartitionError};
-    use crate::shard::disk_guard::Room;
-    use crate::shard::test_shard::TestShard;
+    use crate::command::{DeleteBefore, PartitionError};
+    use crate::disk_guard::Room;
+    use crate::test_shard::TestShard;
+    use corelog_io::disk::FileSystemSpace;
+    use corelog_io::fs;
 
     const MIB: u64 = 1 << 20;
     const LARGE_SEGMENTS: (&str, &str) = ("segment.bytes", "1073741824");

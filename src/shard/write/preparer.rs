@@ -4,27 +4,27 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::disk::{DiskError, OpenMode};
-use crate::io::file_error::FileError;
-use crate::io::os_error::Shortage;
-use crate::io::planted::Planted;
-use crate::io::{dir, executor, fs};
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::preparation::Spare;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::write::flusher::Flusher;
-use crate::shard::write::preallocation::Preallocation;
-use crate::shard::write::sealer::Sealer;
-use crate::shard::write::space_check::check_space;
-use crate::storage::log::{Admission, SegmentKey};
-use crate::storage::segment::next_segment::NextSegment;
-use crate::storage::segment::segment_name;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::preparation::Spare;
+use crate::hosted::replies::Replies;
+use crate::write::flusher::Flusher;
+use crate::write::preallocation::Preallocation;
+use crate::write::sealer::Sealer;
+use crate::write::space_check::check_space;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PREPARE_STEP_BYTES_MAX, PREPARE_STEP_BYTES_MIN};
+use corelog_io::disk::{DiskError, OpenMode};
+use corelog_io::file_error::FileError;
+use corelog_io::os_error::Shortage;
+use corelog_io::planted::Planted;
+use corelog_io::{dir, executor, fs};
+use corelog_storage::log::{Admission, SegmentKey};
+use corelog_storage::segment::next_segment::NextSegment;
+use corelog_storage::segment::segment_name;
 
 /// See `let_seals_catch_up`.
 const ROLL_AWAITS_SEAL_MS: u64 = 500;
@@ -429,7 +429,7 @@ fn segment_space(partition: &HostedPartition, first_bytes: u64, limit_bytes: u64
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::test_shard::{TestShard, file_count};
+    use crate::test_shard::{TestShard, file_count};
     use corelog_base::model::Offset;
 
     #[test]
@@ -501,7 +501,7 @@ mod tests {
         TestShard::run(async |shard| {
             let partition = shard.create("t", &[]).await;
             shard.produce(&partition, 10).await.unwrap();
-            shard.disk.set_faults(crate::io::simulation::DiskFaults {
+            shard.disk.set_faults(corelog_io::simulation::DiskFaults {
                 sync_fails: 1.0,
                 ..Default::default()
             });

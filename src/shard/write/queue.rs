@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
-use crate::io::event::Signal;
-use crate::shard::hosted::list::PartitionList;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::ListKind;
-use crate::storage::appender::Urgency;
+use crate::hosted::list::PartitionList;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::ListKind;
+use corelog_io::event::Signal;
+use corelog_storage::appender::Urgency;
 
 pub struct WriteQueue {
     dirty: PartitionList,

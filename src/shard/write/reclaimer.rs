@@ -10,18 +10,18 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::io::turns::Turns;
-use crate::shard::command::PartitionError;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::write::journal::Journal;
-use crate::shard::write::queue::WriteQueue;
-use crate::shard::write::syncer::Syncer;
-use crate::shard::write::write_back::WriteBack;
-use crate::storage::appender::Urgency;
-use crate::storage::journal::ring::{Ring, RingProgress};
+use crate::command::PartitionError;
+use crate::hosted::partition::HostedPartition;
+use crate::write::journal::Journal;
+use crate::write::queue::WriteQueue;
+use crate::write::syncer::Syncer;
+use crate::write::write_back::WriteBack;
 use corelog_base::model::Offset;
+use corelog_io::executor;
+use corelog_io::planted::Planted;
+use corelog_io::turns::Turns;
+use corelog_storage::appender::Urgency;
+use corelog_storage::journal::ring::{Ring, RingProgress};
 
 /// After this time the ring's header reports the newest blocks as written. Until then, replay takes their loss for a torn tail.
 const HEADER_INTERVAL: Duration = Duration::from_secs(1);

@@ -3,19 +3,19 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::disk::{DiskError, OpenMode};
-use crate::io::executor;
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::hosted::directory::DirectoryTurn;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::write::checkpointer::Checkpointer;
-use crate::storage::directory::partition_files;
-use crate::storage::segment::sealed_segment::SealedSegment;
-use crate::storage::segment::sealed_segments::ToSeal;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::directory::DirectoryTurn;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::write::checkpointer::Checkpointer;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
+use corelog_io::disk::{DiskError, OpenMode};
+use corelog_io::executor;
+use corelog_storage::directory::partition_files;
+use corelog_storage::segment::sealed_segment::SealedSegment;
+use corelog_storage::segment::sealed_segments::ToSeal;
 
 pub struct Sealer {
     context: Rc<ShardContext>,
@@ -167,9 +167,9 @@ impl Sealer {
 
 #[cfg(test)]
 mod tests {
-    use crate::io::fs;
-    use crate::shard::test_shard::{TestShard, file_count, stored_checkpoint};
+    use crate::test_shard::{TestShard, file_count, stored_checkpoint};
     use corelog_base::model::Offset;
+    use corelog_io::fs;
 
     #[test]
     fn a_full_segment_is_cut_to_its_batches_and_the_recovery_point_leaves_it() {

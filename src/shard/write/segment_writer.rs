@@ -4,20 +4,20 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::io::disk::{DiskError, OpenMode};
-use crate::io::executor;
-use crate::io::os_error::Shortage;
-use crate::io::planted::Planted;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::write::activity::Activity;
-use crate::shard::write::sealer::Sealer;
-use crate::shard::write::syncer::Syncer;
-use crate::storage::appender::{TailWrite, Urgency};
-use crate::storage::log::SegmentKey;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::write::activity::Activity;
+use crate::write::sealer::Sealer;
+use crate::write::syncer::Syncer;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::{PAGE_BYTES, SHORTAGE_RETRY_MS};
+use corelog_io::disk::{DiskError, OpenMode};
+use corelog_io::executor;
+use corelog_io::os_error::Shortage;
+use corelog_io::planted::Planted;
+use corelog_storage::appender::{TailWrite, Urgency};
+use corelog_storage::log::SegmentKey;
 
 pub struct SegmentWriter {
     context: Rc<ShardContext>,

@@ -1,10 +1,10 @@
 //! Measures the log directory's file system and updates the disk guard. Any shard may do so.
 
-use crate::io::blocking;
-use crate::io::disk::FileSystemSpace;
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::{DiskMarks, Room};
+use crate::context::ShardContext;
+use crate::disk_guard::{DiskMarks, Room};
 use corelog_base::metrics::DirectorySpace;
+use corelog_io::blocking;
+use corelog_io::disk::FileSystemSpace;
 
 /// Returns `None` if the measurement failed.
 pub async fn check_space(context: &ShardContext) -> Option<FileSystemSpace> {

@@ -6,29 +6,29 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::disk::{DiskError, OpenMode};
-use crate::io::file_error::FileError;
-use crate::io::os_error::Shortage;
-use crate::io::reached::Reached;
-use crate::io::{blocking, dir, executor};
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::list::PartitionList;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::{Deadline, ListKind};
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::schedule::Schedule;
-use crate::shard::write::journal::Journal;
-use crate::shard::write::queue::WriteQueue;
-use crate::storage::appender::Urgency;
-use crate::storage::journal::ring::BlockSequence;
-use crate::storage::log::SegmentKey;
-use crate::storage::marks::SyncPlan;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::list::PartitionList;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::{Deadline, ListKind};
+use crate::hosted::replies::Replies;
+use crate::hosted::schedule::Schedule;
+use crate::write::journal::Journal;
+use crate::write::queue::WriteQueue;
 use corelog_base::config::TopicConfig;
 use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
 use corelog_base::model::limits::SHORTAGE_RETRY_MS;
+use corelog_io::clock::Monotonic;
+use corelog_io::disk::{DiskError, OpenMode};
+use corelog_io::file_error::FileError;
+use corelog_io::os_error::Shortage;
+use corelog_io::reached::Reached;
+use corelog_io::{blocking, dir, executor};
+use corelog_storage::appender::Urgency;
+use corelog_storage::journal::ring::BlockSequence;
+use corelog_storage::log::SegmentKey;
+use corelog_storage::marks::SyncPlan;
 
 /// Partitions that one shard syncs at a time; a larger round goes on in groups of this size.
 const FDATASYNCS_IN_FLIGHT_PER_SHARD_MAX: usize = 64;
@@ -437,9 +437,9 @@ pub fn flush_interval(partition: &HostedPartition) -> Option<Duration> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::disk::LogFile;
-    use crate::io::simulation::DiskFaults;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
+    use corelog_io::disk::LogFile;
+    use corelog_io::simulation::DiskFaults;
 
     fn synced(partition: &HostedPartition) -> i64 {
         partition

@@ -3,10 +3,10 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use crate::io::reached::Reached;
-use crate::shard::hosted::list::PartitionList;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::places::ListKind;
+use crate::hosted::list::PartitionList;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::places::ListKind;
+use corelog_io::reached::Reached;
 
 pub struct WriteBack {
     held_bytes_max: usize,

@@ -1,7 +1,7 @@
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::storage::marks::LogMarks;
+use crate::marks::LogMarks;
 
 const THRESHOLD_BYTES: u64 = 32 * 1024;
 
@@ -118,7 +118,7 @@ fn a_new_segment_starts_at_position_zero() {
 
 #[test]
 fn segment_and_journal_hold_every_durable_byte_whatever_the_order_of_completions() {
-    let mut rng = rand::rngs::StdRng::seed_from_u64(crate::io::random::test_seed());
+    let mut rng = rand::rngs::StdRng::seed_from_u64(corelog_io::random::test_seed());
     for round in 0..30 {
         let mut appender = appender();
         let mut marks = LogMarks::new(appender.end());

@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::io::event::Event;
-use crate::storage::log::SegmentKey;
+use crate::log::SegmentKey;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
+use corelog_io::event::Event;
 
 /// Block `number` covers the file from `number * READ_BLOCK_BYTES` on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::io::answer::{Answer, AnswerSender, answer};
+use corelog_io::answer::{Answer, AnswerSender, answer};
 
 /// Up to this size a shard's cache grows even if the shard has to fault the memory in. It is room for prefetching many partitions.
 const UNCONDITIONAL_BYTES_PER_SHARD: usize = 256 * 1024 * 1024;

@@ -19,13 +19,13 @@ use std::rc::Rc;
 
 use super::packer::Packer;
 use super::{Block, BlockKey, CacheShare, Retention, TailCache};
-use crate::io::answer::Answer;
-use crate::io::chunk::ChunkPool;
-use crate::io::page_allocator::block_bytes;
-use crate::io::reached::Reached;
-use crate::storage::log::{LogId, SegmentKey};
+use crate::log::{LogId, SegmentKey};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{FilePosition, Offset};
+use corelog_io::answer::Answer;
+use corelog_io::chunk::ChunkPool;
+use corelog_io::page_allocator::block_bytes;
+use corelog_io::reached::Reached;
 
 /// Entries that one call evicts. A larger excess is left to the next call.
 const EVICTIONS_PER_STEP_MAX: usize = 256;

@@ -5,9 +5,9 @@
 
 use std::rc::{Rc, Weak};
 
-use crate::io::chunk::{ChunkPool, OpenChunk};
-use crate::storage::appender::SegmentBytes;
+use crate::appender::SegmentBytes;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_io::chunk::{ChunkPool, OpenChunk};
 
 /// A shared chunk takes at most this part of a shard's cache.
 const PACK_PART: usize = 16;

@@ -12,8 +12,8 @@ use smallvec::SmallVec;
 
 use super::contents::Stamp;
 use super::packer::{Charge, Packer};
-use crate::storage::appender::{FrozenChunk, SegmentBytes};
-use crate::storage::reading::byte_run::ByteRun;
+use crate::appender::{FrozenChunk, SegmentBytes};
+use crate::reading::byte_run::ByteRun;
 use corelog_base::model::{FilePosition, Offset};
 
 /// The heap memory that describes a piece.
@@ -128,9 +128,9 @@ pub fn gather(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::chunk::ChunkPool;
-    use crate::storage::appender::{Appender, Urgency};
+    use crate::appender::{Appender, Urgency};
     use corelog_base::model::LogMark;
+    use corelog_io::chunk::ChunkPool;
 
     #[test]
     fn reads_any_range_of_written_and_open_chunks_without_repeating_carried_bytes() {

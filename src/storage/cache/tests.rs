@@ -2,12 +2,12 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use super::*;
-use crate::io::chunk::ChunkPool;
-use crate::storage::appender::FrozenChunk;
-use crate::storage::log::{LogId, SegmentKey};
+use crate::appender::FrozenChunk;
+use crate::log::{LogId, SegmentKey};
 use corelog_base::metrics::MetricsRegistry;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, READ_BLOCK_BYTES};
 use corelog_base::model::{FilePosition, Offset, ShardId};
+use corelog_io::chunk::ChunkPool;
 
 const MIB: usize = 1 << 20;
 const CHUNKS_PER_MIB: usize = MIB / CHUNK_BYTES_MAX;

@@ -4,16 +4,16 @@ use std::io;
 
 use rustc_hash::FxHashMap;
 
-use crate::io::executor;
-use crate::io::planted::Planted;
-use crate::storage::cleaner::offset_map::OffsetMap;
-use crate::storage::cleaner::transaction_filter::{MarkerUse, TransactionFilter};
-use crate::storage::reading::record_steps::inflate_next;
+use crate::cleaner::offset_map::OffsetMap;
+use crate::cleaner::transaction_filter::{MarkerUse, TransactionFilter};
+use crate::reading::record_steps::inflate_next;
 use corelog_base::model::{Offset, ProducerId, TimestampMs};
 use corelog_base::record::kept_records::KeptRecords;
 use corelog_base::record::marker;
 use corelog_base::record::records::{RecordBody, RecordReader, RecordsError};
 use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_io::executor;
+use corelog_io::planted::Planted;
 
 /// How much compaction compresses at a time: half a millisecond with the slowest codec.
 const COMPRESS_STEP_BYTES: usize = 32 * 1024;

@@ -2,10 +2,10 @@
 
 use std::path::Path;
 
-use crate::io::atomic_file;
-use crate::io::checksum_frame::{ChecksumFrame, FrameDamage};
-use crate::io::file_error::FileError;
 use corelog_base::model::Offset;
+use corelog_io::atomic_file;
+use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
+use corelog_io::file_error::FileError;
 
 /// The file's name in the partition's directory.
 pub const CLEANER_CHECKPOINT_FILE: &str = "cleaner.checkpoint";

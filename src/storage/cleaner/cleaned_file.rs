@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use crate::io::chunk::{ChunkPool, OpenChunk};
-use crate::io::disk::OpenMode;
-use crate::storage::cleaner::cleaning::CleaningError;
-use crate::storage::cleaner::swap::cleaned_log_path;
-use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use crate::storage::index::index_files::IndexTail;
-use crate::storage::log::SegmentKey;
-use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
+use crate::cleaner::cleaning::CleaningError;
+use crate::cleaner::swap::cleaned_log_path;
+use crate::index::index_builder::{IndexBuilder, IndexLengths};
+use crate::index::index_files::IndexTail;
+use crate::log::SegmentKey;
+use crate::reading::open_files::{OpenFiles, SegmentFile};
 use corelog_base::model::limits::CHUNK_BYTES_MAX;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::chunk::{ChunkPool, OpenChunk};
+use corelog_io::disk::OpenMode;
 
 /// By how much the file of a cleaned segment grows at a time.
 const CLEANED_SPACE_STEP_BYTES: u64 = 4 * 1024 * 1024;

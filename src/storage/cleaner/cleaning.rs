@@ -6,23 +6,23 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::io::chunk::ChunkPool;
-use crate::io::disk::{DiskError, DiskOperation};
-use crate::io::file_error::{FileError, SYNC_DIRECTORY};
-use crate::io::os_error::OsErrorKind;
-use crate::storage::cleaner::batch_filter::{BatchFilter, Kept};
-use crate::storage::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
-use crate::storage::cleaner::offset_map::OffsetMap;
-use crate::storage::cleaner::segment_group::SegmentGroup;
-use crate::storage::cleaner::segment_source::SegmentSource;
-use crate::storage::cleaner::transaction_filter::TransactionFilter;
-use crate::storage::log::LogId;
-use crate::storage::reading::open_files::OpenFiles;
-use crate::storage::reading::record_steps::inflate_next;
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::cleaner::batch_filter::{BatchFilter, Kept};
+use crate::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
+use crate::cleaner::offset_map::OffsetMap;
+use crate::cleaner::segment_group::SegmentGroup;
+use crate::cleaner::segment_source::SegmentSource;
+use crate::cleaner::transaction_filter::TransactionFilter;
+use crate::log::LogId;
+use crate::reading::open_files::OpenFiles;
+use crate::reading::record_steps::inflate_next;
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, Offset, ProducerId, TimestampMs};
 use corelog_base::record::records::{RecordReader, RecordsError};
 use corelog_base::record::{InflateBounds, RecordBatchHeader};
+use corelog_io::chunk::ChunkPool;
+use corelog_io::disk::{DiskError, DiskOperation};
+use corelog_io::file_error::{FileError, SYNC_DIRECTORY};
+use corelog_io::os_error::OsErrorKind;
 
 /// Why a cleaning ended early. The log is as it was, but for the groups that were replaced before.
 #[derive(Debug, thiserror::Error)]

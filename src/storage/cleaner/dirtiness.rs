@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{Offset, TimestampMs};
 
 /// What of a log may be cleaned now.

@@ -4,8 +4,8 @@ use std::hash::Hasher;
 
 use siphasher::sip128::{Hash128, Hasher128, SipHasher13};
 
-use crate::io::random;
 use corelog_base::model::Offset;
+use corelog_io::random;
 
 /// Of a hundred slots at most this many are used, so that a search stays short (Kafka's `log.cleaner.io.buffer.load.factor`).
 const LOAD_PERCENT_MAX: usize = 90;

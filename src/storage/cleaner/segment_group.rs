@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use crate::storage::log::{LogId, SegmentKey};
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::log::{LogId, SegmentKey};
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{Offset, TimestampMs};
 
 /// A run of sealed segments that one cleaned segment replaces. It fits even if nothing is removed.

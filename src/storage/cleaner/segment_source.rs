@@ -2,14 +2,14 @@
 
 use std::path::PathBuf;
 
-use crate::io::disk::OpenMode;
-use crate::storage::cleaner::cleaning::CleaningError;
-use crate::storage::log::LogId;
-use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::cleaner::cleaning::CleaningError;
+use crate::log::LogId;
+use crate::reading::open_files::{OpenFiles, SegmentFile};
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::disk::OpenMode;
 
 pub struct SegmentSource {
     file: SegmentFile,

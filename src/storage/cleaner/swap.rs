@@ -17,17 +17,15 @@ use std::path::{Path, PathBuf};
 
 use tracing::{error, info};
 
-use crate::io::atomic_file;
-use crate::io::dir;
-use crate::io::fault_point;
-use crate::io::file_error::FileError;
-use crate::io::fs;
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::recovery::scan::{ScanStart, ScanStop, scan_cleaned_file};
-use crate::storage::segment::segment_name::{
-    CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFileKind, SegmentFileName,
-};
+use crate::directory::partition_files::PartitionFiles;
+use crate::recovery::scan::{ScanStart, ScanStop, scan_cleaned_file};
+use crate::segment::segment_name::{CLEANED_SUFFIX, SWAP_SUFFIX, SegmentFileKind, SegmentFileName};
 use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_io::atomic_file;
+use corelog_io::dir;
+use corelog_io::fault_point;
+use corelog_io::file_error::FileError;
+use corelog_io::fs;
 
 const KINDS: [SegmentFileKind; 3] = [
     SegmentFileKind::Log,

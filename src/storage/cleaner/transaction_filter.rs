@@ -8,8 +8,8 @@ use std::cell::RefCell;
 
 use rustc_hash::{FxHashMap, FxHashSet};
 
-use crate::storage::transactions::aborted_index::AbortedTransaction;
-use crate::storage::transactions::transaction_state::TransactionState;
+use crate::transactions::aborted_index::AbortedTransaction;
+use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{Offset, ProducerId};
 use corelog_base::record::RecordBatchHeader;
 

@@ -1,7 +1,7 @@
 use std::fmt;
 
-use crate::io::random;
 use corelog_base::model::{PartitionIndex, TopicId, TopicName};
+use corelog_io::random;
 
 /// The longest name of a directory entry (NAME_MAX).
 const FILE_NAME_BYTES_MAX: usize = 255;

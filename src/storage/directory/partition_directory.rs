@@ -10,20 +10,20 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::io::planted::Planted;
-use crate::io::{dir, fs};
 use corelog_base::model::{AssignmentEpoch, PartitionIndex, TopicId, TopicName, TopicPartition};
+use corelog_io::planted::Planted;
+use corelog_io::{dir, fs};
 
 use super::partition_dir::{PartitionDirName, RemovedDirName};
 use super::partition_metadata::PARTITION_METADATA_FILE;
 use super::partition_metadata::PartitionMetadata;
-use crate::io::atomic_file;
-use crate::io::fault_point;
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::CHECKPOINT_FILE;
-use crate::storage::checkpoint::PartitionCheckpoint;
-use crate::storage::leader_epochs::LEADER_EPOCHS_FILE;
-use crate::storage::segment::segment_name::{SWAP_SUFFIX, SegmentFileName, is_leftover};
+use crate::checkpoint::CHECKPOINT_FILE;
+use crate::checkpoint::PartitionCheckpoint;
+use crate::leader_epochs::LEADER_EPOCHS_FILE;
+use crate::segment::segment_name::{SWAP_SUFFIX, SegmentFileName, is_leftover};
+use corelog_io::atomic_file;
+use corelog_io::fault_point;
+use corelog_io::file_error::FileError;
 
 /// What the files in a directory with a partition's name say of whose it is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -283,9 +283,9 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::io::fault_point::planned::{self, Fault};
-    use crate::storage::checkpoint::RecoveryPoint;
+    use crate::checkpoint::RecoveryPoint;
     use corelog_base::model::{LeaderEpoch, Offset};
+    use corelog_io::fault_point::planned::{self, Fault};
 
     const SEGMENT: &str = "00000000000000000000.log";
 

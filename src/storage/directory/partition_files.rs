@@ -2,16 +2,14 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::io::fs;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
+use corelog_io::fs;
 
-use crate::io::atomic_file;
-use crate::io::fault_point;
-use crate::io::file_error::{FileError, SYNC_LOG};
-use crate::storage::index::time_index::TimeIndexEntry;
-use crate::storage::segment::segment_name::{
-    DELETED_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover,
-};
+use crate::index::time_index::TimeIndexEntry;
+use crate::segment::segment_name::{DELETED_SUFFIX, SegmentFileKind, SegmentFileName, is_leftover};
+use corelog_io::atomic_file;
+use corelog_io::fault_point;
+use corelog_io::file_error::{FileError, SYNC_LOG};
 
 const REWRITE_STEP_BYTES: usize = 1024 * 1024;
 

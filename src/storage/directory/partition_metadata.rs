@@ -6,9 +6,9 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 use corelog_base::model::{AssignmentEpoch, TopicId};
 
-use crate::io::file_error::{FileError, SYNC_LOG};
-use crate::io::fs::File;
-use crate::io::{atomic_file, fault_point};
+use corelog_io::file_error::{FileError, SYNC_LOG};
+use corelog_io::fs::File;
+use corelog_io::{atomic_file, fault_point};
 
 /// The file's name in the partition's directory.
 pub const PARTITION_METADATA_FILE: &str = "partition.metadata";

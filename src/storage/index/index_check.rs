@@ -9,15 +9,15 @@ use super::offset_index::{
     IndexDamage, OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, OffsetIndexEntry, SegmentEnd,
 };
 use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex, TimeIndexEntry};
-use crate::io::atomic_file;
-use crate::io::file_error::FileError;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::storage::verify::{Fault, Problem};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::verify::{Fault, Problem};
+use corelog_io::atomic_file;
+use corelog_io::file_error::FileError;
 
 /// Compares the indexes of a segment with its batches, as they are read in order. It is no rebuild: any entry is right that names a batch
 /// truly, whatever interval the index was made with.
 #[derive(Debug)]
-pub(in crate::storage) struct IndexCheck {
+pub(crate) struct IndexCheck {
     offsets: Checked<OffsetIndexEntry>,
     times: Checked<TimeIndexEntry>,
     is_sealed: bool,

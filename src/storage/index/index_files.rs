@@ -1,20 +1,20 @@
 use std::path::Path;
 
-use crate::io::fs::File;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::fs::File;
 
 use super::index_builder::{IndexBuilder, IndexLengths};
 use super::offset_index::{IndexDamage, OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, SegmentEnd};
 use super::time_index::{TIME_INDEX_ENTRY_BYTES, TimeIndex, TimeIndexEntry};
-use crate::io::atomic_file;
-use crate::io::fault_point;
-use crate::io::file_error::FileError;
-use crate::storage::directory::partition_files;
-use crate::storage::recovery::scan::{ScanEnd, ScanStart};
-use crate::storage::recovery::sealed_scan::scan_sealed;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::directory::partition_files;
+use crate::recovery::scan::{ScanEnd, ScanStart};
+use crate::recovery::sealed_scan::scan_sealed;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_io::atomic_file;
+use corelog_io::fault_point;
+use corelog_io::file_error::FileError;
 
 /// The entries of a segment's indexes that their files do not have yet: taken on the partition's core in one turn, written on a
 /// blocking thread.

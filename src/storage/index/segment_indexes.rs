@@ -8,7 +8,7 @@ use super::index_builder::{IndexBuilder, IndexLengths};
 use super::index_files::{self, IndexTail};
 use super::offset_index::{OffsetIndex, OffsetIndexEntry, SegmentEnd};
 use super::time_index::TimeIndex;
-use crate::io::file_error::FileError;
+use corelog_io::file_error::FileError;
 
 #[derive(Clone, Debug)]
 pub struct SegmentIndexes {

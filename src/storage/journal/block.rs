@@ -16,12 +16,12 @@ use uuid::Uuid;
 
 use super::ring::{BlockSequence, RingId, RingProgress};
 use super::slots::JOURNAL_VERSION;
-use crate::io::checksum_frame::checksum;
-use crate::io::chunk::{Chunk, ChunkPool};
-use crate::io::reached::Reached;
-use crate::storage::reading::byte_run::ByteRun;
+use crate::reading::byte_run::ByteRun;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{FilePosition, Offset, PartitionIndex, TopicId, TopicPartition};
+use corelog_io::checksum_frame::checksum;
+use corelog_io::chunk::{Chunk, ChunkPool};
+use corelog_io::reached::Reached;
 
 const MAGIC: [u8; 3] = *b"CLJ";
 const HEAD_BYTES: usize = 48;

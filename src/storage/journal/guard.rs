@@ -11,8 +11,8 @@
 
 use std::path::Path;
 
-use crate::io::atomic_file;
-use crate::io::file_error::FileError;
+use corelog_io::atomic_file;
+use corelog_io::file_error::FileError;
 
 /// Identifies the node and cluster that own the data directory, like Kafka's file of the same name.
 pub const META_PROPERTIES: &str = "meta.properties";

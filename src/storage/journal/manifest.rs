@@ -17,10 +17,10 @@ use super::block::{put_partition, take_partition};
 use super::guard;
 use super::ring::RingId;
 use super::slots::{self, SlotsError};
-use crate::io::file_error::{FileError, SYNC_LOG};
-use crate::io::fs::File;
-use crate::io::{atomic_file, dir, fault_point};
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_io::file_error::{FileError, SYNC_LOG};
+use corelog_io::fs::File;
+use corelog_io::{atomic_file, dir, fault_point};
 
 const MANIFEST_FILE: &str = "journal.manifest";
 const SLOT_BYTES: usize = 16 * 1024;

@@ -8,10 +8,10 @@ use std::path::Path;
 use super::replay::{PartitionEntries, SegmentEntries};
 use super::scan;
 use super::stored::{JournalError, JournalLoss, StoredJournal};
-use crate::io::file_error::FileError;
-use crate::io::fs::File;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TopicPartition};
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
 
 /// The journal of a data directory, for tools.
 #[derive(Debug, Default)]

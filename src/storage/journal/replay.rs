@@ -6,15 +6,15 @@ use std::sync::Arc;
 
 use super::ring::RingId;
 use super::scan::InRing;
-use crate::io::fault_point;
-use crate::io::file_error::FileError;
-use crate::io::fs::File;
-use crate::storage::checkpoint::PartitionCheckpoint;
-use crate::storage::cleaner;
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::checkpoint::PartitionCheckpoint;
+use crate::cleaner;
+use crate::directory::partition_files::PartitionFiles;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::limits::SCAN_BUFFER_BYTES;
 use corelog_base::model::{FilePosition, Offset};
+use corelog_io::fault_point;
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
 
 /// Bytes of a segment that the journal holds.
 #[derive(Clone, Copy, Debug)]

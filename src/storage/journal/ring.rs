@@ -18,9 +18,9 @@ use bytes::{Buf, BufMut};
 
 use super::block::BlockHead;
 use super::slots::{self, SlotsError};
-use crate::io::reached::Reached;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_io::reached::Reached;
 
 /// The two header pages.
 pub const HEADER_BYTES: u64 = 2 * PAGE_BYTES as u64;

@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use super::manifest::Manifest;
 use super::ring::{RING_BYTES_MIN, Ring};
-use crate::io::disk::FileSystemSpace;
-use crate::io::file_error::FileError;
-use crate::io::fs::{self, File};
-use crate::io::{atomic_file, boot, dir, fault_point, random};
 use corelog_base::model::ShardId;
 use corelog_base::model::limits::PAGE_BYTES;
+use corelog_io::disk::FileSystemSpace;
+use corelog_io::file_error::FileError;
+use corelog_io::fs::{self, File};
+use corelog_io::{atomic_file, boot, dir, fault_point, random};
 
 /// It cannot collide with a partition directory, whose name ends in a number.
 const RINGS_DIRECTORY: &str = "__journal";

@@ -6,11 +6,11 @@ use std::path::Path;
 
 use super::block::{Block, BlockHead, Entry};
 use super::ring::{BlockSequence, HEADER_BYTES, RingHeader, RingId, RingProgress};
-use crate::io::file_error::FileError;
-use crate::io::fs::File;
-use crate::io::planted::Planted;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
+use corelog_io::planted::Planted;
 
 /// The scan ends after this many bytes without a valid block, so a nearly empty ring is read quickly.
 const GAP_BYTES_MAX: u64 = 16 * 1024 * 1024;

@@ -1,7 +1,7 @@
 //! A small record that is updated in place, also on a full disk. Updates alternate between two slots, so a torn write leaves the previous
 //! version intact. Each slot holds a [`NumberedFrame`], and the valid frame with the higher number counts.
 
-use crate::io::checksum_frame::NumberedFrame;
+use corelog_io::checksum_frame::NumberedFrame;
 
 /// The format version of the manifest, the ring headers and the blocks.
 pub const JOURNAL_VERSION: u8 = 1;

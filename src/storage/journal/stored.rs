@@ -12,9 +12,9 @@ use super::replay::{JournaledBytes, PartitionEntries};
 use super::rings::ring_path;
 use super::scan::{RingDamage, scan};
 use super::slots::SlotsError;
-use crate::io::boot;
-use crate::io::file_error::FileError;
 use corelog_base::model::{ShardId, TopicPartition};
+use corelog_io::boot;
+use corelog_io::file_error::FileError;
 
 #[derive(Debug, thiserror::Error)]
 pub enum JournalError {

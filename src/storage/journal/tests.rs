@@ -18,16 +18,16 @@ use super::rings::{self, PreparedRing, ring_path};
 use super::slots::JOURNAL_VERSION;
 use super::stored::{JournalError, StoredJournal};
 use super::{RingDamage, guard};
-use crate::io::checksum_frame::NumberedFrame;
-use crate::io::chunk::ChunkPool;
-use crate::storage::checkpoint::{PartitionCheckpoint, RecoveryPoint};
-use crate::storage::cleaner;
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::checkpoint::{PartitionCheckpoint, RecoveryPoint};
+use crate::cleaner;
+use crate::reading::byte_run::ByteRun;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{
     FilePosition, LeaderEpoch, Offset, PartitionIndex, ShardId, TopicId, TopicPartition,
 };
+use corelog_io::checksum_frame::NumberedFrame;
+use corelog_io::chunk::ChunkPool;
 
 const A: TopicPartition = partition(0);
 const B: TopicPartition = partition(1);

@@ -6,17 +6,17 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 
-use crate::io::planted::Planted;
-use crate::storage::cache::gather;
-use crate::storage::index::offset_index::OffsetIndexEntry;
-use crate::storage::index::segment_indexes::floor_by_time;
-use crate::storage::reading::batch_selection::{Selection, Wanted, select};
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::newest_record::NewestOf;
-use crate::storage::reading::read_steps::ReadSteps;
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::cache::gather;
+use crate::index::offset_index::OffsetIndexEntry;
+use crate::index::segment_indexes::floor_by_time;
+use crate::reading::batch_selection::{Selection, Wanted, select};
+use crate::reading::byte_run::ByteRun;
+use crate::reading::newest_record::NewestOf;
+use crate::reading::read_steps::ReadSteps;
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_io::planted::Planted;
 
 use super::{Log, SegmentKey};
 

@@ -2,11 +2,11 @@
 
 use std::path::PathBuf;
 
-use crate::io::reached::Reached;
-use crate::storage::appender::{TailWrite, Urgency, WriteId};
-use crate::storage::marks::{JournalRange, SyncPlan};
-use crate::storage::reading::byte_run::ByteRun;
+use crate::appender::{TailWrite, Urgency, WriteId};
+use crate::marks::{JournalRange, SyncPlan};
+use crate::reading::byte_run::ByteRun;
 use corelog_base::model::{FilePosition, Offset};
+use corelog_io::reached::Reached;
 
 use super::{Log, SegmentKey};
 

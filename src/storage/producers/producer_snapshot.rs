@@ -3,18 +3,18 @@ use std::path::Path;
 use rkyv::rancor;
 use smallvec::SmallVec;
 
-use crate::storage::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
-use crate::storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
-use crate::storage::transactions::aborted_index::IndexDigest;
-use crate::storage::transactions::index_file::{self, TransactionIndexDamage};
-use crate::storage::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
+use crate::producers::producer_state::PRODUCER_BATCHES_REMEMBERED;
+use crate::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
+use crate::transactions::aborted_index::IndexDigest;
+use crate::transactions::index_file::{self, TransactionIndexDamage};
+use crate::transactions::stored_state::{STORED_BYTES_MAX, StoredState};
 use corelog_base::model::{Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs};
 
 use super::producer_state::{ProducerEntry, ProducerState, RememberedBatch};
-use crate::io::atomic_file;
-use crate::io::checksum_frame::{ChecksumFrame, FrameDamage};
-use crate::io::file_error::FileError;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_io::atomic_file;
+use corelog_io::checksum_frame::{ChecksumFrame, FrameDamage};
+use corelog_io::file_error::FileError;
 
 const FRAME: ChecksumFrame = ChecksumFrame {
     magic: *b"CLPS",

@@ -1,7 +1,7 @@
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::storage::transactions::transaction_state::TransactionState;
+use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{
     CoordinatorEpoch, Offset, ProducerEpoch, ProducerId, Sequence, TimestampMs,
 };
@@ -102,12 +102,12 @@ pub struct ActiveProducer {
 }
 
 #[derive(Clone, Debug)]
-pub(in crate::storage) struct ProducerEntry {
-    pub(in crate::storage) epoch: ProducerEpoch,
+pub(crate) struct ProducerEntry {
+    pub(crate) epoch: ProducerEpoch,
     /// The newest last; never empty.
-    pub(in crate::storage) batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
+    pub(crate) batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
     /// How many sequences up to the last one were appended without a gap.
-    pub(in crate::storage) sequences_known: u32,
+    pub(crate) sequences_known: u32,
     /// When this replica learned of the last batch, by the monotonic clock.
     seen_ns: u64,
     /// The producer had just sent that batch then. Otherwise it came from recovery or catch-up, and only its timestamp tells its age.
@@ -368,7 +368,7 @@ impl ProducerState {
             .collect()
     }
 
-    pub(in crate::storage) fn sorted(&self) -> Vec<(ProducerId, &ProducerEntry)> {
+    pub(crate) fn sorted(&self) -> Vec<(ProducerId, &ProducerEntry)> {
         let mut entries: Vec<_> = self
             .producers
             .iter()
@@ -378,7 +378,7 @@ impl ProducerState {
         entries
     }
 
-    pub(in crate::storage) fn restore(&mut self, producer_id: ProducerId, entry: ProducerEntry) {
+    pub(crate) fn restore(&mut self, producer_id: ProducerId, entry: ProducerEntry) {
         self.producers.insert(producer_id, entry);
     }
 
@@ -402,7 +402,7 @@ impl ProducerState {
 }
 
 impl ProducerEntry {
-    pub(in crate::storage) fn restored(
+    pub(crate) fn restored(
         epoch: ProducerEpoch,
         batches: SmallVec<[RememberedBatch; PRODUCER_BATCHES_REMEMBERED]>,
         sequences_known: u32,

@@ -1,9 +1,9 @@
 //! Selects the complete batches in a byte range that go into a fetch response, by Kafka's `max_bytes` rules (KIP-74). This module does no
 //! I/O.
 
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::offset_order::OffsetOrder;
-use crate::storage::reading::read_steps::ReadSteps;
+use crate::reading::byte_run::ByteRun;
+use crate::reading::offset_order::OffsetOrder;
+use crate::reading::read_steps::ReadSteps;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::header::RecordBatchHeader;
@@ -172,7 +172,7 @@ pub(super) fn select_in_order(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::reading::read_steps::READ_STEPS_PER_SLICE;
+    use crate::reading::read_steps::READ_STEPS_PER_SLICE;
     use bytes::Bytes;
     use corelog_base::model::TimestampMs;
     use corelog_base::record::encode::BatchBuilder;

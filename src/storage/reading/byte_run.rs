@@ -109,7 +109,7 @@ impl ByteRun {
         }
     }
 
-    #[cfg(test)]
+    #[doc(hidden)]
     pub fn to_vec(&self) -> Vec<u8> {
         self.pieces.concat()
     }

@@ -4,8 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::oneshot::{OneshotSender, oneshot};
+use corelog_io::executor;
+use corelog_io::oneshot::{OneshotSender, oneshot};
 
 /// How often a task that waits for a descriptor looks again.
 pub const OPEN_FILE_RETRY_MS: u64 = 50;

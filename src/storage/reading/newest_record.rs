@@ -1,16 +1,16 @@
 //! Finds the largest record timestamp in the part of a log that is visible to the reader.
 
-use crate::io::executor;
-use crate::storage::log::{Floor, SegmentKey, SegmentRead, SegmentView};
-use crate::storage::reading::batch_selection::Wanted;
-use crate::storage::reading::read_ahead::ReadAhead;
-use crate::storage::reading::reader::{ReadError, read_batches};
-use crate::storage::reading::record_steps::inflate_next;
+use crate::log::{Floor, SegmentKey, SegmentRead, SegmentView};
+use crate::reading::batch_selection::Wanted;
+use crate::reading::read_ahead::ReadAhead;
+use crate::reading::reader::{ReadError, read_batches};
+use crate::reading::record_steps::inflate_next;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_base::record::InflateBounds;
 use corelog_base::record::header::RecordBatchHeader;
 use corelog_base::record::records::RecordReader;
+use corelog_io::executor;
 
 /// What one segment says of its largest timestamp.
 pub enum NewestOf {

@@ -14,16 +14,16 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::io::clock::{Clock, Monotonic};
-use crate::io::disk::{DiskError, DiskOperation, FileWatch, LogFile, OpenMode};
-use crate::io::event::Event;
-use crate::io::executor;
-use crate::io::os_error::Shortage;
-use crate::storage::log::{LogId, SegmentKey};
-use crate::storage::reading::descriptor_queue::DescriptorQueue;
-use crate::storage::reading::descriptor_queue::OPEN_FILE_RETRY_MS;
-use crate::storage::reading::retired_files::{Retired, RetiredFiles};
+use crate::log::{LogId, SegmentKey};
+use crate::reading::descriptor_queue::DescriptorQueue;
+use crate::reading::descriptor_queue::OPEN_FILE_RETRY_MS;
+use crate::reading::retired_files::{Retired, RetiredFiles};
 use corelog_base::model::Offset;
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_io::disk::{DiskError, DiskOperation, FileWatch, LogFile, OpenMode};
+use corelog_io::event::Event;
+use corelog_io::executor;
+use corelog_io::os_error::Shortage;
 
 /// How long whoever wants a segment file waits for a descriptor. After that it is told that they are short: a read is refused with
 /// KAFKA_STORAGE_ERROR, a batch that is in the log already waits on, and no further one is taken.
@@ -418,9 +418,9 @@ impl Inner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::disk::test_directory;
-    use crate::io::executor::{block_on, spawn_local, yield_now};
     use corelog_base::model::Offset;
+    use corelog_io::disk::test_directory;
+    use corelog_io::executor::{block_on, spawn_local, yield_now};
 
     const LIMIT: usize = 3;
 

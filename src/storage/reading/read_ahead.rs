@@ -14,16 +14,16 @@ use bytes::Bytes;
 use rustc_hash::FxHashMap;
 use smallvec::SmallVec;
 
-use crate::io::clock::Clock;
-use crate::io::disk::{DiskError, DiskOperation, OpenMode};
-use crate::io::executor;
-use crate::storage::cache::{Block, BlockKey, Cache, Retention};
-use crate::storage::log::SegmentKey;
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::open_files::{OpenFiles, SegmentFile};
+use crate::cache::{Block, BlockKey, Cache, Retention};
+use crate::log::SegmentKey;
+use crate::reading::byte_run::ByteRun;
+use crate::reading::open_files::{OpenFiles, SegmentFile};
 use corelog_base::metrics::{Counter, ShardMetrics};
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{PAGE_BYTES, READ_BLOCK_BYTES};
+use corelog_io::clock::Clock;
+use corelog_io::disk::{DiskError, DiskOperation, OpenMode};
+use corelog_io::executor;
 
 /// Reads from the disk that tell how many segments are read at present. More segments than that share what is kept as if they were so many.
 const RECENT_READS_MAX: usize = 1024;
@@ -308,7 +308,7 @@ fn part_to_load(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::log::LogId;
+    use crate::log::LogId;
     use corelog_base::model::Offset;
 
     const BLOCK: u64 = READ_BLOCK_BYTES as u64;

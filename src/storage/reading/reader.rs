@@ -1,21 +1,21 @@
 //! Reads batches from disk. The reader looks up a position in the sparse index, then skips from batch header to batch header.
 
-use crate::io::disk::DiskError;
-use crate::io::executor;
-use crate::io::file_error::FileError;
-use crate::io::os_error::Shortage;
-use crate::storage::log::{Floor, SegmentRead, SegmentView};
-use crate::storage::reading::batch_selection::{Selection, Wanted, select_in_order};
-use crate::storage::reading::byte_run::ByteRun;
-use crate::storage::reading::offset_order::OffsetOrder;
-use crate::storage::reading::read_ahead::{ReadAhead, SourceBlocks};
-use crate::storage::reading::read_steps::ReadSteps;
-use crate::storage::reading::record_steps::inflate_next;
+use crate::log::{Floor, SegmentRead, SegmentView};
+use crate::reading::batch_selection::{Selection, Wanted, select_in_order};
+use crate::reading::byte_run::ByteRun;
+use crate::reading::offset_order::OffsetOrder;
+use crate::reading::read_ahead::{ReadAhead, SourceBlocks};
+use crate::reading::read_steps::ReadSteps;
+use crate::reading::record_steps::inflate_next;
 use corelog_base::model::limits::{READ_BLOCK_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_base::record::InflateBounds;
 use corelog_base::record::header::{CrcCheck, RecordBatchHeader};
 use corelog_base::record::records::{RecordReader, RecordsError};
+use corelog_io::disk::DiskError;
+use corelog_io::executor;
+use corelog_io::file_error::FileError;
+use corelog_io::os_error::Shortage;
 
 /// Bytes of a batch read from the disk whose checksum is computed before others may run.
 const READ_CHECKED_BYTES_PER_SLICE: usize = 256 * 1024;

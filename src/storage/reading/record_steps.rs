@@ -1,5 +1,5 @@
-use crate::io::executor;
 use corelog_base::record::records::{RecordReader, RecordsError};
+use corelog_io::executor;
 
 /// How much a reader of stored records inflates of a large one before others may run.
 const INFLATE_STEP_BYTES: usize = 256 * 1024;

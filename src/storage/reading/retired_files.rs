@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use rustc_hash::FxHashSet;
 
-use crate::storage::log::{LogId, SegmentKey};
+use crate::log::{LogId, SegmentKey};
 
 /// What will not be opened again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]

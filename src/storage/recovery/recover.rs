@@ -3,10 +3,10 @@ use std::path::{Path, PathBuf};
 
 use tracing::{debug, error, info};
 
-use crate::io::fs::File;
-use crate::io::planted::Planted;
-use crate::storage::transactions::index_file;
+use crate::transactions::index_file;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, TopicPartition};
+use corelog_io::fs::File;
+use corelog_io::planted::Planted;
 
 pub use super::recovered::{
     ActiveSegmentInfo, Cut, CutReason, DamagedSegment, FoundLog, Recovered, SealedSegmentInfo,
@@ -16,19 +16,17 @@ use super::replay::Replay;
 use super::scan::{ScanEnd, ScanStop};
 use super::truncation;
 use super::unfinished::ends_at_damage;
-use crate::io::dir;
-use crate::io::fault_point;
-use crate::io::file_error::{FileError, SYNC_LOG};
-use crate::storage::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
-use crate::storage::cleaner::swap;
-use crate::storage::directory::partition_files::{
-    self, PartitionFiles, remove_segment, written_at,
-};
-use crate::storage::index::index_files;
-use crate::storage::index::offset_index::SegmentEnd;
-use crate::storage::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
-use crate::storage::segment::abandoned_segments::{AbandonedSegment, holds_nothing};
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
+use crate::cleaner::swap;
+use crate::directory::partition_files::{self, PartitionFiles, remove_segment, written_at};
+use crate::index::index_files;
+use crate::index::offset_index::SegmentEnd;
+use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
+use crate::segment::abandoned_segments::{AbandonedSegment, holds_nothing};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use corelog_io::dir;
+use corelog_io::fault_point;
+use corelog_io::file_error::{FileError, SYNC_LOG};
 
 mod new_point;
 

@@ -4,15 +4,15 @@ use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 
 use super::recovery_start::Distrust;
 use super::scan::{BadBatch, ScanStop};
-use crate::io::dir;
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::RecoveryPoint;
-use crate::storage::directory::partition_files;
-use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use crate::storage::index::time_index::TimeIndexEntry;
-use crate::storage::leader_epochs::LeaderEpochs;
-use crate::storage::producers::producer_state::ProducerState;
-use crate::storage::segment::segment_times::SegmentTimes;
+use crate::checkpoint::RecoveryPoint;
+use crate::directory::partition_files;
+use crate::index::index_builder::{IndexBuilder, IndexLengths};
+use crate::index::time_index::TimeIndexEntry;
+use crate::leader_epochs::LeaderEpochs;
+use crate::producers::producer_state::ProducerState;
+use crate::segment::segment_times::SegmentTimes;
+use corelog_io::dir;
+use corelog_io::file_error::FileError;
 
 /// A partition's log as it may be appended to and read again.
 #[derive(Debug)]

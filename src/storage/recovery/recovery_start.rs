@@ -4,19 +4,19 @@ use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 
 use super::recover::RecoveryRules;
 use super::scan::ScanStart;
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::{CheckpointDamage, RecoveryPoint};
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use crate::storage::index::index_files;
-use crate::storage::index::offset_index::{IndexDamage, SegmentEnd};
-use crate::storage::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
-use crate::storage::producers::producer_snapshot::{self, SnapshotDamage};
-use crate::storage::producers::producer_state::ProducerState;
+use crate::checkpoint::{CheckpointDamage, RecoveryPoint};
+use crate::directory::partition_files::PartitionFiles;
+use crate::index::index_builder::{IndexBuilder, IndexLengths};
+use crate::index::index_files;
+use crate::index::offset_index::{IndexDamage, SegmentEnd};
+use crate::leader_epochs::{LeaderEpochs, LeaderEpochsDamage};
+use crate::producers::producer_snapshot::{self, SnapshotDamage};
+use crate::producers::producer_state::ProducerState;
+use corelog_io::file_error::FileError;
 
 /// From where recovery reads forward, and the state up to there.
 #[derive(Debug)]
-pub(in crate::storage) struct RecoveryStart {
+pub(crate) struct RecoveryStart {
     pub scan: ScanStart,
     pub indexes: IndexBuilder,
     pub epochs: LeaderEpochs,

@@ -1,7 +1,7 @@
 use std::path::Path;
 
-use crate::storage::transactions::marker_reader::MarkerReader;
-use crate::storage::transactions::transaction_state::TransactionState;
+use crate::transactions::marker_reader::MarkerReader;
+use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{FilePosition, Offset};
 use corelog_base::record::RecordBatchHeader;
 
@@ -10,18 +10,18 @@ use super::recovery_start::RecoveryStart;
 use super::scan::{ScanEnd, ScanStart, ScanStop, scan_file};
 use super::sealed_scan::scan_sealed;
 use super::truncation::log_path;
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::RecoveryPoint;
-use crate::storage::directory::partition_files::{PartitionFiles, written_at};
-use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use crate::storage::index::index_files::IndexTail;
-use crate::storage::leader_epochs::LeaderEpochs;
-use crate::storage::producers::producer_state::ProducerState;
+use crate::checkpoint::RecoveryPoint;
+use crate::directory::partition_files::{PartitionFiles, written_at};
+use crate::index::index_builder::{IndexBuilder, IndexLengths};
+use crate::index::index_files::IndexTail;
+use crate::leader_epochs::LeaderEpochs;
+use crate::producers::producer_state::ProducerState;
+use corelog_io::file_error::FileError;
 
 /// The log as reading it forward from a start shows it. Nothing is cut or removed yet: the whole indexes of segments that
 /// are complete are all that is written.
 #[derive(Debug)]
-pub(in crate::storage) struct Replay {
+pub(crate) struct Replay {
     /// The segments that were read to their end and continue in the next one.
     pub sealed: Vec<SealedSegmentInfo>,
     /// The segment in which the log ends, and where.

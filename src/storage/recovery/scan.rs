@@ -1,14 +1,14 @@
 use std::io::{self, BufRead, BufReader, Seek, SeekFrom};
 use std::path::Path;
 
-use crate::io::fs::File;
-use crate::io::planted::Planted;
 use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 use corelog_base::record::header::CRC_COVERS_FROM;
 use corelog_base::record::{HeaderError, RecordBatchHeader};
+use corelog_io::fs::File;
+use corelog_io::planted::Planted;
 
-use crate::io::file_error::FileError;
+use corelog_io::file_error::FileError;
 
 /// Where a scan of a segment starts, and what it knows of the log in front of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -7,7 +7,7 @@ use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 use corelog_base::record::RecordBatchHeader;
 
 use super::scan::{BadBatch, ScanEnd, ScanStart, ScanStop, scan_cleaned_file, scan_file};
-use crate::io::file_error::FileError;
+use corelog_io::file_error::FileError;
 
 /// Scans a segment that another one follows, at `segment_end`. Gaps are taken for compaction's if everything behind the first one is whole
 /// and leads to the segment's end, which compaction never takes away. Otherwise the first one is where the segment is damaged: a base

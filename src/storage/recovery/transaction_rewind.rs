@@ -3,12 +3,12 @@
 use std::ops::Range;
 use std::path::Path;
 
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::recovery::scan::ScanStart;
-use crate::storage::recovery::sealed_scan::scan_sealed;
-use crate::storage::recovery::truncation::{TruncationError, log_path};
-use crate::storage::transactions::marker_reader::MarkerReader;
-use crate::storage::transactions::transaction_state::TransactionState;
+use crate::directory::partition_files::PartitionFiles;
+use crate::recovery::scan::ScanStart;
+use crate::recovery::sealed_scan::scan_sealed;
+use crate::recovery::truncation::{TruncationError, log_path};
+use crate::transactions::marker_reader::MarkerReader;
+use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{LeaderEpoch, Offset};
 
 pub(super) struct Rewound {

@@ -14,28 +14,26 @@ use std::path::{Path, PathBuf};
 
 use rustc_hash::FxHashMap;
 
-use crate::io::file_error::{FileError, SYNC_LOG};
-use crate::io::fs::{self, File};
-use crate::io::planted::Planted;
-use crate::io::{atomic_file, dir, fault_point};
-use crate::storage::checkpoint::{
-    CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint,
-};
-use crate::storage::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
-use crate::storage::cleaner::{self, swap};
-use crate::storage::directory::partition_files::{self, PartitionFiles};
-use crate::storage::index::index_builder::IndexBuilder;
-use crate::storage::index::index_files::{self, IndexTail};
-use crate::storage::index::offset_index::SegmentEnd;
-use crate::storage::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
-use crate::storage::producers::producer_snapshot;
-use crate::storage::producers::producer_state::{ProducerBatch, ProducerState};
-use crate::storage::recovery::sealed_scan::has_compaction_gaps;
-use crate::storage::recovery::transaction_rewind::rewind;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::checkpoint::{CHECKPOINT_FILE, CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
+use crate::cleaner::checkpoint::CLEANER_CHECKPOINT_FILE;
+use crate::cleaner::{self, swap};
+use crate::directory::partition_files::{self, PartitionFiles};
+use crate::index::index_builder::IndexBuilder;
+use crate::index::index_files::{self, IndexTail};
+use crate::index::offset_index::SegmentEnd;
+use crate::leader_epochs::{LEADER_EPOCHS_FILE, LeaderEpochs};
+use crate::producers::producer_snapshot;
+use crate::producers::producer_state::{ProducerBatch, ProducerState};
+use crate::recovery::sealed_scan::has_compaction_gaps;
+use crate::recovery::transaction_rewind::rewind;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::file_error::{FileError, SYNC_LOG};
+use corelog_io::fs::{self, File};
+use corelog_io::planted::Planted;
+use corelog_io::{atomic_file, dir, fault_point};
 
 /// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
 const UNDER_WAY_FILE: &str = "truncating";

@@ -4,10 +4,10 @@
 use std::path::Path;
 
 use super::scan::{BadBatch, ScanEnd, ScanStop};
-use crate::io::file_error::FileError;
-use crate::io::fs::File;
 use corelog_base::model::limits::{PAGE_BYTES, RECORD_BATCH_HEADER_BYTES};
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
 
 /// How much is looked at of what should be unwritten.
 const ZEROS_CHECKED_BYTES: u64 = 16 * PAGE_BYTES as u64;
@@ -49,7 +49,7 @@ pub(super) fn ends_at_damage(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::storage::recovery::scan::{ScanStart, scan_file};
+    use crate::recovery::scan::{ScanStart, scan_file};
     use corelog_base::model::{LeaderEpoch, Offset, TimestampMs};
     use corelog_base::record::encode::BatchBuilder;
 

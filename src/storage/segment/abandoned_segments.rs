@@ -12,18 +12,18 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::io::fs::{self, File};
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
+use corelog_io::fs::{self, File};
 
 use super::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::RecoveryPoint;
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::recovery::scan::{ScanStart, scan_cleaned_file};
+use crate::checkpoint::RecoveryPoint;
+use crate::directory::partition_files::PartitionFiles;
+use crate::recovery::scan::{ScanStart, scan_cleaned_file};
+use corelog_io::file_error::FileError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(in crate::storage) struct AbandonedSegment {
+pub(crate) struct AbandonedSegment {
     pub base_offset: Offset,
     /// The segment in which the log continued.
     pub within: Offset,
@@ -105,7 +105,7 @@ impl Before {
 }
 
 /// Whether a segment's file has no batch at its start: it is empty, or space that was allocated and never written.
-pub(in crate::storage) fn holds_nothing(
+pub(crate) fn holds_nothing(
     dir: &Path,
     base_offset: Offset,
     size_bytes: u64,

@@ -3,13 +3,13 @@
 use std::cell::OnceCell;
 use std::path::PathBuf;
 
-use crate::io::random;
-use crate::storage::index::index_builder::{IndexBuilder, IndexLengths};
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::storage::segment::segment_times::SegmentTimes;
-use crate::storage::segment::space::PreparedSpace;
+use crate::index::index_builder::{IndexBuilder, IndexLengths};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::segment::segment_times::SegmentTimes;
+use crate::segment::space::PreparedSpace;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 use corelog_base::record::header::RecordBatchHeader;
+use corelog_io::random;
 
 /// When a segment must end, from the topic's settings.
 #[derive(Clone, Copy, Debug)]

@@ -12,12 +12,12 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::io::atomic_file;
-use crate::io::fault_point;
-use crate::io::file_error::FileError;
-use crate::io::fs;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName, spare_file};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName, spare_file};
 use corelog_base::model::Offset;
+use corelog_io::atomic_file;
+use corelog_io::fault_point;
+use corelog_io::file_error::FileError;
+use corelog_io::fs;
 
 /// The two names of a segment that is about to be.
 #[derive(Clone, Debug)]
@@ -70,7 +70,7 @@ mod tests {
     use std::fs;
 
     use super::*;
-    use crate::io::fault_point::planned::{self, Fault};
+    use corelog_io::fault_point::planned::{self, Fault};
     use std::io::ErrorKind;
 
     fn names(dir: &Path) -> Vec<String> {

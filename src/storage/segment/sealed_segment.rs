@@ -4,13 +4,13 @@ use std::cell::{Cell, RefCell};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use crate::io::event::Event;
-use crate::io::file_error::FileError;
-use crate::storage::index::offset_index::SegmentEnd;
-use crate::storage::index::segment_indexes::SegmentIndexes;
-use crate::storage::log::{LogId, SegmentKey};
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::index::offset_index::SegmentEnd;
+use crate::index::segment_indexes::SegmentIndexes;
+use crate::log::{LogId, SegmentKey};
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
+use corelog_io::event::Event;
+use corelog_io::file_error::FileError;
 
 pub struct SealedSegment {
     base_offset: Offset,
@@ -136,7 +136,7 @@ impl SealedSegment {
         }
         let load = move || SegmentIndexes::load(&directory, base_offset, end, interval_bytes);
         self.loading_count.set(self.loading_count.get() + 1);
-        let indexes = crate::io::blocking::run(load).await;
+        let indexes = corelog_io::blocking::run(load).await;
         self.loading_count.set(self.loading_count.get() - 1);
         self.loaded.notify();
         let (indexes, is_stored) = indexes?;

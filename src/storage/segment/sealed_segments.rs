@@ -9,11 +9,11 @@ use std::collections::VecDeque;
 use std::path::PathBuf;
 use std::rc::Rc;
 
-use crate::storage::cleaner::segment_group::SegmentGroup;
-use crate::storage::index::index_files::IndexTail;
-use crate::storage::log::SegmentKey;
-use crate::storage::retention::{Due, RetentionRules, SegmentAge};
-use crate::storage::segment::sealed_segment::SealedSegment;
+use crate::cleaner::segment_group::SegmentGroup;
+use crate::index::index_files::IndexTail;
+use crate::log::SegmentKey;
+use crate::retention::{Due, RetentionRules, SegmentAge};
+use crate::segment::sealed_segment::SealedSegment;
 use corelog_base::model::{FilePosition, Offset, TimestampMs};
 
 /// A segment whose last write has completed: to be cut to its length, its indexes to be stored.

@@ -9,7 +9,7 @@ const DIGITS: usize = 20;
 pub const DELETED_SUFFIX: &str = ".deleted";
 
 /// The end of a file's name that was being written when the process died; it never was part of the log.
-pub use crate::io::atomic_file::UNFINISHED_SUFFIX;
+pub use corelog_io::atomic_file::UNFINISHED_SUFFIX;
 
 /// The end of a file's name that compaction writes; it becomes part of the log only by a swap.
 pub const CLEANED_SUFFIX: &str = ".cleaned";

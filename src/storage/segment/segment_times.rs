@@ -1,11 +1,11 @@
 use std::path::Path;
 
-use crate::io::fs::File;
 use corelog_base::model::TimestampMs;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::record::RecordBatchHeader;
+use corelog_io::fs::File;
 
-use crate::io::file_error::FileError;
+use corelog_io::file_error::FileError;
 
 /// What an active segment's age goes by. Kafka's rule for `segment.ms`: the records' own time says how much a segment spans, from its
 /// first batch to the one that comes; the wall clock counts only where the first batch has no timestamp. So records of long ago do not

@@ -6,9 +6,9 @@ use corelog_base::model::limits::{RECORD_BATCH_HEADER_BYTES, SCAN_BUFFER_BYTES};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::header::CRC_COVERS_FROM;
 
-use crate::io::file_error::FileError;
-use crate::storage::journal::overlay::{OverlaidFile, SegmentOverlay};
-use crate::storage::recovery::scan::BadBatch;
+use crate::journal::overlay::{OverlaidFile, SegmentOverlay};
+use crate::recovery::scan::BadBatch;
+use corelog_io::file_error::FileError;
 
 /// Reads a segment file for whoever looks into it: batch by batch, also past those that a scan would stop at, as long as their
 /// lengths still tell where the next one starts.

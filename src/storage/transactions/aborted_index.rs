@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Range;
 
-use crate::io::checksum_frame::checksum;
-use crate::storage::transactions::index_file::{self, IndexChanges};
+use crate::transactions::index_file::{self, IndexChanges};
 use corelog_base::model::{Offset, ProducerId};
+use corelog_io::checksum_frame::checksum;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct AbortedTransaction {
@@ -55,7 +55,7 @@ pub struct AbortedIndex {
 
 impl AbortedIndex {
     /// The index below `end`, from the content of its files. `None` if that does not match `digest`.
-    pub(in crate::storage) fn restored(
+    pub(crate) fn restored(
         files: Vec<(Offset, Vec<AbortedTransaction>)>,
         digest: IndexDigest,
         end: Offset,
@@ -167,7 +167,7 @@ impl AbortedIndex {
     }
 
     /// Records that a file exists. Unless its entries were restored from it, the next checkpoint rewrites or removes it.
-    pub(in crate::storage) fn note_file(&mut self, base_offset: Offset) {
+    pub(crate) fn note_file(&mut self, base_offset: Offset) {
         self.saved
             .entry(base_offset)
             .or_insert(FileSummary::OUTDATED);

@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use rustc_hash::FxHashSet;
 
-use crate::storage::transactions::aborted_index::AbortedIndex;
+use crate::transactions::aborted_index::AbortedIndex;
 use corelog_base::model::{Offset, ProducerId, TransactionOutcome};
 use corelog_base::record::{RecordBatchHeader, marker};
 

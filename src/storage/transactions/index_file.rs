@@ -6,14 +6,14 @@
 
 use std::path::{Path, PathBuf};
 
-use crate::io::atomic_file;
-use crate::io::file_error::FileError;
-use crate::storage::directory::partition_files::PartitionFiles;
-use crate::storage::segment::segment_name::{SegmentFileKind, SegmentFileName};
-use crate::storage::transactions::aborted_index::{
+use crate::directory::partition_files::PartitionFiles;
+use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::transactions::aborted_index::{
     AbortedIndex, AbortedTransaction, IndexDigest, SavedFiles,
 };
 use corelog_base::model::{Offset, ProducerId};
+use corelog_io::atomic_file;
+use corelog_io::file_error::FileError;
 
 pub const ENTRY_BYTES: usize = 34;
 
@@ -110,7 +110,7 @@ pub fn listed(files: &PartitionFiles) -> impl Iterator<Item = Offset> {
 }
 
 /// Reads the index that a producer snapshot at `end` describes with `digest`. Blocks.
-pub(in crate::storage) fn load(
+pub(crate) fn load(
     dir: &Path,
     digest: IndexDigest,
     end: Offset,

@@ -2,12 +2,12 @@
 
 use std::path::PathBuf;
 
-use crate::io::file_error::FileError;
-use crate::io::fs::File;
-use crate::storage::transactions::transaction_state::TransactionState;
+use crate::transactions::transaction_state::TransactionState;
 use corelog_base::model::{FilePosition, LogMark, Offset, TimestampMs};
 use corelog_base::record::RecordBatchHeader;
 use corelog_base::record::marker::{self, MARKER_BYTES_MAX};
+use corelog_io::file_error::FileError;
+use corelog_io::fs::File;
 
 pub struct MarkerReader {
     segment: Offset,

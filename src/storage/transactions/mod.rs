@@ -9,6 +9,6 @@
 pub mod aborted_index;
 pub mod index_check;
 pub mod index_file;
-pub(in crate::storage) mod marker_reader;
-pub(in crate::storage) mod stored_state;
+pub(crate) mod marker_reader;
+pub(crate) mod stored_state;
 pub mod transaction_state;

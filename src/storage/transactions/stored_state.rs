@@ -1,8 +1,8 @@
 //! The transactions' part of a producer snapshot. The aborted transactions themselves are in the `.txnindex` files.
 
-use crate::storage::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
-use crate::storage::transactions::aborted_index::IndexDigest;
-use crate::storage::transactions::transaction_state::{
+use crate::producers::producer_state::PRODUCERS_PER_PARTITION_MAX;
+use crate::transactions::aborted_index::IndexDigest;
+use crate::transactions::transaction_state::{
     Change, OpenTransaction, TransactionState, TransactionalProducer, UNCOMMITTED_CHANGES_MAX,
 };
 use corelog_base::model::{

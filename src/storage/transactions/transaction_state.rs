@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use rustc_hash::FxHashMap;
 
-use crate::storage::producers::producer_state::{Expiry, PRODUCERS_PER_PARTITION_MAX};
-use crate::storage::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
+use crate::producers::producer_state::{Expiry, PRODUCERS_PER_PARTITION_MAX};
+use crate::transactions::aborted_index::{AbortedIndex, AbortedTransaction};
 use corelog_base::model::{
     CoordinatorEpoch, LogMark, Marker, Offset, ProducerEpoch, ProducerId, TimestampMs,
     TransactionOutcome,
@@ -280,7 +280,7 @@ impl TransactionState {
         }
     }
 
-    pub(in crate::storage) fn expire(&mut self, expiry: Expiry) {
+    pub(crate) fn expire(&mut self, expiry: Expiry) {
         self.producers.retain(|_, row| !row.has_expired(expiry));
         self.producers.shrink_to(2 * self.producers.len());
         self.changes.shrink_to(2 * self.changes.len());
@@ -309,7 +309,7 @@ impl TransactionState {
 
     /// The log was truncated to `end`, below the high watermark, and `replayed` is the state of what remains. The index keeps its
     /// entries, so that it still matches its files.
-    pub(in crate::storage) fn replace_with(&mut self, replayed: Self, end: Offset) {
+    pub(crate) fn replace_with(&mut self, replayed: Self, end: Offset) {
         let aborted = std::mem::take(&mut self.aborted);
         *self = Self {
             aborted,

@@ -1,4 +1,4 @@
-use corelog::client::security::SecurityConfigError;
+use corelog_client::security::SecurityConfigError;
 
 use crate::kafka::client::error::ClientError;
 use crate::setup::run_flags::ArgvError;

@@ -1,6 +1,6 @@
 //! Why there are no unit costs.
 
-use corelog::client::security::SecurityConfigError;
+use corelog_client::security::SecurityConfigError;
 
 use crate::commands::run::RunError;
 use crate::input::quantity::Bytes;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, value_parser};
-use corelog::client::security::SecurityArguments;
+use corelog_client::security::SecurityArguments;
 
 use super::error::UnitCostsError;
 use crate::input::bootstrap;

@@ -1,6 +1,6 @@
 //! What TLS adds to a broker's CPU per GB: the same load through a plaintext and a TLS listener, in alternating runs.
 
-use corelog::client::security::SecurityArguments;
+use corelog_client::security::SecurityArguments;
 use serde::Serialize;
 
 use super::error::UnitCostsError;

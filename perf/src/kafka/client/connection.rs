@@ -4,12 +4,12 @@
 use std::sync::{LazyLock, RwLock};
 use std::time::Duration;
 
-use corelog::client::connection::{self, ClientOptions, Sent, ServedVersions};
-use corelog::client::security::Security;
+use corelog_client::connection::{self, ClientOptions, Sent, ServedVersions};
+use corelog_client::security::Security;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::Request;
 
-pub use corelog::client::connection::{NonblockingConnection, Traffic, frame_size};
+pub use corelog_client::connection::{NonblockingConnection, Traffic, frame_size};
 
 use super::error::ClientError;
 

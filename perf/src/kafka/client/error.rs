@@ -1,1 +1,1 @@
-pub use corelog::client::error::{ClientError, ErrorCode};
+pub use corelog_client::error::{ClientError, ErrorCode};

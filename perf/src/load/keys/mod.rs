@@ -4,7 +4,7 @@
 
 mod distributor;
 
-pub use corelog::client::murmur2::partition_of;
+pub use corelog_client::murmur2::partition_of;
 pub use distributor::KeyDistributor;
 
 /// Which keys the records have.

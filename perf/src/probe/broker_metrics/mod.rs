@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use corelog::client::security::Security;
+use corelog_client::security::Security;
 use ureq::http::StatusCode;
 
 use self::exposition::{Sample, samples};

@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::time::Duration;
 
-use corelog::client::security::is_security_property;
+use corelog_client::security::is_security_property;
 
 use self::properties::Properties;
 use crate::input::settings_file::{FileError, SettingsFile};

@@ -1,6 +1,6 @@
 //! What flags and files together must not say.
 
-use corelog::client::security::SecurityConfigError;
+use corelog_client::security::SecurityConfigError;
 
 use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX};
 use crate::input::settings_file::FileError;

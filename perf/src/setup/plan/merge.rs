@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use corelog::client::security::Security;
+use corelog_client::security::Security;
 
 use super::check::{IDEMPOTENT_IN_FLIGHT_MAX, ZIPF_EXPONENT_MAX, within};
 use super::client_defaults::ClientDefaults;

@@ -16,7 +16,7 @@ pub use error::PlanError;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use corelog::client::security::Security;
+use corelog_client::security::Security;
 
 use crate::input::replay_from::ReplayFrom;
 use crate::kafka::client::fetch::FetchLimits;

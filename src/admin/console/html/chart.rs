@@ -5,7 +5,7 @@ use std::fmt::Write;
 use maud::{Markup, html};
 
 use super::units;
-use crate::admin::console::history::Point;
+use crate::console::history::Point;
 
 /// The label of a line and its value at a point. `None` leaves a gap.
 pub type Line = (&'static str, fn(&Point) -> Option<f32>);

@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 
 use super::units;
-use crate::admin::console::query::{Paged, Query};
+use crate::console::query::{Paged, Query};
 
 /// The heading of a column. Cells of a `Number` or `Sorted` column have the class `n`.
 #[derive(Clone, Copy)]

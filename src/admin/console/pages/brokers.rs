@@ -6,19 +6,19 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError};
-use crate::admin::cluster_state::controller;
-use crate::admin::console::html::parts::{self, Tone, badge};
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::{pager, search, table};
-use crate::admin::console::html::units::{self, UNKNOWN, known, length};
-use crate::admin::console::query::{Paged, Query};
-use crate::admin::console::survey::{Coverage, Nodes, Surveyed};
-use crate::client::log_dirs::DiskSpace;
-use crate::controller::ClusterView;
-use crate::health::{DiskState, NEARLY_FULL_RATIO};
-use crate::metadata::Member;
+use crate::cluster_state::controller;
+use crate::console::html::parts::{self, Tone, badge};
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::{pager, search, table};
+use crate::console::html::units::{self, UNKNOWN, known, length};
+use crate::console::query::{Paged, Query};
+use crate::console::survey::{Coverage, Nodes, Surveyed};
 use corelog_base::metrics::{Gauge, MetricsRegistry};
 use corelog_base::model::NodeId;
+use corelog_client::log_dirs::DiskSpace;
+use corelog_controller::ClusterView;
+use corelog_metadata::Member;
+use corelog_metadata::health::{DiskState, NEARLY_FULL_RATIO};
 
 #[derive(Serialize)]
 pub struct Brokers {

@@ -5,13 +5,13 @@ use serde::Serialize;
 
 use super::groups::state_badge;
 use super::{Context, Page, PageError};
-use crate::admin::console::html::parts::{self, fact, name};
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::{pager, search, table};
-use crate::admin::console::html::units::{count, duration, known, length};
-use crate::admin::console::query::{Paged, Query};
-use crate::admin::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
-use crate::client::lag::{MemberLag, PartitionLag};
+use crate::console::html::parts::{self, fact, name};
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::{pager, search, table};
+use crate::console::html::units::{count, duration, known, length};
+use crate::console::query::{Paged, Query};
+use crate::console::survey::{Coverage, Failure, GroupDetail, Surveyed};
+use corelog_client::lag::{MemberLag, PartitionLag};
 
 /// The search finds further members.
 const MEMBERS_LISTED_MAX: usize = 200;

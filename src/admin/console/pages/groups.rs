@@ -4,12 +4,12 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::{Context, Page};
-use crate::admin::console::html::parts::{self, Tone, badge};
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::{pager, search, table};
-use crate::admin::console::html::units::{count, duration, known, length};
-use crate::admin::console::query::{Paged, Query, link};
-use crate::admin::console::survey::{Coverage, GroupSummary, Surveyed};
+use crate::console::html::parts::{self, Tone, badge};
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::{pager, search, table};
+use crate::console::html::units::{count, duration, known, length};
+use crate::console::query::{Paged, Query, link};
+use crate::console::survey::{Coverage, GroupSummary, Surveyed};
 use corelog_base::model::counted;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 

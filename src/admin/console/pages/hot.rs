@@ -4,17 +4,15 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError};
-use crate::admin::console::html::parts::{self, Tone, share};
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::{pager, table};
-use crate::admin::console::html::units::{
-    byte_rate, count, duration, known, length, percent, rate,
-};
-use crate::admin::console::query::{Paged, Query};
-use crate::admin::console::survey::{Coverage, Surveyed};
-use crate::metadata::Topic;
-use crate::skew::{HotKey, KEYS_VISIBLE_CONFIG, Load, PartitionLoad, ShardLoad, Skew};
+use crate::console::html::parts::{self, Tone, share};
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::{pager, table};
+use crate::console::html::units::{byte_rate, count, duration, known, length, percent, rate};
+use crate::console::query::{Paged, Query};
+use crate::console::survey::{Coverage, Surveyed};
 use corelog_base::model::counted;
+use corelog_client::skew::{HotKey, KEYS_VISIBLE_CONFIG, Load, PartitionLoad, ShardLoad, Skew};
+use corelog_metadata::Topic;
 
 /// A partition or shard with this many times its even share is highlighted.
 const HOT_FACTOR: f64 = 2.0;

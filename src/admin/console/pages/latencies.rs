@@ -7,10 +7,10 @@ use kafka_protocol::messages::ApiKey;
 use maud::{Markup, html};
 use serde::Serialize;
 
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::table;
-use crate::admin::console::html::units::{count, known, latency, size};
-use crate::admin::metrics_page::api_name;
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::table;
+use crate::console::html::units::{count, known, latency, size};
+use crate::metrics_page::api_name;
 use corelog_base::metrics::{ApiFigures, Latency, LatencyHistogram, ShardFigures, Stage};
 
 #[derive(Serialize)]

@@ -28,14 +28,14 @@ use super::Console;
 use super::html::parts;
 use super::query::Query;
 use super::survey::Coverage;
-use crate::admin::cluster_state::cluster_state;
-use crate::admin::viewer::Viewer;
-use crate::authorizer::{Operation, Resource};
-use crate::controller::ClusterView;
-use crate::health::{ClusterState, TopicState};
-use crate::metadata::Topic;
+use crate::cluster_state::cluster_state;
+use crate::viewer::Viewer;
 use corelog_base::config::ConfigError;
 use corelog_base::model::NodeId;
+use corelog_controller::ClusterView;
+use corelog_metadata::Topic;
+use corelog_metadata::authorizer::{Operation, Resource};
+use corelog_metadata::health::{ClusterState, TopicState};
 
 pub(super) trait Page: Serialize {
     fn title(&self) -> String;

@@ -4,14 +4,14 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError, ids};
-use crate::admin::console::html::parts::{self, Tone, fact};
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::{pager, search, table};
-use crate::admin::console::html::units::{UNKNOWN, known, length, size};
-use crate::admin::console::query::{Paged, Query};
-use crate::admin::console::survey::{Coverage, Logs, Surveyed};
-use crate::client::metadata::TopicPartition;
-use crate::metadata::{MetadataImage, Partition};
+use crate::console::html::parts::{self, Tone, fact};
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::{pager, search, table};
+use crate::console::html::units::{UNKNOWN, known, length, size};
+use crate::console::query::{Paged, Query};
+use crate::console::survey::{Coverage, Logs, Surveyed};
+use corelog_client::metadata::TopicPartition;
+use corelog_metadata::{MetadataImage, Partition};
 
 #[derive(Serialize)]
 pub struct Moves {

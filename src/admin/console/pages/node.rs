@@ -6,13 +6,13 @@ use serde::Serialize;
 use super::latencies::Latencies;
 use super::node_summary::{self, Activity, NodeSummary};
 use super::{Context, Page, PageError};
-use crate::admin::console::history::Point;
-use crate::admin::console::html::parts::{Tone, share};
-use crate::admin::console::html::table::Column::{Number, Text};
-use crate::admin::console::html::table::table;
-use crate::admin::console::html::units::{byte_rate, count, rate, size};
-use crate::admin::console::lock;
-use crate::admin::console::query::Query;
+use crate::console::history::Point;
+use crate::console::html::parts::{Tone, share};
+use crate::console::html::table::Column::{Number, Text};
+use crate::console::html::table::table;
+use crate::console::html::units::{byte_rate, count, rate, size};
+use crate::console::lock;
+use crate::console::query::Query;
 
 /// A shard that uses this much of its core is highlighted.
 const BUSY_RATIO: f64 = 0.85;

@@ -6,12 +6,12 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::Context;
-use crate::admin::console::history::Point;
-use crate::admin::console::html::chart::{Line, chart};
-use crate::admin::console::html::parts::{Tone, fact, toned_fact};
-use crate::admin::console::html::units::{self, byte_rate, count, known, percent, size};
-use crate::admin::console::lock;
-use crate::admin::process::ProcessFigures;
+use crate::console::history::Point;
+use crate::console::html::chart::{Line, chart};
+use crate::console::html::parts::{Tone, fact, toned_fact};
+use crate::console::html::units::{self, byte_rate, count, known, percent, size};
+use crate::console::lock;
+use crate::process::ProcessFigures;
 use corelog_base::metrics::{Counter, Gauge, ShardFigures};
 use corelog_base::model::counted;
 

@@ -6,13 +6,13 @@ use serde::Serialize;
 use super::brokers::{self, NodeRow, Quorum};
 use super::node_summary::{self, NodeSummary};
 use super::{Context, Page, PageError};
-use crate::admin::console::history::Point;
-use crate::admin::console::html::parts::{self, Tone, fact, toned_fact};
-use crate::admin::console::html::units::length;
-use crate::admin::console::lock;
-use crate::admin::console::query::Query;
-use crate::admin::console::survey::{Coverage, Nodes, Surveyed};
-use crate::health::{
+use crate::console::history::Point;
+use crate::console::html::parts::{self, Tone, fact, toned_fact};
+use crate::console::html::units::length;
+use crate::console::lock;
+use crate::console::query::Query;
+use crate::console::survey::{Coverage, Nodes, Surveyed};
+use corelog_metadata::health::{
     self, AffectedPartition, ClusterState, HealthReport, Problem, ProblemKind, Verdict,
 };
 

@@ -6,15 +6,15 @@ use maud::{Markup, html};
 use serde::Serialize;
 
 use super::{Context, Page, PageError, ids};
-use crate::admin::console::html::parts::{self, Tone, badge};
-use crate::admin::console::html::table::Column::{Number, Sorted, Text};
-use crate::admin::console::html::table::{pager, search, table, tabs};
-use crate::admin::console::html::units::{byte_rate, count, known, rate, size};
-use crate::admin::console::query::{Paged, Query};
-use crate::admin::console::survey::{Coverage, Logs, Surveyed};
-use crate::client::metadata::TopicPartition;
-use crate::health::{PartitionState, ProblemKind, TopicState};
+use crate::console::html::parts::{self, Tone, badge};
+use crate::console::html::table::Column::{Number, Sorted, Text};
+use crate::console::html::table::{pager, search, table, tabs};
+use crate::console::html::units::{byte_rate, count, known, rate, size};
+use crate::console::query::{Paged, Query};
+use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::model::NodeId;
+use corelog_client::metadata::TopicPartition;
+use corelog_metadata::health::{PartitionState, ProblemKind, TopicState};
 
 #[derive(Serialize)]
 pub struct Partitions {

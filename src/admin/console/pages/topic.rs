@@ -6,16 +6,16 @@ use serde::Serialize;
 use super::partitions::{self, PartitionRow, Scope};
 use super::topics::TopicRow;
 use super::{Context, Page, PageError};
-use crate::admin::cluster_state::topic_state;
-use crate::admin::console::html::parts::{self, Tone, badge, fact};
-use crate::admin::console::html::table::Column::Text;
-use crate::admin::console::html::table::table;
-use crate::admin::console::html::units::{byte_rate, known, length, rate, size};
-use crate::admin::console::query::{Paged, Query, link};
-use crate::admin::console::survey::{Coverage, Logs, Surveyed};
-use crate::authorizer::{Operation, Resource};
-use crate::metadata::Topic;
+use crate::cluster_state::topic_state;
+use crate::console::html::parts::{self, Tone, badge, fact};
+use crate::console::html::table::Column::Text;
+use crate::console::html::table::table;
+use crate::console::html::units::{byte_rate, known, length, rate, size};
+use crate::console::query::{Paged, Query, link};
+use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::config::Source;
+use corelog_metadata::Topic;
+use corelog_metadata::authorizer::{Operation, Resource};
 
 #[derive(Serialize)]
 pub struct TopicPage {

@@ -5,14 +5,14 @@ use serde::Serialize;
 
 use super::partitions::{State, Volume};
 use super::{Context, Page, PageError};
-use crate::admin::console::html::parts;
-use crate::admin::console::html::table::Column::{Number, Sorted, Text};
-use crate::admin::console::html::table::{pager, search, table};
-use crate::admin::console::html::units::{known, length, size};
-use crate::admin::console::query::{Paged, Query};
-use crate::admin::console::survey::{Coverage, Logs, Surveyed};
-use crate::health::TopicState;
+use crate::console::html::parts;
+use crate::console::html::table::Column::{Number, Sorted, Text};
+use crate::console::html::table::{pager, search, table};
+use crate::console::html::units::{known, length, size};
+use crate::console::query::{Paged, Query};
+use crate::console::survey::{Coverage, Logs, Surveyed};
 use corelog_base::model::internal_topic::is_internal;
+use corelog_metadata::health::TopicState;
 
 #[derive(Serialize)]
 pub struct Topics {

@@ -6,19 +6,19 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::SilentBroker;
-use crate::admin::console::lock;
-use crate::admin::own_client;
-use crate::client::cluster::Cluster;
-use crate::client::connection::ClientOptions;
-use crate::client::error::ClientError;
-use crate::client::metadata::{Broker, TopicPartition};
-use crate::client::offsets::OffsetAt;
-use crate::client::security::Security;
-use crate::client::wait::Wait;
-use crate::controller::ClusterView;
-use crate::metadata::{MetadataImage, Partition};
+use crate::console::lock;
+use crate::own_client;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, Offset, PartitionIndex};
+use corelog_client::cluster::Cluster;
+use corelog_client::connection::ClientOptions;
+use corelog_client::error::ClientError;
+use corelog_client::metadata::{Broker, TopicPartition};
+use corelog_client::offsets::OffsetAt;
+use corelog_client::security::Security;
+use corelog_client::wait::Wait;
+use corelog_controller::ClusterView;
+use corelog_metadata::{MetadataImage, Partition};
 
 /// For a connection, and for each request with its retries.
 const TIMEOUT: Duration = Duration::from_secs(2);

@@ -9,16 +9,16 @@ use serde::Serialize;
 
 use super::Failure;
 use super::brokers::Peers;
-use crate::client::cluster::Cluster;
-use crate::client::error::{ClientError, ErrorCode};
-use crate::client::fetch::is_out_of_range;
-use crate::client::groups::ListedGroup;
-use crate::client::lag::{self, Ends, GroupLag};
-use crate::client::metadata::{Broker, TopicPartition};
-use crate::client::offsets::OffsetAt;
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{NodeId, Offset};
 use corelog_base::record::RecordBatchHeader;
+use corelog_client::cluster::Cluster;
+use corelog_client::error::{ClientError, ErrorCode};
+use corelog_client::fetch::is_out_of_range;
+use corelog_client::groups::ListedGroup;
+use corelog_client::lag::{self, Ends, GroupLag};
+use corelog_client::metadata::{Broker, TopicPartition};
+use corelog_client::offsets::OffsetAt;
 
 /// The committed offsets that one survey holds in memory. The lag of further groups is unknown.
 const COMMITTED_OFFSETS_MAX: usize = 200_000;

@@ -5,10 +5,10 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::brokers::Peers;
-use crate::client::metadata::TopicPartition;
-use crate::client::offsets::OffsetAt;
-use crate::client::sizes::ReplicaSizes;
 use corelog_base::model::{NodeId, Offset};
+use corelog_client::metadata::TopicPartition;
+use corelog_client::offsets::OffsetAt;
+use corelog_client::sizes::ReplicaSizes;
 
 /// Without a recent survey to compare with, the logs are read twice, this far apart.
 const FIRST_RATE_INTERVAL: Duration = Duration::from_millis(500);
@@ -138,7 +138,7 @@ impl Logs {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::client::log_dirs::LogDirs;
+    use corelog_client::log_dirs::LogDirs;
 
     /// The records and bytes per second between two readings 10 s apart. Each has a start offset, an end offset and a size.
     fn rate(earlier: (i64, i64, u64), later: (i64, i64, u64)) -> Option<(f64, Option<f64>)> {

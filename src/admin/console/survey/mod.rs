@@ -16,10 +16,10 @@ use std::time::Duration;
 use serde::Serialize;
 
 use super::cached::{Aged, Cached};
-use crate::controller::ClusterView;
-use crate::skew::{self, Skew};
 use brokers::Peers;
 use corelog_base::config::BrokerConfig;
+use corelog_client::skew::{self, Skew};
+use corelog_controller::ClusterView;
 pub(super) use groups::{GroupDetail, GroupSummary};
 pub(super) use logs::Logs;
 pub(super) use nodes::Nodes;

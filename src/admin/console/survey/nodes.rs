@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::brokers::Peers;
-use crate::client::configs::Resource;
-use crate::client::log_dirs::DiskSpace;
 use corelog_base::config::HostPort;
 use corelog_base::model::{NodeId, SecurityProtocol};
+use corelog_client::configs::Resource;
+use corelog_client::log_dirs::DiskSpace;
 
 pub type Nodes = BTreeMap<NodeId, BrokerAnswer>;
 

@@ -1,7 +1,7 @@
 use super::*;
-use crate::metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::BrokerEpoch;
+use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
 
 const DELAY_S: u64 = 60;
 const PARTITION_BYTES: u64 = 10;

@@ -4,12 +4,12 @@ use std::sync::mpsc;
 
 use super::*;
 
-use crate::controller::*;
-use crate::io::clock::Monotonic;
-use crate::metadata::MetadataUpdate;
+use crate::*;
 use corelog_base::config::{AlterOperation, Alteration};
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{NodeId, PartitionIndex, TopicId};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::MetadataUpdate;
 
 struct TestController {
     controller: LonePlanner,

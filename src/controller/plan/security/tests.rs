@@ -1,10 +1,10 @@
 use super::*;
-use crate::controller::log::CHANGE_BYTES_MAX;
-use crate::metadata::{
+use crate::log::CHANGE_BYTES_MAX;
+use corelog_base::model::{ScramCredential, ScramMechanism};
+use corelog_metadata::{
     ClusterId, NodeRecord, Operation, PatternType, Permission, QuotaEntity, QuotaName,
     ResourceType, decode_records, encode_records, layout_version_of,
 };
-use corelog_base::model::{ScramCredential, ScramMechanism};
 
 fn empty() -> MetadataImage {
     MetadataImage::new(ClusterId::from_bits(1))

@@ -3,11 +3,11 @@
 use std::collections::VecDeque;
 
 use super::*;
-use crate::controller::log::founded;
-use crate::metadata::{ClusterId, Member, NodeRecord, Seat};
-use crate::peer::RaftKind;
+use crate::log::founded;
 use corelog_base::config::HostPort;
 use corelog_base::model::NodeId;
+use corelog_metadata::{ClusterId, Member, NodeRecord, Seat};
+use corelog_peer::RaftKind;
 
 const LEADER: DirectoryId = DirectoryId(1);
 const LEARNER: DirectoryId = DirectoryId(2);
@@ -34,7 +34,7 @@ fn start(directory: DirectoryId) -> Quorum {
     let members = [member(LEADER, Seat::Voter), member(LEARNER, Seat::Observer)];
     let snapshot = founded(
         &MetadataImage::new(ClusterId::from_bits(1)),
-        crate::metadata::ClusterLevel::NEWEST,
+        corelog_metadata::ClusterLevel::NEWEST,
         members,
     )
     .unwrap();

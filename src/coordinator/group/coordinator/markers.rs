@@ -1,8 +1,8 @@
 //! Applies transaction markers to the pending offsets of all groups.
 
 use super::Coordinator;
-use crate::io::planted::Planted;
-use crate::model::{ProducerId, TransactionOutcome};
+use corelog_base::model::{ProducerId, TransactionOutcome};
+use corelog_io::planted::Planted;
 
 impl<T> Coordinator<T> {
     /// Commits or drops the producer's pending offsets. The caller passes each marker once it is committed, in log order with the replayed

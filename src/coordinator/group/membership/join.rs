@@ -11,7 +11,7 @@ use crate::group::subscription::subscribed_topics;
 use crate::group::timers::{Alarm, TimerKey};
 use crate::group::turn::Turn;
 use crate::group::write::WriteRefused;
-use crate::model::limits::GIVEN_MEMBER_IDS_PER_GROUP_MAX;
+use corelog_base::model::limits::GIVEN_MEMBER_IDS_PER_GROUP_MAX;
 
 /// How long a new member may wait for its first rebalance, since nothing tells whether its client still lives. Then its join is refused
 /// with UNKNOWN_MEMBER_ID, and it may join again (Kafka's time).
@@ -223,7 +223,7 @@ impl<T> Membership<T> {
     fn topics_of(
         &self,
         protocols: &Protocols,
-    ) -> Option<std::collections::BTreeSet<crate::model::TopicName>> {
+    ) -> Option<std::collections::BTreeSet<corelog_base::model::TopicName>> {
         let protocol = self.protocol.as_deref().filter(|_| self.is_consumers())?;
         subscribed_topics(&protocols.metadata(protocol))
     }

@@ -25,7 +25,7 @@ use super::subscription::subscribed_topics;
 use super::timers::{Alarm, TimerKey};
 use super::turn::Turn;
 use super::write::GroupRecord;
-use crate::model::{TimestampMs, TopicName};
+use corelog_base::model::{TimestampMs, TopicName};
 use rebalance::InitialDelay;
 
 /// The protocol type whose metadata names topics.

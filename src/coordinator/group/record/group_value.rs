@@ -6,7 +6,7 @@ use super::bad_record::{BadRecord, RecordPart};
 use super::field_reader::FieldReader;
 use super::field_writer::FieldWriter;
 use crate::group::id::Generation;
-use crate::model::TimestampMs;
+use corelog_base::model::TimestampMs;
 
 /// ```text
 ///        protocol type string   generation i32   protocol string?   leader string?

@@ -6,7 +6,7 @@ use super::bad_record::{BadRecord, RecordPart};
 use super::field_reader::FieldReader;
 use super::field_writer::FieldWriter;
 use crate::group::id::GroupId;
-use crate::model::{PartitionIndex, TopicName};
+use corelog_base::model::{PartitionIndex, TopicName};
 
 /// ```text
 /// an offset   version i16 = 1 (0 from long ago)   group string   topic string   partition i32

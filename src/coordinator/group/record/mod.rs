@@ -19,7 +19,7 @@ mod group_value;
 mod key;
 mod offset_value;
 
-use crate::coordinator::{bad_record, field_reader, field_writer};
+use crate::{bad_record, field_reader, field_writer};
 
 pub use bad_record::{BadRecord, RecordPart};
 pub use group_value::{GroupValue, MemberValue};

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::bad_record::{BadRecord, RecordPart};
 use super::field_reader::FieldReader;
 use super::field_writer::FieldWriter;
-use crate::model::{LeaderEpoch, Offset, TimestampMs, TopicId};
+use corelog_base::model::{LeaderEpoch, Offset, TimestampMs, TopicId};
 
 /// ```text
 /// 0      offset i64                      metadata string           commit time i64

@@ -8,7 +8,7 @@ use crate::group::{
     GroupAnswer, GroupError, GroupRequest, GroupRules, GroupState, MemberId, TopicPartitions,
     WriteRefused,
 };
-use crate::model::{LeaderEpoch, PartitionIndex, TopicId, TopicName};
+use corelog_base::model::{LeaderEpoch, PartitionIndex, TopicId, TopicName};
 
 #[test]
 fn an_offset_is_seen_once_it_is_on_disk_and_comes_back_as_it_was() {

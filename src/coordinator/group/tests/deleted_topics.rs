@@ -2,7 +2,7 @@
 
 use super::stage::*;
 use crate::group::{CommitRequest, GroupId, GroupRequest, WriteRefused};
-use crate::model::{TopicId, TopicName};
+use corelog_base::model::{TopicId, TopicName};
 
 const OLD: TopicId = TopicId(uuid::Uuid::from_u128(1));
 const NEW: TopicId = TopicId(uuid::Uuid::from_u128(2));

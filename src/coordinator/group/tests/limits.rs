@@ -9,8 +9,8 @@ use crate::group::coordinator::GROUPS_PER_PARTITION_MAX;
 use crate::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, GroupRules, JoinRequest, MemberId,
 };
-use crate::model::PartitionIndex;
-use crate::model::limits::{GIVEN_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
+use corelog_base::model::PartitionIndex;
+use corelog_base::model::limits::{GIVEN_MEMBER_IDS_PER_GROUP_MAX, GROUP_BYTES_PER_PARTITION_MAX};
 
 #[test]
 fn a_group_takes_no_more_members_than_the_setting_allows() {

@@ -23,7 +23,7 @@ use crate::group::{
     InstanceId, JoinRequest, Joined, LeaveRequest, LeavingMember, MemberId, SyncRequest,
     WriteRefused,
 };
-use crate::model::PartitionIndex;
+use corelog_base::model::PartitionIndex;
 
 const CLIENTS: usize = 6;
 const PARTITIONS: i32 = 7;
@@ -407,6 +407,6 @@ fn run(seed: u64) {
 
 #[test]
 fn whatever_happens_the_groups_rules_hold() {
-    let first = crate::io::random::test_seed();
+    let first = corelog_io::random::test_seed();
     (first..first + 20).for_each(run);
 }

@@ -12,11 +12,11 @@ use crate::group::{
     Joined, LeaveRequest, LeavingMember, MemberId, OffsetToCommit, SyncRequest, Synced,
     WriteRefused,
 };
-use crate::io::clock::Monotonic;
-use crate::model::{
+use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerId, TimestampMs, TopicId, TopicName,
     TransactionOutcome,
 };
+use corelog_io::clock::Monotonic;
 
 pub enum Logged {
     /// With its producer, if it is in a transactional batch.

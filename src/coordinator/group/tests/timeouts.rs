@@ -6,7 +6,7 @@ use crate::group::{
     DeleteOffsetsRequest, GroupAnswer, GroupError, GroupRequest, GroupState, ListRequest, MemberId,
     WriteRefused,
 };
-use crate::model::PartitionIndex;
+use corelog_base::model::PartitionIndex;
 
 const NOT_AVAILABLE: GroupError = GroupError::CoordinatorNotAvailable;
 

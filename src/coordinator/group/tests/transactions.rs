@@ -6,8 +6,8 @@ use crate::group::{
     CommitRequest, DeleteOffsetsRequest, Generation, GroupAnswer, GroupError, GroupRequest,
     InstanceId, MemberId, OffsetTransaction, WriteRefused,
 };
-use crate::model::TransactionOutcome::{Abort, Commit};
-use crate::model::{
+use corelog_base::model::TransactionOutcome::{Abort, Commit};
+use corelog_base::model::{
     PartitionIndex, ProducerEpoch, ProducerId, TopicId, TransactionFlow, TransactionalId,
 };
 

@@ -5,10 +5,10 @@ use std::ops::Bound;
 use std::time::Duration;
 
 use super::{Coordinator, Time};
-use crate::io::clock::Monotonic;
-use crate::io::planted::Planted;
-use crate::model::{TimestampMs, TransactionalId};
 use crate::transaction::{Effects, TransactionError, TransactionState};
+use corelog_base::model::{TimestampMs, TransactionalId};
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
 
 /// How long a request waits for a prepared transaction to complete. At the next check after that it gets `Concurrent`.
 const BLOCKED_FOR_MAX: Duration = Duration::from_millis(750);

@@ -1,12 +1,12 @@
 //! Commits and aborts in both flows.
 
 use super::stage::*;
-use crate::model::TransactionFlow::{Classic, V2};
-use crate::model::TransactionOutcome::{Abort, Commit};
 use crate::transaction::TransactionAnswer::Done;
 use crate::transaction::TransactionError::*;
 use crate::transaction::TransactionState::*;
 use crate::transaction::{PreparedTransaction, TransactionAnswer};
+use corelog_base::model::TransactionFlow::{Classic, V2};
+use corelog_base::model::TransactionOutcome::{Abort, Commit};
 
 #[test]
 fn a_partition_is_verified_only_while_it_is_in_the_open_transaction() {

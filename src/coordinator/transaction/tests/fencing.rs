@@ -1,11 +1,11 @@
 //! InitProducerId, timeouts and expiry.
 
 use super::stage::*;
-use crate::model::TransactionFlow::{Classic, V2};
-use crate::model::TransactionOutcome::{Abort, Commit};
 use crate::transaction::TransactionError::*;
 use crate::transaction::TransactionRequest;
 use crate::transaction::TransactionState::*;
+use corelog_base::model::TransactionFlow::{Classic, V2};
+use corelog_base::model::TransactionOutcome::{Abort, Commit};
 
 const PAST_TIMEOUT_MS: u64 = TIMEOUT_MS as u64 + 1;
 

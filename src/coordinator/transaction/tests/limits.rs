@@ -1,11 +1,11 @@
 //! The limits of a coordinator.
 
 use super::stage::*;
-use crate::model::TransactionFlow::Classic;
-use crate::model::TransactionOutcome::{Abort, Commit};
-use crate::model::{TopicId, TopicPartition, TransactionalId};
 use crate::transaction::TransactionError::{self, InvalidId, InvalidState, InvalidTimeout};
 use crate::transaction::{InitRequest, Limit, Memory, TransactionRequest};
+use corelog_base::model::TransactionFlow::Classic;
+use corelog_base::model::TransactionOutcome::{Abort, Commit};
+use corelog_base::model::{TopicId, TopicPartition, TransactionalId};
 
 fn init_of(id: &str) -> TransactionRequest {
     TransactionRequest::Init(init_request(TransactionalId::new(id), None))

@@ -4,11 +4,11 @@ use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
 use super::stage::*;
-use crate::model::TransactionOutcome::Commit;
-use crate::model::{ProducerId, TimestampMs, TransactionFlow};
 use crate::transaction::TransactionState;
 use crate::transaction::producer_transaction::ProducerTransaction;
 use crate::transaction::record::{decode_key, decode_value, encode_key, encode_value};
+use corelog_base::model::TransactionOutcome::Commit;
+use corelog_base::model::{ProducerId, TimestampMs, TransactionFlow};
 
 fn prepared() -> ProducerTransaction {
     ProducerTransaction {
@@ -65,7 +65,7 @@ fn a_value_of_version_0_names_its_topics() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(crate::io::random::test_seed()), ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(corelog_io::random::test_seed()), ..ProptestConfig::default() })]
 
     #[test]
     fn a_damaged_value_is_refused_or_valid(

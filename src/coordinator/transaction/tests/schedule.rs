@@ -4,11 +4,11 @@
 use std::collections::BTreeMap;
 
 use super::stage::*;
-use crate::coordinator::{WriteOutcome, WriteRefused};
-use crate::model::TransactionFlow::{self, Classic, V2};
-use crate::model::TransactionOutcome::{self, Abort, Commit};
-use crate::model::{ProducerId, TopicPartition};
 use crate::transaction::{Producer, TransactionAnswer, TransactionRequest};
+use crate::{WriteOutcome, WriteRefused};
+use corelog_base::model::TransactionFlow::{self, Classic, V2};
+use corelog_base::model::TransactionOutcome::{self, Abort, Commit};
+use corelog_base::model::{ProducerId, TopicPartition};
 
 type TransactionNumber = u64;
 
@@ -192,7 +192,7 @@ fn run(seed: u64) -> usize {
 
 #[test]
 fn every_transaction_ends_everywhere_with_its_acknowledged_outcome() {
-    let first = crate::io::random::test_seed();
+    let first = corelog_io::random::test_seed();
     let commit_count: usize = (first..first + 100).map(run).sum();
     assert!(commit_count > 500, "only {commit_count} commits");
 }

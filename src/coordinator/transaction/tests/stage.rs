@@ -3,15 +3,15 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
-use crate::config::{BrokerConfig, TransactionConfig};
-use crate::coordinator::WriteOutcome;
-use crate::io::clock::Monotonic;
-use crate::model::{
+use crate::WriteOutcome;
+use crate::transaction::producer_transaction::ProducerTransaction;
+use crate::transaction::*;
+use corelog_base::config::{BrokerConfig, TransactionConfig};
+use corelog_base::model::{
     PartitionIndex, ProducerEpoch, ProducerId, TimestampMs, TopicId, TopicName, TopicPartition,
     TransactionFlow, TransactionOutcome, TransactionalId,
 };
-use crate::transaction::producer_transaction::ProducerTransaction;
-use crate::transaction::*;
+use corelog_io::clock::Monotonic;
 
 pub const TIMEOUT_MS: i32 = 60_000;
 

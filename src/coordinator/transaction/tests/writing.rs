@@ -1,11 +1,11 @@
 //! Answers and markers wait for the log.
 
 use super::stage::*;
-use crate::coordinator::WriteOutcome::{Committed, Refused, TimedOut};
-use crate::coordinator::WriteRefused;
-use crate::model::TransactionFlow::Classic;
-use crate::model::TransactionOutcome::{Abort, Commit};
+use crate::WriteOutcome::{Committed, Refused, TimedOut};
+use crate::WriteRefused;
 use crate::transaction::TransactionError::Unavailable;
+use corelog_base::model::TransactionFlow::Classic;
+use corelog_base::model::TransactionOutcome::{Abort, Commit};
 
 #[test]
 fn no_answer_and_no_marker_precedes_the_commit_of_the_outcome() {

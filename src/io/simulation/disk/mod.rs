@@ -28,7 +28,7 @@ pub use power_loss::PowerLoss;
 
 /// A file or a directory, whatever its names are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(in crate::io) struct Inode(u64);
+pub(crate) struct Inode(u64);
 
 const ROOT: Inode = Inode(1);
 
@@ -100,11 +100,11 @@ struct NameChange {
 
 /// How far a file had been changed at some moment.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::io) struct ChangeMark(u64);
+pub(crate) struct ChangeMark(u64);
 
 /// What the file system says of a file.
 #[derive(Clone, Copy, Debug)]
-pub(in crate::io) struct Stat {
+pub(crate) struct Stat {
     pub size_bytes: u64,
     pub is_directory: bool,
     pub link_count: u64,

@@ -13,9 +13,9 @@ use rand::{RngExt, SeedableRng};
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 
 use super::*;
-use crate::io::executor::{block_on, timeout, yield_now};
-use crate::io::net::{Connection, Reader, bind};
-use crate::io::random::test_seed;
+use crate::executor::{block_on, timeout, yield_now};
+use crate::net::{Connection, Reader, bind};
+use crate::random::test_seed;
 use corelog_base::model::{ClientAuth, KeyStore, Secret, TlsSettings, TrustStore};
 
 /// Only the header is real.

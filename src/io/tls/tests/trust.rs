@@ -8,7 +8,7 @@ use rcgen::{
 };
 
 use super::*;
-use crate::io::download::Download;
+use crate::download::Download;
 
 struct Party {
     params: CertificateParams,

@@ -3,21 +3,21 @@
 mod transactions;
 
 use super::*;
-use crate::controller::ClusterView;
-use crate::group::{
-    CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupError,
-    GroupId, GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
-};
-use crate::io::fs::File;
-use crate::io::random;
-use crate::metadata::{DirectoryId, MetadataRecord, Partition};
-use crate::partition::leader::Acks;
-use crate::shard::command::PartitionError;
-use crate::shard::test_shard::TestShard;
+use crate::command::PartitionError;
+use crate::test_shard::TestShard;
 use bytes::Bytes;
 use corelog_base::metrics::Counter;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset, PartitionIndex, TopicName};
 use corelog_base::record::encode::BatchBuilder;
+use corelog_controller::ClusterView;
+use corelog_coordinator::group::{
+    CommitRequest, FetchOffsetsRequest, FetchPartitions, Generation, GroupAnswer, GroupError,
+    GroupId, GroupRequest, JoinProtocol, JoinRequest, MemberId, OffsetToCommit,
+};
+use corelog_io::fs::File;
+use corelog_io::random;
+use corelog_metadata::{DirectoryId, MetadataRecord, Partition};
+use corelog_partition::leader::Acks;
 use std::sync::Arc;
 
 fn ask(

@@ -3,14 +3,14 @@
 use std::rc::Rc;
 
 use super::HostedGroups;
-use crate::group::{GroupError, GroupRequest, OffsetTransaction};
-use crate::partition::replica::ProducerRefusal;
-use crate::shard::command::{AppendReply, GroupReply, MarkerItem, PartitionError};
-use crate::shard::coordinators::batches::VerifiedProducer;
-use crate::shard::coordinators::state_writer::append_marker;
-use crate::shard::groups::batch::LogWrite;
-use crate::shard::reply_group::ReplySlot;
-use crate::shard::verification::{VerifyRefusal, VerifyRequest};
+use crate::command::{AppendReply, GroupReply, MarkerItem, PartitionError};
+use crate::coordinators::batches::VerifiedProducer;
+use crate::coordinators::state_writer::append_marker;
+use crate::groups::batch::LogWrite;
+use crate::reply_group::ReplySlot;
+use crate::verification::{VerifyRefusal, VerifyRequest};
+use corelog_coordinator::group::{GroupError, GroupRequest, OffsetTransaction};
+use corelog_partition::replica::ProducerRefusal;
 
 impl HostedGroups {
     /// Verifies the transaction and then executes the commit. In this order no rebalance can complete between the check of the member's

@@ -2,15 +2,13 @@ use std::rc::Rc;
 use std::sync::{Arc, Weak};
 
 use super::*;
-use crate::io::clock::Monotonic;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{
-    ListOffsetsItem, OffsetAt, ReadBounds, ReadReply, ReadRequest, WatchItem,
-};
-use crate::shard::long_poll::LongPoll;
-use crate::shard::session_watch::SessionChanges;
-use crate::shard::test_shard::TestShard;
+use crate::call::ReplyTo;
+use crate::command::{ListOffsetsItem, OffsetAt, ReadBounds, ReadReply, ReadRequest, WatchItem};
+use crate::long_poll::LongPoll;
+use crate::session_watch::SessionChanges;
+use crate::test_shard::TestShard;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
+use corelog_io::clock::Monotonic;
 
 const LEADER: NodeId = NodeId(2);
 const SUBSCRIPTION: u64 = 7;

@@ -7,30 +7,30 @@ use std::time::Duration;
 use futures_lite::future;
 use rustc_hash::FxHashMap;
 
-use crate::io::planted::Planted;
-use crate::io::{archive, executor};
-use crate::metadata::LogEnd;
-use crate::peer::replication_message::{
-    Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
-};
-use crate::peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Target, UntilEnd};
-use crate::replication::reports::Reports;
-use crate::replication::run_check::{BadRun, RunCheck};
-use crate::shard::attention::Attention;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::placement;
-use crate::shard::replication::follower::held_acks::HeldAcks;
-use crate::shard::replication::follower::inbox::Inbox;
-use crate::shard::replication::follower::subscription::{self, Subscription};
-use crate::shard::replication::follower::truncations::Truncations;
-use crate::shard::write::intake::Intake;
-use crate::storage::copied_run::CopiedRun;
+use crate::attention::Attention;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::placement;
+use crate::replication::follower::held_acks::HeldAcks;
+use crate::replication::follower::inbox::Inbox;
+use crate::replication::follower::subscription::{self, Subscription};
+use crate::replication::follower::truncations::Truncations;
+use crate::write::intake::Intake;
 use corelog_base::model::{
     BrokerEpoch, FilePosition, LeaderEpoch, NodeId, Offset, ShardId, TopicPartition,
 };
+use corelog_io::planted::Planted;
+use corelog_io::{archive, executor};
+use corelog_metadata::LogEnd;
+use corelog_partition::replication::reports::Reports;
+use corelog_partition::replication::run_check::{BadRun, RunCheck};
+use corelog_peer::replication_message::{
+    Cut, FollowerStatus, FromFollower, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket, wants_receipt,
+};
+use corelog_peer::{Flow, Identity, Inflow, Outflow, ShardStream, StreamEnd, Target, UntilEnd};
+use corelog_storage::copied_run::CopiedRun;
 
 /// The pause before reconnecting. It doubles after each failed attempt.
 const RECONNECT_PAUSE_MIN: Duration = Duration::from_millis(10);
@@ -404,9 +404,9 @@ impl ReplicaFetcher {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::metadata::{NodeRecord, Registration};
-    use crate::shard::disk_guard::Room;
-    use crate::shard::test_shard::TestShard;
+    use crate::disk_guard::Room;
+    use crate::test_shard::TestShard;
+    use corelog_metadata::{NodeRecord, Registration};
 
     #[test]
     fn a_replica_that_finds_earlier_damage_repeats_its_repair_request() {
@@ -513,7 +513,7 @@ mod tests {
             let image = parts.context.newest_image();
             let mut state = image.partition(partition.partition).unwrap().clone();
             state.log_start = Offset(50);
-            for record in crate::metadata::MetadataRecord::setting(partition.partition, &state) {
+            for record in corelog_metadata::MetadataRecord::setting(partition.partition, &state) {
                 shard.apply(record).await;
             }
             assert!(subscribes());

@@ -4,15 +4,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::io::executor;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
-use crate::shard::replication::follower::truncations::Truncations;
-use crate::shard::replication::leader::connections::FollowerConnections;
-use crate::shard::write::intake::Intake;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::replication::follower::fetcher::{FetcherParts, LeaderShard, ReplicaFetcher};
+use crate::replication::follower::truncations::Truncations;
+use crate::replication::leader::connections::FollowerConnections;
+use crate::write::intake::Intake;
+use corelog_io::executor;
 
 pub struct ReplicaFetchers {
     context: Rc<ShardContext>,

@@ -3,11 +3,11 @@
 use std::cell::RefCell;
 use std::collections::VecDeque;
 
-use crate::io::event::Signal;
-use crate::peer::replication_message::Ticket;
-use crate::shard::disk_scheduler::{DiskScheduler, ThrottleDebt};
+use crate::disk_scheduler::{DiskScheduler, ThrottleDebt};
 use corelog_base::config::ThrottleSide;
 use corelog_base::model::Offset;
+use corelog_io::event::Signal;
+use corelog_peer::replication_message::Ticket;
 
 #[derive(Default)]
 pub struct HeldAcks {

@@ -6,16 +6,16 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::io::archive;
-use crate::io::chunk::ChunkPool;
-use crate::io::recv::RecvPool;
-use crate::peer::replication_message::{Delivery, FromLeader, Ticket};
-use crate::peer::{Inflow, Refusal, StreamEnd};
-use crate::replication::run_check::{BadRun, RunCheck};
-use crate::shard::replication::follower::partial_run::PartialRun;
-use crate::storage::copied_run::CopiedRun;
+use crate::replication::follower::partial_run::PartialRun;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::RECV_BUF_BYTES_MIN;
+use corelog_io::archive;
+use corelog_io::chunk::ChunkPool;
+use corelog_io::recv::RecvPool;
+use corelog_partition::replication::run_check::{BadRun, RunCheck};
+use corelog_peer::replication_message::{Delivery, FromLeader, Ticket};
+use corelog_peer::{Inflow, Refusal, StreamEnd};
+use corelog_storage::copied_run::CopiedRun;
 
 /// A run of at least this size is received directly into the chunks that will be written. Smaller runs are received together and then
 /// copied.
@@ -195,9 +195,9 @@ fn out_of_turn() -> StreamEnd {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::peer::Flow;
-    use crate::shard::test_shard::TestShard;
+    use crate::test_shard::TestShard;
     use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition};
+    use corelog_peer::Flow;
 
     /// Sends `items`, each given as (partition, subscription, size, run size). Returns how many are accepted before the first rejection.
     async fn taken_count(shard: &TestShard, items: &[(i32, u64, u32, u32)]) -> usize {

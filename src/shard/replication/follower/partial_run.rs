@@ -1,12 +1,12 @@
 //! Receives a large run of batches from the socket directly into the chunks that will be written. The run may arrive in several parts.
 
-use crate::io::chunk::{ChunkPool, OpenChunk};
-use crate::io::executor;
-use crate::peer::{Inflow, StreamEnd};
-use crate::replication::run_check::{BadRun, RunCheck};
-use crate::storage::copied_run::CopiedRun;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
+use corelog_io::chunk::{ChunkPool, OpenChunk};
+use corelog_io::executor;
+use corelog_partition::replication::run_check::{BadRun, RunCheck};
+use corelog_peer::{Inflow, StreamEnd};
+use corelog_storage::copied_run::CopiedRun;
 
 /// The chunk size for paced catch-up. Each chunk is one disk write, and a live batch may have to wait for that write.
 const MAKING_WAY_CHUNK_BYTES: usize = 256 * 1024;

@@ -2,17 +2,17 @@
 
 use std::rc::Rc;
 
-use crate::io::planted::Planted;
-use crate::metadata::LogEnd;
-use crate::peer::replication_message::{FromFollower, Position, Ticket};
-use crate::replication::receive_state::ReceiveState;
-use crate::replication::run_check::RunCheck;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::replication::follower::truncations::Truncations;
-use crate::shard::replication::throttle::Throttles;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::replication::follower::truncations::Truncations;
+use crate::replication::throttle::Throttles;
 use corelog_base::model::{FilePosition, Offset};
+use corelog_io::planted::Planted;
+use corelog_metadata::LogEnd;
+use corelog_partition::replication::receive_state::ReceiveState;
+use corelog_partition::replication::run_check::RunCheck;
+use corelog_peer::replication_message::{FromFollower, Position, Ticket};
 
 pub struct Subscription {
     partition: Rc<HostedPartition>,

@@ -5,18 +5,18 @@ use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use crate::io::event::Signal;
-use crate::io::executor;
-use crate::io::turns::Turn;
-use crate::peer::replication_message::{Cut, Span};
-use crate::replication::divergence;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::lifecycle::hosting::Hosting;
-use crate::shard::lifecycle::truncator::{NotTruncated, Truncator};
-use crate::storage::recovery::truncation::TruncationError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::lifecycle::hosting::Hosting;
+use crate::lifecycle::truncator::{NotTruncated, Truncator};
 use corelog_base::model::{LeaderEpoch, Offset};
+use corelog_io::event::Signal;
+use corelog_io::executor;
+use corelog_io::turns::Turn;
+use corelog_partition::replication::divergence;
+use corelog_peer::replication_message::{Cut, Span};
+use corelog_storage::recovery::truncation::TruncationError;
 
 /// The maximum number of concurrent truncations. A failover may cause many truncations, and each waits for about a dozen syncs.
 const CUTS_AT_ONCE_MAX: usize = 64;

@@ -5,11 +5,11 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::controller::ControllerCommand;
-use crate::io::event::Signal;
-use crate::metadata::{Nodes, Partition, Petition, Wish};
-use crate::shard::context::ShardContext;
+use crate::context::ShardContext;
 use corelog_base::model::TopicPartition;
+use corelog_controller::ControllerCommand;
+use corelog_io::event::Signal;
+use corelog_metadata::{Nodes, Partition, Petition, Wish};
 
 pub struct AlterPartitionQueue {
     context: Rc<ShardContext>,

@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 
-use crate::io::clock::Monotonic;
-use crate::metadata::{MetadataImage, Nodes, Partition, Wish};
-use crate::shard::hosted::partition::HostedPartition;
+use crate::hosted::partition::HostedPartition;
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{MetadataImage, Nodes, Partition, Wish};
 
 /// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
 /// same time, the broker logs a warning for the operator.

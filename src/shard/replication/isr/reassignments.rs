@@ -2,10 +2,10 @@
 
 use std::rc::Rc;
 
-use crate::metadata::{Partition, Wish};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
 use corelog_base::metrics::Gauge;
+use corelog_metadata::{Partition, Wish};
 
 /// `min.insync.replicas` once the reassignment has completed.
 pub(super) fn min_in_sync_count(partition: &HostedPartition, state: &Partition) -> usize {

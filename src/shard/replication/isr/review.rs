@@ -4,22 +4,22 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::metadata::{Loss, Nodes, Partition, Wish};
-use crate::partition::leader::Acks;
-use crate::shard::command::PartitionError;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::isr::alter_partition::AlterPartitionQueue;
-use crate::shard::replication::isr::leaderless::LeaderlessPartitions;
-use crate::shard::replication::isr::reassignments;
-use crate::shard::replication::isr::transfers::LeadershipTransfers;
-use crate::shard::replication::leader::connections::FollowerConnections;
-use crate::shard::upkeep::retention::Retention;
+use crate::command::PartitionError;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::replication::isr::alter_partition::AlterPartitionQueue;
+use crate::replication::isr::leaderless::LeaderlessPartitions;
+use crate::replication::isr::reassignments;
+use crate::replication::isr::transfers::LeadershipTransfers;
+use crate::replication::leader::connections::FollowerConnections;
+use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
+use corelog_io::executor;
+use corelog_metadata::{Loss, Nodes, Partition, Wish};
+use corelog_partition::leader::Acks;
 
 const ROUND: Duration = Duration::from_millis(250);
 

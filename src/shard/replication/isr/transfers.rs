@@ -15,17 +15,17 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::clock::Monotonic;
-use crate::io::executor;
-use crate::metadata::{Partition, Wish};
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::isr::reassignments;
-use crate::shard::replication::leader::connections::FollowerConnections;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::table::PartitionTable;
+use crate::replication::isr::reassignments;
+use crate::replication::leader::connections::FollowerConnections;
 use corelog_base::model::NodeId;
 use corelog_base::model::internal_topic::is_internal;
+use corelog_io::clock::Monotonic;
+use corelog_io::executor;
+use corelog_metadata::{Partition, Wish};
 
 /// How long a leader waits for all in-sync followers to have the whole log. After this time, only the successor needs the whole log.
 const DRAIN_MAX: Duration = Duration::from_millis(50);
@@ -343,9 +343,9 @@ mod tests {
     use std::pin::pin;
 
     use super::*;
-    use crate::partition::followers::SubscriptionId;
-    use crate::shard::test_shard::{TestShard, batch};
+    use crate::test_shard::{TestShard, batch};
     use corelog_base::model::{BrokerEpoch, Offset};
+    use corelog_partition::followers::SubscriptionId;
 
     /// Creates a partition that this shard leads, with followers 2 and 3. Only follower `complete` has the last batch.
     async fn led(shard: &TestShard, name: &str, complete: i32) -> Rc<HostedPartition> {

@@ -8,20 +8,20 @@ use std::rc::Rc;
 use futures_lite::future;
 use rustc_hash::FxHashSet;
 
-use crate::io::event::Signal;
-use crate::io::executor;
-use crate::peer::replication_message::{Cut, Span, Ticket};
-use crate::replication::window::Lane;
-use crate::shard::attention::Attention;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::backlog::{self, Unreadable};
-use crate::shard::replication::leader::subscription::{Run, Subscription};
-use crate::shard::replication::leader::subscriptions::Subscriptions;
-use crate::shard::replication::repair::requests::{Checked, RepairRequests};
-use crate::shard::replication::throttle::Throttled;
+use crate::attention::Attention;
+use crate::context::ShardContext;
+use crate::hosted::table::PartitionTable;
+use crate::replication::backlog::{self, Unreadable};
+use crate::replication::leader::subscription::{Run, Subscription};
+use crate::replication::leader::subscriptions::Subscriptions;
+use crate::replication::repair::requests::{Checked, RepairRequests};
+use crate::replication::throttle::Throttled;
 use corelog_base::config::ThrottleSide;
 use corelog_base::model::TopicPartition;
+use corelog_io::event::Signal;
+use corelog_io::executor;
+use corelog_partition::replication::window::Lane;
+use corelog_peer::replication_message::{Cut, Span, Ticket};
 
 pub struct CatchUp {
     context: Rc<ShardContext>,

@@ -5,23 +5,23 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashSet;
 
-use crate::io::clock::Monotonic;
-use crate::io::{archive, executor};
-use crate::peer::replication_message::{FromFollower, Report, Ticket};
-use crate::peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
-use crate::replication::liveness::Liveness;
-use crate::replication::send_state::NeverSent;
-use crate::replication::window::Lane;
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::leader::catch_up::CatchUp;
-use crate::shard::replication::leader::outbox::Message;
-use crate::shard::replication::leader::subscription::LiveStep;
-use crate::shard::replication::leader::subscriptions::Subscriptions;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::replication::leader::catch_up::CatchUp;
+use crate::replication::leader::outbox::Message;
+use crate::replication::leader::subscription::LiveStep;
+use crate::replication::leader::subscriptions::Subscriptions;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_io::{archive, executor};
+use corelog_partition::replication::liveness::Liveness;
+use corelog_partition::replication::send_state::NeverSent;
+use corelog_partition::replication::window::Lane;
+use corelog_peer::replication_message::{FromFollower, Report, Ticket};
+use corelog_peer::{Flow, Identity, Inflow, Outflow, Refusal, StreamEnd, UntilEnd};
 
 pub struct FollowerConnection {
     context: Rc<ShardContext>,

@@ -4,14 +4,14 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use crate::io::clock::Monotonic;
-use crate::peer::ShardStream;
-use crate::shard::context::ShardContext;
-use crate::shard::disk_guard::Room;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::leader::connection::FollowerConnection;
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::replication::leader::connection::FollowerConnection;
 use corelog_base::model::{NodeId, TopicPartition};
+use corelog_io::clock::Monotonic;
+use corelog_peer::ShardStream;
 
 pub struct FollowerConnections {
     context: Rc<ShardContext>,

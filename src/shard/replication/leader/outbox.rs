@@ -7,11 +7,11 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-use crate::peer::replication_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
-use crate::replication::window::Lane;
-use crate::storage::reading::byte_run::ByteRun;
 use corelog_base::model::limits::PARTITIONS_PER_CLUSTER_MAX;
 use corelog_base::model::{FilePosition, Offset};
+use corelog_partition::replication::window::Lane;
+use corelog_peer::replication_message::{Cut, Delivery, FromLeader, ITEMS_PER_MESSAGE_MAX, Ticket};
+use corelog_storage::reading::byte_run::ByteRun;
 
 /// A message stops taking items from a queue once it has at least this many bytes from that queue. While a queue holds this many bytes, the
 /// leader reads no more batches for it.

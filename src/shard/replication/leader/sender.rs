@@ -2,15 +2,15 @@
 
 use std::rc::Rc;
 
-use crate::io::clock::Monotonic;
-use crate::partition::followers::ProbeRound;
-use crate::peer::replication_message::{Cut, Report, Ticket, wants_receipt};
-use crate::replication::probes::{Probed, Probes};
-use crate::replication::receipts::Receipts;
-use crate::replication::window::{Lane, Window};
-use crate::shard::replication::leader::outbox::{Message, Outbox, Pace};
-use crate::storage::reading::byte_run::ByteRun;
+use crate::replication::leader::outbox::{Message, Outbox, Pace};
 use corelog_base::model::Offset;
+use corelog_io::clock::Monotonic;
+use corelog_partition::followers::ProbeRound;
+use corelog_partition::replication::probes::{Probed, Probes};
+use corelog_partition::replication::receipts::Receipts;
+use corelog_partition::replication::window::{Lane, Window};
+use corelog_peer::replication_message::{Cut, Report, Ticket, wants_receipt};
+use corelog_storage::reading::byte_run::ByteRun;
 
 /// The most bytes that one partition sends before the next partition is served. A single batch may exceed this limit.
 const RUN_BYTES_MAX: usize = 1024 * 1024;

@@ -3,18 +3,18 @@
 
 use std::rc::Rc;
 
-use crate::partition::followers::{Followers, ProbeRound, SubscriptionId};
-use crate::peer::replication_message::Ticket;
-use crate::replication::send_state::{NeverSent, SendState};
-use crate::replication::window::Lane;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::replication::leader::sender::Sender;
-use crate::shard::replication::throttle::{Throttled, Throttles};
-use crate::storage::log::ReadPlace;
-use crate::storage::reading::byte_run::ByteRun;
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::replies::Replies;
+use crate::replication::leader::sender::Sender;
+use crate::replication::throttle::{Throttled, Throttles};
 use corelog_base::model::{NodeId, Offset};
+use corelog_partition::followers::{Followers, ProbeRound, SubscriptionId};
+use corelog_partition::replication::send_state::{NeverSent, SendState};
+use corelog_partition::replication::window::Lane;
+use corelog_peer::replication_message::Ticket;
+use corelog_storage::log::ReadPlace;
+use corelog_storage::reading::byte_run::ByteRun;
 
 pub struct Subscription {
     ticket: Ticket,

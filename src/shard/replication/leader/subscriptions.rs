@@ -13,20 +13,20 @@ use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
-use crate::partition::followers::SubscriptionId;
-use crate::peer::Identity;
-use crate::peer::replication_message::{Cut, Position, Ticket};
-use crate::replication::divergence::{self, Verdict};
-use crate::replication::send_state::{NeverSent, SendState};
-use crate::replication::window::Lane;
-use crate::shard::attention::Attention;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::replies::Replies;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::replication::backlog;
-use crate::shard::replication::leader::sender::Sender;
-use crate::shard::replication::leader::subscription::{LiveStep, Subscription};
+use crate::attention::Attention;
+use crate::context::ShardContext;
+use crate::hosted::replies::Replies;
+use crate::hosted::table::PartitionTable;
+use crate::replication::backlog;
+use crate::replication::leader::sender::Sender;
+use crate::replication::leader::subscription::{LiveStep, Subscription};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_partition::followers::SubscriptionId;
+use corelog_partition::replication::divergence::{self, Verdict};
+use corelog_partition::replication::send_state::{NeverSent, SendState};
+use corelog_partition::replication::window::Lane;
+use corelog_peer::Identity;
+use corelog_peer::replication_message::{Cut, Position, Ticket};
 
 pub struct Subscriptions {
     context: Rc<ShardContext>,

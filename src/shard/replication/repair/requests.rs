@@ -5,12 +5,12 @@ use std::cell::RefCell;
 
 use rustc_hash::FxHashMap;
 
-use crate::peer::replication_message::{Cut, Span, Ticket};
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::replication::backlog::{self, Unreadable};
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::replication::backlog::{self, Unreadable};
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_peer::replication_message::{Cut, Span, Ticket};
 
 #[derive(Default)]
 pub struct RepairRequests {

@@ -8,14 +8,14 @@ use std::ops::Range;
 use std::rc::Rc;
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::shard::context::ShardContext;
-use crate::shard::hosted::table::PartitionTable;
-use crate::shard::paid_until::Background;
-use crate::shard::replication::backlog;
-use crate::storage::log::LogId;
+use crate::context::ShardContext;
+use crate::hosted::table::PartitionTable;
+use crate::paid_until::Background;
+use crate::replication::backlog;
 use corelog_base::model::limits::READ_BLOCK_BYTES;
 use corelog_base::model::{Offset, TopicPartition};
+use corelog_io::executor;
+use corelog_storage::log::LogId;
 
 /// The pause when no log can be read, because each log is either not open or damaged at the next offset to scan.
 const ALL_PUT_OFF_FOR: Duration = Duration::from_millis(250);
@@ -122,11 +122,11 @@ impl Scrubber {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::io::fs;
-    use crate::shard::command::PartitionError;
-    use crate::shard::hosted::table::Occasion;
-    use crate::shard::test_shard::TestShard;
+    use crate::command::PartitionError;
+    use crate::hosted::table::Occasion;
+    use crate::test_shard::TestShard;
     use corelog_base::model::NodeId;
+    use corelog_io::fs;
 
     #[test]
     fn a_log_that_the_start_could_not_open_is_read_when_it_is_open() {

@@ -1,16 +1,16 @@
 use std::time::Duration;
 
-use crate::io::executor;
-use crate::io::simulation::DiskFaults;
-use crate::shard::command::PartitionError;
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::test_shard::TestShard;
-use crate::shard::write::caching::Caching;
-use crate::shard::write::queue::WriteQueue;
-use crate::storage::appender::Urgency;
+use crate::command::PartitionError;
+use crate::hosted::partition::HostedPartition;
+use crate::test_shard::TestShard;
+use crate::write::caching::Caching;
+use crate::write::queue::WriteQueue;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{Offset, TimestampMs};
+use corelog_io::executor;
+use corelog_io::simulation::DiskFaults;
+use corelog_storage::appender::Urgency;
 
 #[test]
 fn the_batches_of_one_turn_share_a_write() {

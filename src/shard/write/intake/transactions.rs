@@ -11,21 +11,19 @@ use std::time::Duration;
 use bytes::Bytes;
 use rustc_hash::FxHashMap;
 
-use crate::io::executor;
-use crate::partition::leader::Acks;
-use crate::partition::replica::ProducerRefusal;
-use crate::partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
-use crate::shard::call::Call;
-use crate::shard::command::{
-    AppendReply, MarkerItem, MarkerSender, PartitionError, ProducerTransaction,
-};
-use crate::shard::hosted::parked::{BatchSource, UncheckedBatch};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::hosted::token::{AppendReceipt, AppendToken};
-use crate::shard::reply_group::ReplySlot;
-use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use crate::call::Call;
+use crate::command::{AppendReply, MarkerItem, MarkerSender, PartitionError, ProducerTransaction};
+use crate::hosted::parked::{BatchSource, UncheckedBatch};
+use crate::hosted::partition::HostedPartition;
+use crate::hosted::token::{AppendReceipt, AppendToken};
+use crate::reply_group::ReplySlot;
+use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 use corelog_base::model::{ProducerEpoch, ProducerId, Sequence, TopicPartition, TransactionFlow};
 use corelog_base::record::{RecordBatchHeader, marker};
+use corelog_io::executor;
+use corelog_partition::leader::Acks;
+use corelog_partition::replica::ProducerRefusal;
+use corelog_partition::transaction_guard::{self, TransactionGuard, TransactionalAppend};
 
 use super::{CHECKED_AT_ONCE_BYTES_MAX, Intake};
 

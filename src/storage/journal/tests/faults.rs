@@ -3,7 +3,7 @@
 use std::io::ErrorKind;
 
 use super::*;
-use crate::io::fault_point::planned::{self, Fault};
+use corelog_io::fault_point::planned::{self, Fault};
 
 const FAULTS: [Fault; 5] = [
     Fault::Fails(ErrorKind::StorageFull),

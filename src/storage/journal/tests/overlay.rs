@@ -3,7 +3,7 @@
 use std::io::{BufReader, Read};
 
 use super::*;
-use crate::storage::journal::overlay::{JournalView, OverlaidFile};
+use crate::journal::overlay::{JournalView, OverlaidFile};
 
 fn open(data: &Data, view: &JournalView, base_offset: i64) -> OverlaidFile {
     let mut overlay = view.overlay(A, &data.dir_of(A)).unwrap();

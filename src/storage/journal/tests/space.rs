@@ -7,8 +7,8 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
-use crate::io::random::test_seed;
-use crate::storage::journal::ring::RingId;
+use crate::journal::ring::RingId;
+use corelog_io::random::test_seed;
 
 #[test]
 fn a_block_lies_in_the_file_and_overlaps_none_that_is_not_free() {

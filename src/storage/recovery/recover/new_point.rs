@@ -2,14 +2,14 @@
 
 use tracing::warn;
 
-use crate::io::file_error::FileError;
-use crate::storage::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
-use crate::storage::directory::partition_files;
-use crate::storage::index::index_builder::IndexLengths;
-use crate::storage::index::index_files::IndexTail;
-use crate::storage::producers::producer_snapshot;
-use crate::storage::recovery::replay::Replay;
+use crate::checkpoint::{CheckpointDamage, PartitionCheckpoint, RecoveryPoint};
+use crate::directory::partition_files;
+use crate::index::index_builder::IndexLengths;
+use crate::index::index_files::IndexTail;
+use crate::producers::producer_snapshot;
+use crate::recovery::replay::Replay;
 use corelog_base::model::{FilePosition, Offset};
+use corelog_io::file_error::FileError;
 
 use super::Recovery;
 

@@ -4,13 +4,13 @@ use std::cell::Cell;
 use std::pin::Pin;
 
 use super::*;
-use crate::group::OffsetTransaction;
-use crate::shard::command::MarkerSender;
-use crate::shard::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
+use crate::command::MarkerSender;
+use crate::verification::{TransactionVerifier, VerifyRefusal, VerifyRequest};
 use corelog_base::model::TransactionOutcome::{self, Abort, Commit};
 use corelog_base::model::{
     CoordinatorEpoch, Marker, ProducerEpoch, ProducerId, TransactionFlow, TransactionalId,
 };
+use corelog_coordinator::group::OffsetTransaction;
 
 /// A transaction coordinator that gives this answer after a second.
 struct Answering(Cell<Result<(), VerifyRefusal>>);

@@ -1,15 +1,15 @@
 use super::*;
-use crate::metadata::{LogEnd, NodeRecord, Registration};
-use crate::partition::followers::SubscriptionId;
-use crate::partition::leader::Acks;
-use crate::peer::replication_message::{FollowerStatus, FromLeader, Position};
-use crate::replication::liveness::SILENT_HEARTBEAT_COUNT;
-use crate::shard::call::ReplyTo;
-use crate::shard::command::{AppendItem, AppendRequest, PartitionError, ReadItem, WatchItem};
-use crate::shard::hosted::partition::HostedPartition;
-use crate::shard::session_watch::SessionChanges;
-use crate::shard::test_shard::{TestShard, batch};
+use crate::call::ReplyTo;
+use crate::command::{AppendItem, AppendRequest, PartitionError, ReadItem, WatchItem};
+use crate::hosted::partition::HostedPartition;
+use crate::session_watch::SessionChanges;
+use crate::test_shard::{TestShard, batch};
 use corelog_base::model::{BrokerEpoch, LeaderEpoch, Offset};
+use corelog_metadata::{LogEnd, NodeRecord, Registration};
+use corelog_partition::followers::SubscriptionId;
+use corelog_partition::leader::Acks;
+use corelog_partition::replication::liveness::SILENT_HEARTBEAT_COUNT;
+use corelog_peer::replication_message::{FollowerStatus, FromLeader, Position};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -57,7 +57,7 @@ fn subscribe(
         epoch: Some(id.life),
         address: broker.listeners[0].1.clone(),
         may_vote: true,
-        levels: crate::metadata::LevelSupport::UNANNOUNCED,
+        levels: corelog_metadata::LevelSupport::UNANNOUNCED,
     };
     let ticket = Ticket {
         partition: partition.partition,

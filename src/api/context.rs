@@ -5,8 +5,8 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use crate::fetch_session_cache::ConnectionSession;
 use crate::gate::GateState;
+use crate::records::fetch_session_cache::ConnectionSession;
 use crate::throttle::Throttle;
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::{NodeId, Principal, TopicId};

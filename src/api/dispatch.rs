@@ -4,25 +4,35 @@ use bytes::Bytes;
 use kafka_protocol::messages::ApiKey;
 use kafka_protocol::protocol::{Decodable, Encodable};
 
-use crate::client_quotas;
+use crate::cluster::{
+    api_versions, describe_cluster, describe_log_dirs, describe_quorum, find_coordinator,
+    member_changes, metadata, update_features,
+};
+use crate::configs::{
+    alter_configs, describe_configs, incremental_alter_configs, list_config_resources,
+};
 use crate::context::ApiContext;
 use crate::gate::{self, Verdict};
+use crate::groups::{
+    delete_groups, describe_groups, heartbeat, join_group, leave_group, list_groups, offset_commit,
+    offset_delete, offset_fetch, sync_group,
+};
+use crate::records::{delete_records, fetch, list_offsets, offset_for_leader_epoch, produce};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::reply_budget::{ReplyBudget, ReplySize};
-use crate::{
-    acls, alter_configs, alter_partition_reassignments, api_versions, create_partitions,
-    create_topics, delete_groups, delete_records, delete_topics, describe_cluster,
-    describe_configs, describe_groups, describe_log_dirs, describe_producers, describe_quorum,
-    describe_topic_partitions, elect_leaders, fetch, find_coordinator, heartbeat,
-    incremental_alter_configs, init_producer_id, join_group, leave_group, list_config_resources,
-    list_groups, list_offsets, list_partition_reassignments, member_changes, metadata,
-    offset_commit, offset_delete, offset_fetch, offset_for_leader_epoch, produce, sync_group,
-    txn_offset_commit, update_features, write_txn_markers,
+use crate::security::acls;
+use crate::security::client_quotas;
+use crate::security::{sasl_session, scram_credentials};
+use crate::topics::{
+    alter_partition_reassignments, create_partitions, create_topics, delete_topics,
+    describe_topic_partitions, elect_leaders, list_partition_reassignments,
 };
-use crate::{
+use crate::transactions::{
     add_offsets_to_txn, add_partitions_to_txn, describe_transactions, end_txn, list_transactions,
 };
-use crate::{sasl_session, scram_credentials};
+use crate::transactions::{
+    describe_producers, init_producer_id, txn_offset_commit, write_txn_markers,
+};
 use corelog_base::protocol::request::Request;
 
 /// A request that has taken its place in the order of effects.

@@ -9,77 +9,42 @@
 //! A request is **dispatched** when its handler returns. The handler has then sent its operations to the shards that own the partitions,
 //! which fixes their order relative to later requests. A request is **completed** when the future that the handler returned completes.
 
-mod acls;
-mod add_offsets_to_txn;
-mod add_partitions_to_txn;
 pub mod admin_context;
-pub mod alter_configs;
-mod alter_partition_reassignments;
-pub mod api_versions;
-mod authorized_operations;
-mod brokers;
-mod client_quotas;
-mod config_changes;
-mod config_resource;
+mod cluster;
+mod configs;
 pub mod context;
 mod coordinator_calls;
-pub mod create_partitions;
-pub mod create_topics;
-pub mod delete_groups;
-pub mod delete_records;
-pub mod delete_topics;
-pub mod describe_cluster;
-pub mod describe_configs;
-pub mod describe_groups;
-pub mod describe_log_dirs;
-pub mod describe_producers;
-pub mod describe_quorum;
-pub mod describe_topic_partitions;
-mod describe_transactions;
 pub mod dispatch;
-mod elect_leaders;
-mod end_txn;
 pub mod error_code;
-pub mod fetch;
-mod fetch_reply;
-mod fetch_selection;
-mod fetch_session;
-pub mod fetch_session_cache;
-pub mod find_coordinator;
 pub mod gate;
-mod group_coordinator;
-pub mod heartbeat;
-pub mod incremental_alter_configs;
-pub mod init_producer_id;
+mod groups;
 mod internal_topics;
-pub mod join_group;
-mod leader_hints;
-pub mod leave_group;
-pub mod list_config_resources;
-pub mod list_groups;
-pub mod list_offsets;
-mod list_partition_reassignments;
-mod list_transactions;
-pub mod member_changes;
-pub mod metadata;
-pub mod offset_commit;
-pub mod offset_delete;
-pub mod offset_fetch;
-pub mod offset_for_leader_epoch;
 pub mod owners;
-pub mod produce;
-mod read_client;
+mod records;
 pub mod reply;
 pub mod reply_budget;
-pub mod sasl_session;
-pub mod scram_credentials;
-mod store_changes;
-pub mod sync_group;
+mod security;
 #[cfg(test)]
 mod test_context;
 mod text;
 pub mod throttle;
-mod transaction_coordinator;
-mod txn_offset_commit;
-pub mod update_features;
-mod write_txn_markers;
+mod topics;
+mod transactions;
+
+pub use cluster::{
+    api_versions, describe_cluster, describe_log_dirs, describe_quorum, find_coordinator,
+    member_changes, metadata, update_features,
+};
+pub use configs::{
+    alter_configs, describe_configs, incremental_alter_configs, list_config_resources,
+};
+pub use groups::{
+    delete_groups, describe_groups, heartbeat, join_group, leave_group, list_groups, offset_commit,
+    offset_delete, offset_fetch, sync_group,
+};
+pub use records::{
+    delete_records, fetch, fetch_session_cache, list_offsets, offset_for_leader_epoch, produce,
+};
+pub use security::{sasl_session, scram_credentials};
+pub use topics::{create_partitions, create_topics, delete_topics, describe_topic_partitions};
+pub use transactions::{describe_producers, init_producer_id};

@@ -13,45 +13,31 @@
     allow(clippy::infallible_destructuring_match)
 )]
 
-pub mod answer;
 pub mod archive;
-pub mod atomic_file;
-pub mod blocking;
-pub mod boot;
-pub mod checksum_frame;
-pub mod chunk;
 pub mod clock;
-mod control_groups;
-pub mod cpu_quota;
-pub mod descriptors;
-pub mod dir;
-pub mod dir_lock;
 pub mod disk;
 pub mod download;
-pub mod event;
 pub mod executor;
-pub mod exercise;
-#[doc(hidden)]
-pub mod fault_point;
-pub mod file_error;
+mod files;
 pub mod fs;
-pub mod memory_limit;
+mod machine;
+mod memory;
 pub mod mesh;
 pub mod net;
-pub mod oneshot;
 pub mod os_error;
-pub mod page_allocator;
-pub mod page_toucher;
-pub mod parallel;
-pub mod periodic_thread;
-pub mod planted;
-mod pool;
 pub mod random;
-pub mod reached;
-pub mod recv;
 #[cfg(feature = "simulation")]
 pub mod simulation;
-pub mod terminal;
+mod sync;
+mod test_hooks;
+mod threads;
 pub mod tls;
-pub mod turns;
-pub mod worker_pool;
+
+pub use files::{atomic_file, checksum_frame, dir, dir_lock, file_error};
+pub use machine::{boot, cpu_quota, descriptors, memory_limit, terminal};
+pub use memory::{chunk, page_allocator, page_toucher, recv};
+pub use sync::{answer, event, oneshot, turns};
+#[doc(hidden)]
+pub use test_hooks::fault_point;
+pub use test_hooks::{exercise, planted, reached};
+pub use threads::{blocking, parallel, periodic_thread, worker_pool};

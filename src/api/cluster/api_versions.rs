@@ -8,7 +8,7 @@ use kafka_protocol::messages::api_versions_response::{
 use kafka_protocol::protocol::StrBytes;
 
 use crate::admin_context::AdminContext;
-use crate::transaction_coordinator::are_available;
+use crate::transactions::transaction_coordinator::are_available;
 use corelog_base::protocol::api_versions;
 use corelog_metadata::{ClusterLevel, MetadataImage};
 

@@ -7,9 +7,9 @@ use kafka_protocol::messages::describe_cluster_response::{
     DescribeClusterBroker, DescribeClusterResponse,
 };
 
+use super::brokers::Brokers;
 use crate::admin_context::AdminContext;
-use crate::authorized_operations;
-use crate::brokers::Brokers;
+use crate::security::authorized_operations;
 use crate::text::{message, text};
 
 const BROKERS: i8 = 1;

@@ -11,12 +11,12 @@ use kafka_protocol::messages::find_coordinator_request::FindCoordinatorRequest;
 use kafka_protocol::messages::find_coordinator_response::{Coordinator, FindCoordinatorResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::brokers::Brokers;
 use crate::admin_context::AdminContext;
-use crate::brokers::Brokers;
 use crate::gate::{DENIED, Operation, Resource};
 use crate::internal_topics;
 use crate::text::{message, text};
-use crate::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
+use crate::transactions::transaction_coordinator::{LEVEL_TOO_LOW, are_available};
 use corelog_base::model::internal_topic::{OFFSETS_TOPIC, TRANSACTION_STATE_TOPIC};
 use corelog_metadata::Topic;
 

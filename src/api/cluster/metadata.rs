@@ -10,12 +10,12 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 
+use super::brokers::{Brokers, offline_replicas};
 use crate::admin_context::AdminContext;
-use crate::authorized_operations;
-use crate::brokers::{Brokers, offline_replicas};
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
 use crate::internal_topics;
+use crate::security::authorized_operations;
 use crate::text::{name_of, text};
 use corelog_base::config::BrokerConfig;
 use corelog_base::model::internal_topic::is_internal;

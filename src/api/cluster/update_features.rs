@@ -6,8 +6,8 @@ use kafka_protocol::messages::update_features_request::FeatureUpdateKey;
 use kafka_protocol::messages::update_features_response::UpdatableFeatureResult;
 use kafka_protocol::messages::{UpdateFeaturesRequest, UpdateFeaturesResponse};
 
+use super::api_versions::{TRANSACTION_VERSION, transaction_version};
 use crate::admin_context::AdminContext;
-use crate::api_versions::{TRANSACTION_VERSION, transaction_version};
 use crate::error_code;
 use crate::text::message;
 use corelog_controller::ControllerCommand;

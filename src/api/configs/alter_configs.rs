@@ -5,9 +5,9 @@ use kafka_protocol::messages::alter_configs_response::{
     AlterConfigsResourceResponse, AlterConfigsResponse,
 };
 
+use super::config_changes::{self, ChangeRefusal};
+use super::store_changes;
 use crate::admin_context::AdminContext;
-use crate::config_changes::{self, ChangeRefusal};
-use crate::store_changes;
 use crate::text::message;
 use corelog_controller::SettingsChange;
 
@@ -57,7 +57,7 @@ fn settings(resource: &AlterConfigsResource) -> SettingsChange {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config_resource::TOPIC;
+    use crate::configs::config_resource::TOPIC;
     use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::messages::alter_configs_request::AlterableConfig;
 

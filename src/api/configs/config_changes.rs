@@ -3,7 +3,7 @@
 
 use kafka_protocol::ResponseError;
 
-use crate::config_resource::{authorize, config_resource};
+use super::config_resource::{authorize, config_resource};
 use crate::error_code;
 use crate::gate::{DENIED, Gate, Operation};
 use corelog_controller::ControllerClient;

@@ -9,8 +9,8 @@ use kafka_protocol::messages::describe_configs_response::{
     DescribeConfigsSynonym,
 };
 
+use super::config_resource::{authorize, config_resource};
 use crate::admin_context::AdminContext;
-use crate::config_resource::{authorize, config_resource};
 use crate::gate::{DENIED, Operation};
 use crate::text::{message, text};
 use corelog_base::config::{BrokerConfig, DescribedSetting};
@@ -134,7 +134,7 @@ fn entry(described: &DescribedSetting, detail: &Detail) -> DescribeConfigsResour
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config_resource::{BROKER, BROKER_LOGGER, TOPIC};
+    use crate::configs::config_resource::{BROKER, BROKER_LOGGER, TOPIC};
     use crate::test_context::{TestContext, read_back, run, string};
     use corelog_base::config::{BROKER_SETTINGS, TOPIC_SETTINGS};
     use kafka_protocol::protocol::StrBytes;

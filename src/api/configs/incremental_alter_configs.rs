@@ -7,9 +7,9 @@ use kafka_protocol::messages::incremental_alter_configs_response::{
     AlterConfigsResourceResponse, IncrementalAlterConfigsResponse,
 };
 
+use super::config_changes::{self, ChangeRefusal};
+use super::store_changes;
 use crate::admin_context::AdminContext;
-use crate::config_changes::{self, ChangeRefusal};
-use crate::store_changes;
 use crate::text::message;
 use corelog_base::config::{AlterOperation, Alteration};
 use corelog_controller::SettingsChange;
@@ -68,7 +68,7 @@ fn alterations(resource: &AlterConfigsResource) -> Result<SettingsChange, String
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config_resource::{BROKER, GROUP, TOPIC};
+    use crate::configs::config_resource::{BROKER, GROUP, TOPIC};
     use crate::test_context::{TestContext, read_back, run, string};
     use kafka_protocol::ResponseError;
     use kafka_protocol::messages::incremental_alter_configs_request::AlterableConfig;

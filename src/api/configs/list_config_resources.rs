@@ -6,8 +6,8 @@ use kafka_protocol::messages::list_config_resources_response::{
     ConfigResource, ListConfigResourcesResponse,
 };
 
+use super::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::admin_context::AdminContext;
-use crate::config_resource::{BROKER, BROKER_LOGGER, CLIENT_METRICS, GROUP, TOPIC};
 use crate::text::text;
 
 use corelog_metadata::MetadataImage;

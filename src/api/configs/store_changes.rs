@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use kafka_protocol::ResponseError;
 
+use super::config_changes::ChangeRefusal;
 use crate::admin_context::AdminContext;
-use crate::config_changes::ChangeRefusal;
 use corelog_base::config::{AlterOperation, AlterScope, listener_override};
 use corelog_controller::{ConfigChange, ConfigResource};
 use corelog_io::blocking;

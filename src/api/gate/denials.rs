@@ -7,7 +7,7 @@ use kafka_protocol::messages::*;
 use kafka_protocol::protocol::{Request, StrBytes};
 
 use super::DENIED;
-use crate::client_quotas;
+use crate::security::client_quotas;
 
 pub trait Deniable: Request {
     fn denied(self, code: i16, version: i16) -> Self::Response;

@@ -5,9 +5,9 @@ use kafka_protocol::messages::delete_groups_response::{
     DeletableGroupResult, DeleteGroupsResponse,
 };
 
+use super::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
 use crate::context::ApiContext;
 use crate::gate::Operation;
-use crate::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_coordinator::group::{GroupAnswer, GroupRequest};
 

@@ -8,11 +8,11 @@ use kafka_protocol::messages::describe_groups_response::{
     DescribeGroupsResponse, DescribedGroup as WireGroup, DescribedGroupMember,
 };
 
-use crate::authorized_operations;
+use super::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation};
-use crate::group_coordinator::{allowed_groups, ask_each, code_of, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
+use crate::security::authorized_operations;
 use crate::text::{message, text};
 use corelog_coordinator::group::{
     DescribedGroup, DescribedMember, GroupAnswer, GroupError, GroupId, GroupRequest, GroupState,

@@ -3,9 +3,9 @@
 use kafka_protocol::messages::heartbeat_request::HeartbeatRequest as WireRequest;
 use kafka_protocol::messages::heartbeat_response::HeartbeatResponse;
 
+use super::group_coordinator::{ask, instance, wrong_answer};
 use crate::context::ApiContext;
 use crate::error_code;
-use crate::group_coordinator::{ask, instance, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_coordinator::group::{
     Generation, GroupAnswer, GroupError, GroupId, GroupRequest, HeartbeatRequest, MemberId,

@@ -6,9 +6,9 @@ use kafka_protocol::messages::join_group_request::JoinGroupRequest;
 use kafka_protocol::messages::join_group_response::{JoinGroupResponse, JoinGroupResponseMember};
 use kafka_protocol::protocol::StrBytes;
 
+use super::group_coordinator::{ask, instance, wrong_answer};
 use crate::context::ApiContext;
 use crate::error_code;
-use crate::group_coordinator::{ask, instance, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
 use corelog_coordinator::group::{

@@ -4,9 +4,9 @@ use kafka_protocol::messages::leave_group_request::LeaveGroupRequest;
 use kafka_protocol::messages::leave_group_response::{LeaveGroupResponse, MemberResponse};
 use kafka_protocol::protocol::StrBytes;
 
+use super::group_coordinator::{ask, instance, wrong_answer};
 use crate::context::ApiContext;
 use crate::error_code;
-use crate::group_coordinator::{ask, instance, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_coordinator::group::{
     GroupAnswer, GroupError, GroupId, GroupRequest, LeaveRequest, LeavingMember, MemberId,

@@ -6,9 +6,9 @@ use kafka_protocol::messages::list_groups_response::{
     ListGroupsResponse, ListedGroup as WireGroup,
 };
 
+use super::group_coordinator::{ask_all, code_of, wrong_answer};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
-use crate::group_coordinator::{ask_all, code_of, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
 use corelog_coordinator::group::{GroupAnswer, GroupRequest, GroupState, ListRequest, ListedGroup};

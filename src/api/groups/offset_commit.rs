@@ -8,10 +8,10 @@ use kafka_protocol::messages::offset_commit_response::{
     OffsetCommitResponse, OffsetCommitResponsePartition, OffsetCommitResponseTopic,
 };
 
+use super::group_coordinator::{ask, instance, wrong_answer};
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
-use crate::group_coordinator::{ask, instance, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{LeaderEpoch, Offset, PartitionIndex};
 use corelog_coordinator::group::{

@@ -7,9 +7,9 @@ use kafka_protocol::messages::offset_delete_response::{
     OffsetDeleteResponse, OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 
+use super::group_coordinator::{ask, code_of, wrong_answer};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
-use crate::group_coordinator::{ask, code_of, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::PartitionIndex;
 use corelog_coordinator::group::{

@@ -9,9 +9,9 @@ use kafka_protocol::messages::offset_fetch_response::{
 };
 use kafka_protocol::messages::{GroupId as WireGroupId, TopicName as WireTopicName};
 
+use super::group_coordinator::{allowed_groups, ask_each, code_of, topic_named, wrong_answer};
 use crate::context::ApiContext;
 use crate::gate::{Gate, Operation, Resource};
-use crate::group_coordinator::{allowed_groups, ask_each, code_of, topic_named, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
 use corelog_base::model::{PartitionIndex, TopicName};

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use kafka_protocol::messages::sync_group_request::SyncGroupRequest;
 use kafka_protocol::messages::sync_group_response::SyncGroupResponse;
 
+use super::group_coordinator::{ask, instance, wrong_answer};
 use crate::context::ApiContext;
 use crate::error_code;
-use crate::group_coordinator::{ask, instance, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
 use corelog_coordinator::group::{

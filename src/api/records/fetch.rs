@@ -14,13 +14,13 @@ use futures_lite::future;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
+use super::fetch_reply::{encode, refuse, refuse_each, response_of};
+use super::fetch_selection::{Consumer, Selection};
+use super::fetch_session_cache::Session;
+use super::read_client;
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
-use crate::fetch_reply::{encode, refuse, refuse_each, response_of};
-use crate::fetch_selection::{Consumer, Selection};
-use crate::fetch_session_cache::Session;
 use crate::owners::{Asked, ByOwner};
-use crate::read_client;
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::reply_budget::REPLY_GRANT_BYTES_MIN;
 use crate::reply_budget::{HeldReply, ReplyBudget, ReplySize};

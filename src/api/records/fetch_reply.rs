@@ -4,12 +4,12 @@ use bytes::Bytes;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
+use super::fetch_selection::Selection;
+use super::fetch_session_cache::NO_SESSION_ID;
+use super::leader_hints::LeaderHints;
 use crate::context::ApiContext;
 use crate::error_code;
-use crate::fetch_selection::Selection;
-use crate::fetch_session_cache::NO_SESSION_ID;
 use crate::gate::Operation;
-use crate::leader_hints::LeaderHints;
 use crate::reply::{Reply, RequestId};
 use corelog_base::model::{PartitionIndex, TopicId, TopicPartition};
 use corelog_base::protocol::fetch_response::{

@@ -22,8 +22,8 @@ use kafka_protocol::messages::fetch_request::FetchRequest;
 use kafka_protocol::protocol::StrBytes;
 use slab::Slab;
 
+use super::fetch_selection::{Consumer, Position, Selection, room_bytes};
 use crate::context::ApiContext;
-use crate::fetch_selection::{Consumer, Position, Selection, room_bytes};
 use crate::owners::{Asked, ByOwner};
 use corelog_base::metrics::Counter;
 use corelog_base::model::{Offset, PartitionIndex, TopicId};

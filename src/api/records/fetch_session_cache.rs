@@ -23,8 +23,8 @@ use std::time::Duration;
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_request::FetchRequest;
 
-use crate::fetch_selection::TOPIC_IDS_FROM;
-use crate::fetch_session::{SessionPartitions, memory_bytes_max};
+use super::fetch_selection::TOPIC_IDS_FROM;
+use super::fetch_session::{SessionPartitions, memory_bytes_max};
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_io::clock::Monotonic;
 

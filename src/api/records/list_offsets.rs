@@ -6,10 +6,10 @@ use kafka_protocol::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsResponse, ListOffsetsTopicResponse,
 };
 
+use super::read_client;
 use crate::context::ApiContext;
 use crate::gate::Operation;
 use crate::owners::Questions;
-use crate::read_client;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{LeaderEpoch, PartitionIndex, TimestampMs};
 use corelog_shard::command::{Command, ListOffsetsItem, OffsetAt};

@@ -12,10 +12,10 @@ use kafka_protocol::messages::produce_response::{
 };
 use kafka_protocol::protocol::StrBytes;
 
+use super::leader_hints::LeaderHints;
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
-use crate::leader_hints::LeaderHints;
 use crate::owners::ByOwner;
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::internal_topic::is_internal;

@@ -142,7 +142,7 @@ pub async fn alter(
 }
 
 /// `outcomes` has an error code and a message for each entry of the request.
-pub(super) fn alter_response(
+pub(crate) fn alter_response(
     request: AlterClientQuotasRequest,
     outcomes: impl Iterator<Item = (i16, Option<StrBytes>)>,
 ) -> AlterClientQuotasResponse {

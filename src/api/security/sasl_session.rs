@@ -18,7 +18,7 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::{Decodable, Encodable, StrBytes};
 
 use crate::admin_context::AdminContext;
-use crate::api_versions;
+use crate::cluster::api_versions;
 use crate::context::ApiContext;
 use crate::reply::{Reply, RequestId};
 use crate::text::message;

@@ -12,9 +12,9 @@ use kafka_protocol::messages::describe_topic_partitions_response::{
 use kafka_protocol::messages::{BrokerId, TopicName as WireTopicName};
 
 use crate::admin_context::AdminContext;
-use crate::authorized_operations;
-use crate::brokers::offline_replicas;
+use crate::cluster::brokers::offline_replicas;
 use crate::gate::{Gate, Operation, Resource};
+use crate::security::authorized_operations;
 use crate::text::{name_of, text};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{NodeId, TopicName};

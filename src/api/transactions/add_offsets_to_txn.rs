@@ -3,8 +3,8 @@
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::{AddOffsetsToTxnRequest, AddOffsetsToTxnResponse};
 
+use super::transaction_coordinator::{ask, code_for, producer};
 use crate::context::ApiContext;
-use crate::transaction_coordinator::{ask, code_for, producer};
 use crate::{error_code, internal_topics};
 use corelog_base::model::internal_topic::OFFSETS_TOPIC;
 use corelog_base::model::{TransactionFlow, TransactionalId};

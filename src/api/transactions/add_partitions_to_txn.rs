@@ -7,11 +7,11 @@ use kafka_protocol::messages::add_partitions_to_txn_response::{
 };
 use kafka_protocol::messages::{AddPartitionsToTxnRequest, AddPartitionsToTxnResponse};
 
+use super::transaction_coordinator::{ask, code_for, producer};
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::Operation;
 use crate::reply::{PendingReply, Reply, RequestId};
-use crate::transaction_coordinator::{ask, code_for, producer};
 use corelog_base::model::internal_topic::is_internal;
 use corelog_base::model::{PartitionIndex, TopicPartition, TransactionFlow, TransactionalId};
 use corelog_coordinator::transaction::TransactionRequest;

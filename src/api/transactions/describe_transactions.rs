@@ -7,13 +7,13 @@ use kafka_protocol::messages::{
     TopicName as WireTopicName,
 };
 
+use super::transaction_coordinator::{ask_each, wrong_answer};
 use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
-use crate::transaction_coordinator::{ask_each, wrong_answer};
 use corelog_base::model::TransactionalId;
 use corelog_coordinator::transaction::{
     DescribedTransaction, TransactionAnswer, TransactionRequest,

@@ -4,9 +4,9 @@
 
 use kafka_protocol::messages::{EndTxnRequest, EndTxnResponse, ProducerId as WireProducerId};
 
+use super::transaction_coordinator::{ask_for_producer, code_for, producer};
 use crate::context::ApiContext;
 use crate::reply::{PendingReply, Reply, RequestId};
-use crate::transaction_coordinator::{ask_for_producer, code_for, producer};
 use corelog_base::model::{TransactionFlow, TransactionOutcome, TransactionalId};
 use corelog_coordinator::transaction::TransactionRequest;
 

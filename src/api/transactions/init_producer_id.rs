@@ -5,11 +5,11 @@ use kafka_protocol::messages::ProducerId as WireProducerId;
 use kafka_protocol::messages::init_producer_id_request::InitProducerIdRequest;
 use kafka_protocol::messages::init_producer_id_response::InitProducerIdResponse;
 
-use crate::admin_context::AdminContext;
-use crate::context::ApiContext;
-use crate::transaction_coordinator::{
+use super::transaction_coordinator::{
     LEVEL_TOO_LOW, allocate_producer_id, are_available, ask_for_producer, code_for,
 };
+use crate::admin_context::AdminContext;
+use crate::context::ApiContext;
 use corelog_base::model::{ProducerEpoch, ProducerId, TransactionalId};
 use corelog_coordinator::transaction::{InitRequest, Producer, TransactionRequest};
 

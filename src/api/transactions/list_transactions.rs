@@ -11,12 +11,12 @@ use kafka_protocol::messages::{
 };
 use regex_lite::{Regex, RegexBuilder};
 
+use super::transaction_coordinator::{list, wrong_answer};
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
 use crate::reply::{PendingReply, Reply, RequestId};
 use crate::text::text;
-use crate::transaction_coordinator::{list, wrong_answer};
 use corelog_base::model::TimestampMs;
 use corelog_coordinator::transaction::{ListedTransaction, TransactionAnswer, TransactionState};
 use corelog_io::executor;

@@ -10,7 +10,7 @@ use kafka_protocol::messages::txn_offset_commit_response::{
 use crate::context::ApiContext;
 use crate::error_code;
 use crate::gate::{Gate, Operation, Resource};
-use crate::group_coordinator::{ask, instance, wrong_answer};
+use crate::groups::group_coordinator::{ask, instance, wrong_answer};
 use crate::reply::{PendingReply, Reply, RequestId};
 use corelog_base::model::{
     LeaderEpoch, Offset, PartitionIndex, ProducerEpoch, ProducerId, TransactionFlow,
@@ -144,6 +144,7 @@ fn fill(response: &mut TxnOffsetCommitResponse, reply: GroupReply, version: i16)
     }
     if is_over_limit {
         tracing::warn!(
+            target: "corelog::api::txn_offset_commit",
             "refused a transactional offset commit: it exceeds a limit on offsets or on the memory for groups"
         );
     }

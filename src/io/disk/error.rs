@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 
 use glommio::GlommioError;
 
-use crate::file_error::{FileError, SYNC_DIRECTORY};
+use crate::files::file_error::{FileError, SYNC_DIRECTORY};
 use crate::os_error::{OsErrorKind, Shortage};
-use crate::planted::Planted;
+use crate::test_hooks::planted::Planted;
 use corelog_base::model::FilePosition;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -12,11 +12,11 @@ use rustix::fs::OFlags;
 use super::dma_open::{self, descriptor_of};
 use super::error::Cause;
 use super::{DiskError, DiskOperation, ReadBytes};
-use crate::chunk::Chunk;
 use crate::executor;
+use crate::memory::chunk::Chunk;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, DeviceFile, SimulatedOpen};
-use crate::turns::Turns;
+use crate::sync::turns::Turns;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;
 

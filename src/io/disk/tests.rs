@@ -7,8 +7,8 @@ use bytes::Bytes;
 use futures_lite::future::poll_once;
 
 use super::*;
-use crate::chunk::{Chunk, ChunkPool};
 use crate::executor::{Core, block_on, sleep, spawn, spawn_local};
+use crate::memory::chunk::{Chunk, ChunkPool};
 use crate::os_error::OsErrorKind;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;

@@ -69,8 +69,8 @@ mod tests {
 
     use futures_lite::future::poll_once;
 
-    use crate::blocking;
     use crate::executor::{block_on, spawn_local, yield_now};
+    use crate::threads::blocking;
 
     #[test]
     fn an_executor_ends_after_the_blocking_calls_that_nobody_awaits_any_more() {

@@ -160,7 +160,7 @@ mod tests {
 
     use super::*;
     use crate::executor::block_on;
-    use crate::oneshot::oneshot;
+    use crate::sync::oneshot::oneshot;
 
     #[test]
     fn a_dropped_task_is_cancelled_and_a_detached_one_runs() {

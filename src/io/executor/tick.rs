@@ -18,9 +18,9 @@ use super::pulse::{self, Heart};
 use super::task::{self, Task};
 use super::time;
 use crate::disk;
-use crate::event::Event;
 #[cfg(feature = "simulation")]
 use crate::simulation;
+use crate::sync::event::Event;
 
 thread_local! {
     static TICKS: RefCell<Event> = RefCell::new(Event::new());

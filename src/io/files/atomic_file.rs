@@ -4,10 +4,10 @@ use std::io::{self, Read};
 use std::path::Path;
 
 use super::dir;
-use super::fault_point;
 use super::file_error::FileError;
-use super::fs::{self, File};
-use super::planted::Planted;
+use crate::fs::{self, File};
+use crate::test_hooks::fault_point;
+use crate::test_hooks::planted::Planted;
 
 /// The end of the name under which a file is written before it takes its place.
 pub const UNFINISHED_SUFFIX: &str = ".tmp";

@@ -3,10 +3,10 @@
 use std::io;
 use std::path::Path;
 
-use super::fault_point;
 use super::file_error::{FileError, SYNC_DIRECTORY, SYNC_FILE_SYSTEM};
-use super::fs::{self, File};
-use super::planted::Planted;
+use crate::fs::{self, File};
+use crate::test_hooks::fault_point;
+use crate::test_hooks::planted::Planted;
 
 /// Makes the names in a directory survive a power cut: after creating, renaming or removing a file in it.
 pub fn sync_dir(directory: &Path) -> Result<(), FileError> {
@@ -66,7 +66,7 @@ pub fn sync_file_system(directory: &Path) -> Result<(), FileError> {
 }
 
 /// Where a path lies; a bare name lies in the directory that the process works in.
-pub(super) fn parent_of(path: &Path) -> &Path {
+pub(crate) fn parent_of(path: &Path) -> &Path {
     match path.parent() {
         Some(parent) if !parent.as_os_str().is_empty() => parent,
         _ => Path::new("."),

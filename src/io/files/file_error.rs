@@ -1,7 +1,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::os_error::Shortage;
+use crate::os_error::Shortage;
 
 /// An operation of the file system that failed, with what it was and on which path.
 #[derive(Debug, thiserror::Error)]

@@ -6,11 +6,11 @@ use uuid::Uuid;
 /// another one: that errs towards a power loss.
 pub fn id() -> u128 {
     #[cfg(feature = "simulation")]
-    if let Some(count) = super::simulation::boot_count() {
+    if let Some(count) = crate::simulation::boot_count() {
         return count.into();
     }
     let text = std::fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default();
     Uuid::parse_str(text.trim())
-        .unwrap_or_else(|_| super::random::uuid())
+        .unwrap_or_else(|_| crate::random::uuid())
         .as_u128()
 }

@@ -7,29 +7,29 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Hierarchy {
+pub(crate) enum Hierarchy {
     V1,
     V2,
 }
 
 /// A process's own group in a hierarchy, and where that hierarchy is mounted.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Group {
-    pub(super) hierarchy: Hierarchy,
+pub(crate) struct Group {
+    pub(crate) hierarchy: Hierarchy,
     mount_point: PathBuf,
     directory: PathBuf,
 }
 
 impl Group {
     /// The groups of this process that may have `controller`, such as `memory`: one per mounted hierarchy.
-    pub(super) fn of_this_process(controller: &str) -> Vec<Self> {
+    pub(crate) fn of_this_process(controller: &str) -> Vec<Self> {
         // Where these cannot be read there are no control groups.
         let read = |path| String::from_utf8_lossy(&fs::read(path).unwrap_or_default()).into_owned();
         let (cgroup, mountinfo) = (read("/proc/self/cgroup"), read("/proc/self/mountinfo"));
         groups_of(controller, &cgroup, &mountinfo)
     }
 
-    pub(super) fn new(hierarchy: Hierarchy, mount_point: &Path, below: impl AsRef<Path>) -> Self {
+    pub(crate) fn new(hierarchy: Hierarchy, mount_point: &Path, below: impl AsRef<Path>) -> Self {
         Self {
             hierarchy,
             mount_point: mount_point.to_owned(),
@@ -38,7 +38,7 @@ impl Group {
     }
 
     /// The group's own directory, then those of its ancestors.
-    pub(super) fn directories(&self) -> impl Iterator<Item = &Path> {
+    pub(crate) fn directories(&self) -> impl Iterator<Item = &Path> {
         let own = if self.directory.is_dir() {
             &self.directory
         } else {
@@ -50,7 +50,7 @@ impl Group {
 }
 
 /// `None` where there is no limit: no such file, the word `max`, or -1.
-pub(super) fn limit_in(file: &Path) -> Option<u64> {
+pub(crate) fn limit_in(file: &Path) -> Option<u64> {
     fs::read_to_string(file).ok()?.trim().parse().ok()
 }
 

@@ -19,9 +19,9 @@ use bytes::Bytes;
 use glommio::allocate_dma_buffer_global;
 use glommio::io::DmaBuffer;
 
-use super::net::{NetError, Reader};
 use super::page_allocator;
 use super::pool::{Lease, Memory, Pool};
+use crate::net::{NetError, Reader};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
 
 /// Page-aligned memory from the plain heap.
@@ -233,13 +233,13 @@ impl Chunk {
 
     /// What a write takes: the bytes, and zeros up to the end of the page.
     #[cfg(feature = "simulation")]
-    pub(super) fn padded_bytes(&self) -> &[u8] {
+    pub(crate) fn padded_bytes(&self) -> &[u8] {
         // SAFETY: `freeze` has initialised all of the padded length.
         unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.padded_len()) }
     }
 
     /// Lends the padded bytes to a write. The loan must be ended after the completion and by nothing else.
-    pub(super) fn lend_to_kernel(&self) -> KernelLoan {
+    pub(crate) fn lend_to_kernel(&self) -> KernelLoan {
         // SAFETY: a bitwise copy of a pointer, a layout and two lengths (see `PageMemory`). Its destructor never
         // runs: `KernelLoan` keeps one reference that is either forgotten or unwrapped and forgotten. Original and
         // copy only read.
@@ -263,7 +263,7 @@ impl fmt::Debug for Chunk {
 ///
 /// Dropping a loan leaks the chunk on purpose. It happens where a write's future is dropped before its completion:
 /// the kernel may then still be reading, and memory that went home would be filled anew under its eyes.
-pub(super) struct KernelLoan {
+pub(crate) struct KernelLoan {
     chunk: ManuallyDrop<Chunk>,
     view: ManuallyDrop<Rc<DmaBuffer>>,
 }

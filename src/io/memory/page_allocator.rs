@@ -66,7 +66,7 @@ pub fn limit_parked(bytes_max: usize) {
 }
 
 /// Waits until too little memory is spare, and makes one more huge page resident. Returns false if no address space is left.
-pub(super) fn touch_ahead() -> bool {
+pub(crate) fn touch_ahead() -> bool {
     let has_enough = |blocks: &mut Blocks| !ALLOCATOR.lacks_spare(blocks);
     drop(ALLOCATOR.is_short.wait_while(ALLOCATOR.lock(), has_enough));
     ALLOCATOR.add_resident_page()
@@ -78,7 +78,7 @@ pub fn allow_lending(is_allowed: bool) {
 }
 
 /// Whether [`lend`] takes these bytes.
-pub(super) fn is_lendable(bytes: &[u8]) -> bool {
+pub(crate) fn is_lendable(bytes: &[u8]) -> bool {
     MAY_LEND.load(Ordering::Relaxed)
         && huge_page_of(bytes.as_ptr() as usize).is_some()
         && region::can_discard_blocks()
@@ -86,7 +86,7 @@ pub(super) fn is_lendable(bytes: &[u8]) -> bool {
 
 /// Notes that the kernel may refer to these bytes even after they are freed. Their owner must not change them, and must ask [`is_lent`]
 /// before it reuses their block.
-pub(super) fn lend(bytes: &[u8]) {
+pub(crate) fn lend(bytes: &[u8]) {
     // A block never spans two huge pages.
     let page = huge_page_of(bytes.as_ptr() as usize).expect("the bytes are lendable");
     // The release of the block orders this store before the load in `give_back`.
@@ -94,7 +94,7 @@ pub(super) fn lend(bytes: &[u8]) {
 }
 
 /// Whether the kernel may refer to the block at `address`.
-pub(super) fn is_lent(address: *const u8) -> bool {
+pub(crate) fn is_lent(address: *const u8) -> bool {
     huge_page_of(address as usize).is_some_and(|page| page.is_lent.load(Ordering::Relaxed))
 }
 

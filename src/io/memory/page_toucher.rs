@@ -24,7 +24,7 @@ pub fn start() {
                 while page_allocator::touch_ahead() {}
             });
         if let Err(error) = started {
-            tracing::warn!(%error, "cannot start the thread that pre-faults memory");
+            tracing::warn!(target: "corelog::io::page_toucher", %error, "cannot start the thread that pre-faults memory");
         }
     });
 }

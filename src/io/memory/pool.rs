@@ -14,7 +14,7 @@ use crossbeam::queue::ArrayQueue;
 const POOL_RETURNS_MAX: usize = 1024;
 
 /// One kind of memory a pool can hold.
-pub(super) trait Memory: Send + 'static {
+pub(crate) trait Memory: Send + 'static {
     fn allocate(capacity_bytes: usize) -> Self;
     fn capacity_bytes(&self) -> usize;
 
@@ -30,7 +30,7 @@ struct Home<M> {
     in_use_bytes: AtomicUsize,
 }
 
-pub(super) struct Pool<M: Memory> {
+pub(crate) struct Pool<M: Memory> {
     home: Arc<Home<M>>,
     /// One free list per class; class n holds memory of `class_bytes_min << n` bytes.
     free: RefCell<Vec<Vec<M>>>,
@@ -121,7 +121,7 @@ impl<M: Memory> Pool<M> {
 }
 
 /// Memory on loan from a pool; dropping it, on any thread, sends it home.
-pub(super) struct Lease<M: Memory> {
+pub(crate) struct Lease<M: Memory> {
     /// `None` only while being dropped.
     memory: Option<M>,
     home: Arc<Home<M>>,

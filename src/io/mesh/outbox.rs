@@ -9,10 +9,10 @@ use glommio::channels::shared_channel::ConnectedSender;
 use glommio::{GlommioError, ResourceType};
 
 use super::seat::Waiting;
-use crate::event::{Event, Signal};
 use crate::executor::{Task, next_tick, spawn_local};
 #[cfg(feature = "simulation")]
 use crate::simulation::SimulatedLane;
+use crate::sync::event::{Event, Signal};
 use corelog_base::model::limits::MESH_QUEUE_MESSAGES_MAX;
 
 /// Messages that one member of the mesh has not taken from another at which no new work may be pushed: far above what a sender that respects

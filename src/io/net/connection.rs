@@ -20,7 +20,7 @@ use super::sender::Sender;
 use super::tls_session::{RECORD_BYTES, TlsSession};
 use crate::executor::yield_if_needed;
 #[cfg(test)]
-use crate::recv::RecvBuf;
+use crate::memory::recv::RecvBuf;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, SimulatedAccepted, SimulatedStream};
 

@@ -8,7 +8,7 @@ use std::io::{self, IoSlice, PipeReader, PipeWriter, Read};
 use std::os::fd::{AsRawFd, BorrowedFd, RawFd};
 use std::ptr;
 
-use crate::page_allocator;
+use crate::memory::page_allocator;
 use corelog_base::model::limits::PAGE_BYTES;
 
 /// The most slices that one call takes (the kernel's UIO_MAXIOV).

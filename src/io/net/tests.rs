@@ -6,10 +6,10 @@ use std::thread;
 use std::time::Duration;
 
 use super::*;
-use crate::chunk::ChunkPool;
 use crate::executor::{block_on, sleep, spawn_local, timeout};
-use crate::page_allocator;
-use crate::recv::RecvPool;
+use crate::memory::chunk::ChunkPool;
+use crate::memory::page_allocator;
+use crate::memory::recv::RecvPool;
 
 fn listen() -> Listener {
     let any_port = SocketAddr::from((Ipv4Addr::LOCALHOST, 0));

@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use super::node::NodeId;
 use super::world::Shared;
-use crate::planted::Planted;
+use crate::test_hooks::planted::Planted;
 
 /// Where code runs: on a node, in one of its lives (a start begins a new one).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

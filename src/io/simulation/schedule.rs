@@ -16,7 +16,7 @@ use rustc_hash::FxHashMap;
 use super::context::{self, Here, enter, here, world};
 use super::node::Life;
 use super::world::Shared;
-use crate::event::Event;
+use crate::sync::event::Event;
 use corelog_base::model::limits::TICK_MS;
 
 /// The longest that one turn of a task takes of the world's time.

@@ -5,11 +5,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use super::{DiskFaults, NodeId, Outcome, PowerLoss, World};
-use crate::chunk::ChunkPool;
 use crate::disk::{LogFile, OpenMode};
 use crate::executor::{self, sleep, spawn_background, spawn_local, timeout, yield_now};
+use crate::fs;
+use crate::memory::chunk::ChunkPool;
 use crate::net::{self, Connection};
-use crate::{blocking, fs};
+use crate::threads::blocking;
 use corelog_base::model::FilePosition;
 
 const MINUTE: Duration = Duration::from_secs(60);

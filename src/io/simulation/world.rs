@@ -24,8 +24,8 @@ use super::node::{Life, Node, NodeId};
 use super::schedule::{Due, Ready, Schedule, Spawned, spawn_executor};
 use super::trace::Trace;
 use crate::clock::Clock;
-use crate::planted::Planted;
-use crate::reached::Reached;
+use crate::test_hooks::planted::Planted;
+use crate::test_hooks::reached::Reached;
 use corelog_base::model::TimestampMs;
 
 /// 2026-01-01, when every world begins.

@@ -7,7 +7,7 @@ use std::time::Duration;
 #[inline(always)]
 pub fn truncation_interval() -> Option<Duration> {
     #[cfg(feature = "simulation")]
-    return super::simulation::truncation_interval();
+    return crate::simulation::truncation_interval();
     #[cfg(not(feature = "simulation"))]
     return None;
 }

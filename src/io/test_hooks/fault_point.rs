@@ -5,7 +5,7 @@
 
 use std::io;
 
-use super::fs::File;
+use crate::fs::File;
 
 /// Makes one change of a file or a directory for which a full disk has room too.
 pub fn change<T>(make: impl FnOnce() -> io::Result<T>) -> io::Result<T> {

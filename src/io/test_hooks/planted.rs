@@ -215,7 +215,7 @@ impl Planted {
     #[inline(always)]
     pub fn is_here(self) -> bool {
         #[cfg(feature = "simulation")]
-        return super::simulation::planted_here() == Some(self);
+        return crate::simulation::planted_here() == Some(self);
         #[cfg(not(feature = "simulation"))]
         return false;
     }

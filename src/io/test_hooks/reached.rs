@@ -66,7 +66,7 @@ impl Reached {
     #[inline(always)]
     pub fn count(self) {
         #[cfg(feature = "simulation")]
-        super::simulation::count_reached(self);
+        crate::simulation::count_reached(self);
     }
 
     #[inline(always)]

@@ -4,9 +4,9 @@ use std::any::Any;
 use std::panic::{self, AssertUnwindSafe};
 use std::time::Duration;
 
-use super::executor;
+use crate::executor;
 #[cfg(feature = "simulation")]
-use super::simulation;
+use crate::simulation;
 
 /// Runs `work` on one of the executor's few blocking threads (`BLOCKING_THREADS_PER_EXECUTOR`); calls beyond that
 /// queue. A panic in it is a panic of the caller. Dropping the future does not stop the work, and the executor ends after it.

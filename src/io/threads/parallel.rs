@@ -5,7 +5,7 @@ use std::thread;
 use crossbeam::queue::SegQueue;
 
 #[cfg(feature = "simulation")]
-use super::simulation;
+use crate::simulation;
 
 /// Does `work` for all items on `thread_count` threads and returns the results, in no order. Blocks until all is done; after the first
 /// error no thread begins another item. A panic in one of them is the caller's.

@@ -4,7 +4,7 @@ use std::{io, thread};
 
 use crossbeam::channel::{self, Sender};
 
-use super::answer::{Answer, answer};
+use crate::sync::answer::{Answer, answer};
 
 /// A busy shard on the same core gets about nine times the share of a worker.
 const NICENESS: i32 = 10;

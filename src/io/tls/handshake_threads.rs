@@ -12,7 +12,7 @@ use crossbeam::channel::{Receiver, Sender, unbounded};
 
 use crate::executor::sleep;
 use crate::mesh::{ForeignSender, foreign_lane};
-use crate::turns::Turns;
+use crate::sync::turns::Turns;
 
 const CORES_PER_THREAD: usize = 4;
 

@@ -1,0 +1,13 @@
+//! The APIs that write, read and delete records.
+
+pub mod delete_records;
+pub mod fetch;
+pub(crate) mod fetch_reply;
+pub(crate) mod fetch_selection;
+pub(crate) mod fetch_session;
+pub mod fetch_session_cache;
+pub(crate) mod leader_hints;
+pub mod list_offsets;
+pub mod offset_for_leader_epoch;
+pub mod produce;
+pub(crate) mod read_client;

@@ -1,0 +1,7 @@
+//! Aligned buffers, their pools, and the global allocator.
+
+pub mod chunk;
+pub mod page_allocator;
+pub mod page_toucher;
+pub(crate) mod pool;
+pub mod recv;

@@ -1,0 +1,6 @@
+//! Channels, events and locks for tasks.
+
+pub mod answer;
+pub mod event;
+pub mod oneshot;
+pub mod turns;

@@ -99,8 +99,11 @@ def a_copy_without_its_first_segments_is_filled_again_although_the_log_start_ris
     for segment in p0.segments(2)[:3]:
         segment.unlink()
     relay.deaf = {2}
+    epoch = p0.state(1).epoch
     cluster.script("restart", 2)
     await_damage(cluster, 2)
+    # The report of the damage starts a leader epoch, which would fail a DeleteRecords request that is in flight.
+    until("the leader serves the new epoch", lambda: p0.fetch(1, epoch=epoch + 1)[0] == 0)
     assert p0.delete_before(1, 1) == 0
     # It has heard of the new start by then.
     time.sleep(1)

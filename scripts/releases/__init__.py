@@ -8,7 +8,14 @@ import tempfile
 CHECKOUT = pathlib.Path(__file__).resolve().parents[2]
 
 # Oldest first.
-RELEASES = ("bd5ae46", "e9d3564")
+RELEASES = ("bd5ae46", "e9d3564", "5df8be1c")
+# The highest cluster level of each release that can form a cluster.
+CLUSTER_LEVELS = {"e9d3564": 1, "5df8be1c": 3}
+
+
+def has_features(commit: str) -> bool:
+    """Whether the release has the journal, transactions, ACLs and SCRAM users, which features.py writes and checks."""
+    return RELEASES.index(commit) >= RELEASES.index("5df8be1c")
 
 
 def build(commit: str) -> pathlib.Path:

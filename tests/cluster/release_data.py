@@ -1,18 +1,21 @@
 """What the data directories in tests/releases hold: `write` stores it through a released broker, `check` reads it back.
 
 The archives are fixed, so never change what is written here. Add new content for a new release only.
+The archives of 5df8be1c and later also hold the state of scripts/releases/features.py.
 """
 
 import collections
 import pathlib
 import subprocess
 
+import releases
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, NewPartitions, NewTopic
 from harness.local_cluster import WAIT_S
+from releases import features
 
 ARCHIVES = pathlib.Path(__file__).resolve().parents[1] / "releases"
-NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3}
+NODE_COUNTS = {"bd5ae46": 1, "e9d3564": 3, "5df8be1c": 3}
 
 # The archives get older, and nothing in them may expire.
 SETTINGS = ["offsets.retention.minutes=2147483647", "group.initial.rebalance.delay.ms=0", "log.cleaner.backoff.ms=100"]
@@ -44,6 +47,10 @@ def records(topic, partition):
     ]
 
 
+def broker_configs(release):
+    return [*SETTINGS, *features.CONFIGS, "log.journal.bytes=16777216"] if releases.has_features(release) else SETTINGS
+
+
 def archive(release, stop):
     return ARCHIVES / f"{release}-{stop}.tar.xz"
 
@@ -71,7 +78,8 @@ def produce(bootstrap, topic, partition, sent, codec="none"):
 
 
 def consume(bootstrap, topic, partition):
-    consumer = Consumer({"bootstrap.servers": bootstrap, "group.id": "unused", "enable.partition.eof": True, "enable.auto.commit": False})
+    config = {"group.id": "unused", "enable.partition.eof": True, "enable.auto.commit": False, "fetch.wait.max.ms": 20}
+    consumer = Consumer({"bootstrap.servers": bootstrap, **config})
     consumer.assign([TopicPartition(topic, partition, -2)])
     read = []
     while (message := consumer.poll(WAIT_S)) is not None and not message.error():
@@ -102,10 +110,10 @@ def write(bootstrap, node_count, await_compaction):
         consumer.close()
 
 
-def check(bootstrap, node_count):
+def check(bootstrap, node_count, other_topics):
     admin = AdminClient({"bootstrap.servers": bootstrap})
     listed = admin.list_topics(timeout=WAIT_S).topics
-    assert set(listed) == {*TOPICS, "__consumer_offsets"}, listed
+    assert set(listed) == {*TOPICS, "__consumer_offsets", *other_topics}, listed
     for topic, (partition_count, configs) in TOPICS.items():
         assert [len(it.replicas) for it in listed[topic].partitions.values()] == [node_count] * partition_count, topic
         [described] = results(admin.describe_configs([ConfigResource("topic", topic)]))

@@ -14,6 +14,7 @@ from pathlib import Path
 import yaml
 from files import CONFIG_FILE, DASHBOARD, DASHBOARD_FILE, PAGE, QUERIES, RULES, RULES_FILE
 from harness.local_cluster import WAIT_S, LocalCluster, run
+from harness.ports import reserve
 from prometheus import Prometheus, program, serve
 
 # Released names, which must stay. Each has a twin in seconds.
@@ -125,17 +126,16 @@ def clients(cluster: LocalCluster) -> Iterator[None]:
 
 
 @contextmanager
-def monitored_cluster(binary: str, folder: Path) -> Iterator[Scene]:
-    with LocalCluster(binary, folder / "cluster", 3, SETTINGS) as cluster, ExitStack() as load:
-        cluster.await_whole()
+def monitored(cluster: LocalCluster, folder: Path) -> Iterator[Scene]:
+    with ExitStack() as load:
         prepare_topics(cluster)
-        run(binary, "cluster", "health", "--wait", f"--timeout={WAIT_S}s", "-b", cluster.bootstrap)
+        run(cluster.binary, "cluster", "health", "--wait", f"--timeout={WAIT_S}s", "-b", cluster.bootstrap)
         config = yaml.safe_load(CONFIG_FILE.read_text())
         config["global"] = {"scrape_interval": "1s", "evaluation_interval": "1s"}
         config["rule_files"] = [str(CONFIG_FILE.parent / name) for name in config["rule_files"]]
         (job,) = config["scrape_configs"]
         job["static_configs"] = [{"targets": list(cluster.admins.values())}]
-        with serve(config, f"127.0.0.1:{cluster.base_port + 99}", folder) as prometheus:
+        with serve(config, f"127.0.0.1:{reserve(1)[0]}", folder) as prometheus:
             load.enter_context(clients(cluster))
             yield Scene(cluster, prometheus, load.close)
 

@@ -9,6 +9,7 @@ from typing import Any
 
 import seccomp_filter
 import yaml
+from harness.ports import reserve
 from installation import (
     CHECKOUT,
     NO_BASELINE,
@@ -17,7 +18,6 @@ from installation import (
     Installation,
     await_ready,
     background,
-    free_ports,
     run,
     stop_cleanly,
 )
@@ -40,7 +40,7 @@ class Network:
     """Gives each port of each container its own port on loopback."""
 
     def __init__(self) -> None:
-        self.unused = free_ports(4 * len(SERVICES))
+        self.unused = list(reserve(4 * len(SERVICES)))
         self.addresses: dict[tuple[str, str], str] = {}
 
     def address(self, service: str, port: str) -> str:
@@ -108,8 +108,9 @@ def the_build_context_has_both_programs_and_a_current_lock_file(installed: Insta
         if (CHECKOUT / file).is_file():
             (context / file).parent.mkdir(parents=True, exist_ok=True)
             shutil.copy(CHECKOUT / file, context / file)
-    members = run("cargo", "tree", "--quiet", "--locked", "--offline", "--workspace", "--edges=normal,build", "--depth=0", cwd=context)
-    assert re.findall(r"^(\S+) v", members, re.MULTILINE) == ["corelog", "corelog-perf"], members
+    tree = ["cargo", "tree", "--quiet", "--locked", "--offline", "--workspace", "--edges=normal,build", "--depth=0"]
+    members, expected = (set(re.findall(r"^(\S+) v", run(*tree, cwd=root), re.MULTILINE)) for root in (context, CHECKOUT))
+    assert members == expected and {"corelog", "corelog-perf"} <= members, members
     for source in context.rglob("*.rs"):
         for name in re.findall(r'include_(?:str|bytes)!\(\s*"([^"]+)"', source.read_text().partition("#[cfg(test)]\nmod tests {")[0]):
             assert Path(source.parent, name).exists(), f"{source} includes {name}, which .dockerignore leaves out"

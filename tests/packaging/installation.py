@@ -5,7 +5,6 @@ import http.client
 import os
 import pwd
 import signal
-import socket
 import subprocess
 import tempfile
 import time
@@ -33,11 +32,6 @@ def until(what: str, holds: Callable[[], object]) -> None:
     while not holds():
         assert time.monotonic() < deadline, f"not within {WAIT_S} s: {what}"
         time.sleep(0.02)
-
-
-def free_ports(count: int) -> list[int]:
-    with contextlib.ExitStack() as sockets:
-        return [sockets.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
 def await_ready(broker: subprocess.Popen[str], admin: str) -> None:

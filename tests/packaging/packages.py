@@ -7,7 +7,8 @@ import shlex
 import tarfile
 from pathlib import Path
 
-from installation import NO_BASELINE, SHORT_RUN, SMALL_JOURNAL, Installation, await_ready, background, free_ports, run, stop_cleanly
+from harness.ports import reserve
+from installation import NO_BASELINE, SHORT_RUN, SMALL_JOURNAL, Installation, await_ready, background, run, stop_cleanly
 
 UNIT = "lib/systemd/system/corelog.service"
 MONITORING = Path(__file__).resolve().parents[2] / "packaging/monitoring"
@@ -73,7 +74,7 @@ def the_units_command_runs_a_broker_and_a_benchmark_without_root(installed: Inst
     assert unit["User"] != "root" and int(unit["LimitNOFILE"]) >= 65536 and unit["LimitMEMLOCK"] == "infinity"
     assert f"\nlog.dirs=/var/lib/{unit['StateDirectory']}\n" in (installed.root / "etc/corelog/server.properties").read_text()
     command = [f"{installed.root}{word}" if word.startswith("/") else word for word in shlex.split(unit["ExecStart"])]
-    client, peer, admin = (f"127.0.0.1:{port}" for port in free_ports(3))
+    client, peer, admin = (f"127.0.0.1:{port}" for port in reserve(3))
     configs = (f"listeners=PLAINTEXT://{client}", f"peer.listener={peer}", f"admin.listener={admin}", SMALL_JOURNAL)
     command += ["--data", str(home / "data"), *(f"--set={config}" for config in configs)]
     user = installed.as_user(home)

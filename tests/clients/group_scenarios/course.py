@@ -46,21 +46,28 @@ class Course:
         self.report = report
         self.folder = folder
         self.clients = clients
+        self.tools = None
         os.environ["CORELOG_KAFKA_LIBS"] = str(CACHE / "kafka/libs")
         os.environ["CORELOG_KAFKA_CLASSES"] = str(CACHE / "kafka/classes")
 
     def run(self):
         self.tools = ToolProcess()
         try:
-            self.on_broker("clients", ["group.initial.rebalance.delay.ms=0"], *self.with_clients())
-            delay_and_size = [f"group.initial.rebalance.delay.ms={INITIAL_DELAY_MS}", f"group.max.size={GROUP_MAX_SIZE}"]
-            self.on_broker("limits", delay_and_size, [], self.with_limits())
-            is_kafka = self.options.peer == "kafka"
-            cleaning = of_compaction.KAFKA_SETTINGS if is_kafka else of_compaction.SETTINGS
-            self.on_broker("compaction", cleaning, [], self.with_compaction())
-            self.on_broker("scale", ["group.initial.rebalance.delay.ms=0"], [], self.at_scale())
+            for name, part in self.parts().items():
+                self.on_broker(name, *part)
         finally:
             self.tools.close()
+
+    def parts(self):
+        """By name: the broker's settings, the scenarios that run at the same time, and those that follow one at a time."""
+        delay_and_size = [f"group.initial.rebalance.delay.ms={INITIAL_DELAY_MS}", f"group.max.size={GROUP_MAX_SIZE}"]
+        cleaning = of_compaction.KAFKA_SETTINGS if self.options.peer == "kafka" else of_compaction.SETTINGS
+        return {
+            "clients": (["group.initial.rebalance.delay.ms=0"], *self.with_clients()),
+            "limits": (delay_and_size, [], self.with_limits()),
+            "compaction": (cleaning, [], self.with_compaction()),
+            "scale": (["group.initial.rebalance.delay.ms=0"], [], self.at_scale()),
+        }
 
     def on_broker(self, name, settings, together, in_turn):
         """A broker of its own for each part, whose settings are read at its start only."""

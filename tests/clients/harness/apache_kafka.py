@@ -70,7 +70,7 @@ class ApacheKafka:
         wait_until_ready(self, self.is_ready)
 
     def java(self, main, *arguments):
-        return ["java", "-Xmx512m", "-cp", f"{self.libs}/*", main, *map(str, arguments)]
+        return ["java", "-Xmx512m", "-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-cp", f"{self.libs}/*", main, *map(str, arguments)]
 
     def is_ready(self):
         try:

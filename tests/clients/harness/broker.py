@@ -8,6 +8,8 @@ import socket
 import subprocess
 import time
 
+from .ports import reserve
+
 READY_TIMEOUT_S = 60
 STOP_TIMEOUT_S = 60
 # Tests run several brokers at once, and by default each would take half of the memory for its cache.
@@ -144,10 +146,12 @@ def kill9(broker):
 
 
 def free_ports(count):
-    """Ports from the range in CORELOG_TEST_PORTS ("21500-21599"), else whatever the kernel gives. They are bound all at
+    """Ports from the range in CORELOG_TEST_PORTS ("21500-21599"), else reserved ones. They are bound all at
     once, so that they differ."""
     first, _, last = os.environ.get("CORELOG_TEST_PORTS", "").partition("-")
-    candidates = iter(range(int(first), int(last) + 1)) if last else iter(lambda: 0, None)
+    if not last:
+        return list(reserve(count))
+    candidates = iter(range(int(first), int(last) + 1))
     sockets = []
     while len(sockets) < count:
         sock = socket.socket()

@@ -1,23 +1,21 @@
 """The checks of tests/clients/cluster, in their order. Each leaves the cluster whole."""
 
-import argparse
 import collections
 import contextlib
+import functools
 import os
 import re
 import shutil
 import signal
 import subprocess
-import sys
 import tempfile
-import traceback
 
 from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, Producer
 from confluent_kafka.admin import AdminClient
 
 from bench import admin
 from harness.local_cluster import WAIT_S, LocalCluster, run, until
-from harness.report import Report, Stopwatch
+from harness.ports import reserve
 from harness.suite import CACHE
 
 SETTINGS = ["broker.rack=rack-{id}", "group.initial.rebalance.delay.ms=0", "offsets.topic.num.partitions=6"]
@@ -77,9 +75,14 @@ def voters(cluster):
     return [it["id"] for it in cluster.describe()["nodes"] if it["voter"]]
 
 
+@functools.cache
+def stranger_port():
+    return reserve(1)[0]
+
+
 def stranger(cluster, name, node, *settings):
     """The command of a node that the script does not know."""
-    own = [f"node.id={node}", "listeners=PLAINTEXT://127.0.0.1:0", "admin.listener=127.0.0.1:0", f"peer.listener=127.0.0.1:{cluster.base_port + 50}"]
+    own = [f"node.id={node}", "listeners=PLAINTEXT://127.0.0.1:0", "admin.listener=127.0.0.1:0", f"peer.listener=127.0.0.1:{stranger_port()}"]
     command = [cluster.binary, "broker", "--config", cluster.path(1, "server.properties"), "--data", cluster.folder / name]
     return command + [f"--set={it}" for it in (*own, *settings)]
 
@@ -233,7 +236,7 @@ def strangers_are_refused_at_both_ends(cluster):
 
 
 def the_first_node_of_a_grown_cluster_forms_no_second_one(cluster):
-    port = cluster.base_port + 60
+    port = reserve(9)[0]
     with LocalCluster(cluster.binary, cluster.folder / "grown", 3, [f"controller.quorum.voters=1@127.0.0.1:{port + 1}"], port) as grown:
         grown.script("stop", 1)
         copy = shutil.copytree(grown.path(1, "data"), grown.path(1, "copy"))
@@ -246,7 +249,7 @@ def the_first_node_of_a_grown_cluster_forms_no_second_one(cluster):
 
 
 def a_node_that_waits_for_its_cluster_stops_when_asked(cluster):
-    command = stranger(cluster, "waiting", 7, f"controller.quorum.voters=8@127.0.0.1:{cluster.base_port + 51}")
+    command = stranger(cluster, "waiting", 7, f"controller.quorum.voters=8@127.0.0.1:{reserve(1)[0]}")
     with running(command, "waiting for a controller to admit"):
         pass
 
@@ -287,30 +290,3 @@ CHECKS = [
     a_leader_without_the_clients_listener_is_not_named,
     damaged_files_of_raft_are_named,
 ]
-
-
-def passes(check, report, cluster, *more):
-    name, stopwatch = check.__name__.replace("_", " "), Stopwatch()
-    try:
-        cluster.await_whole()
-        check(cluster, *more)
-    except Exception:
-        report.fail(name, traceback.format_exc())
-        for node in cluster.pids:
-            report.say(f"node {node}:\n" + cluster.path(node, "broker.log").read_text()[-3000:])
-        return False
-    report.ok(f"{name} ({stopwatch})")
-    return True
-
-
-def binary_asked_for(description):
-    parser = argparse.ArgumentParser(description=description, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--binary", default=CACHE.parent / "target/debug/corelog", type=os.path.abspath)
-    return parser.parse_args().binary
-
-
-def main(description):
-    binary, report = binary_asked_for(description), Report()
-    with tempfile.TemporaryDirectory(dir=CACHE) as folder, LocalCluster(binary, folder, 3, SETTINGS) as cluster:
-        all(passes(check, report, cluster) for check in CHECKS)
-    sys.exit(report.close())

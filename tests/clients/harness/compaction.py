@@ -353,6 +353,7 @@ def check_files(report, corelog, libs):
             [
                 "java",
                 "-Xmx256m",
+                "-XX:TieredStopAtLevel=1",
                 "-cp",
                 f"{libs}/*",
                 "org.apache.kafka.tools.DumpLogSegments",

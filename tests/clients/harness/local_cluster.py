@@ -3,12 +3,14 @@
 import json
 import os
 import pathlib
-import random
 import re
 import signal
 import subprocess
+import sys
 import time
 import urllib.request
+
+from .ports import reserve
 
 SCRIPT = pathlib.Path(__file__).resolve().parents[3] / "scripts/cluster"
 WAIT_S = 60
@@ -30,11 +32,17 @@ def until(what, holds):
 
 
 class LocalCluster:
-    def __init__(self, binary, folder, count, settings=(), base_port=None, controllers=0, racks=0, flags=()):
+    def __init__(self, binary, folder, count, settings=(), base_port=None, controllers=0, racks=0, flags=(), sasl=False):
         self.binary, self.folder, self.count = binary, pathlib.Path(folder), count
         self.pids, self.clients, self.admins = {}, {}, {}
-        # Below the ports that the kernel hands out.
-        self.base_port = base_port or random.randrange(24_000, 32_000, 100)
+        self.base_port = base_port or reserve(3 * (count + controllers))[0]
+        self.plaintext = None
+        if sasl:
+            # All nodes get the same configs, so the node id is the last digit of both ports.
+            assert count <= 9 and not controllers
+            self.plaintext, login = (f"127.0.0.1:{port // 10}{{id}}" for port in reserve(20, alignment=10)[::10])
+            self.sasl_bootstrap = ",".join(login.format(id=node) for node in range(1, count + 1))
+            settings = [f"listeners=PLAINTEXT://{self.plaintext},SASL_PLAINTEXT://{login}", *settings]
         layout = ["--base-port", self.base_port, "--controllers", controllers, "--racks", racks, *flags]
         self.script("start", count, "--binary", binary, *layout, *(f"--set={it}" for it in settings))
 
@@ -45,11 +53,11 @@ class LocalCluster:
         self.script("stop")
 
     def script(self, command, *arguments):
-        said = run(SCRIPT, command, self.folder, *arguments)
+        said = run(sys.executable, SCRIPT, command, self.folder, *arguments)
         for node, pid, client, admin in re.findall(r"^node (\d+) pid (\d+) client (\S+) admin (\S+)$", said, re.M):
             self.pids[int(node)], self.admins[int(node)] = int(pid), admin
             if int(node) <= self.count:
-                self.clients[int(node)] = client
+                self.clients[int(node)] = self.plaintext.format(id=node) if self.plaintext else client
 
     @property
     def bootstrap(self):

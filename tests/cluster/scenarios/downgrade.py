@@ -5,6 +5,7 @@ import pathlib
 import shutil
 from collections.abc import Iterator
 
+import pytest
 import releases
 from harness.cluster import corelog, has, tool
 from harness.local_cluster import SCRIPT, LocalCluster, run, until
@@ -13,6 +14,7 @@ from harness.replicated import Replicated
 from .journal import checksums, expect_served, kill
 
 ONLY_WHEN_NAMED = True
+pytestmark = [pytest.mark.alone]
 PIN = "cluster.level.pin=1"
 
 

@@ -2,10 +2,10 @@
 
 import contextlib
 import json
-import random
 import subprocess
 
 from harness.local_cluster import run, until
+from harness.ports import reserve
 
 SMALL = ["--set=cores=0", "--set=cores.pinned=false", f"--set=log.tail.cache.bytes={64 << 20}"]
 # A busy machine must not fence a broker that a check counts on.
@@ -16,8 +16,7 @@ class Nodes(contextlib.ExitStack):
     def __init__(self, binary, folder):
         super().__init__()
         self.binary, self.folder, self.processes = binary, folder, {}
-        # Below the ports that the kernel hands out.
-        self.base_port = random.randrange(24_000, 30_000, 100)
+        self.base_port = reserve(20)[0]
 
     def client(self, node):
         return f"localhost:{self.base_port + node}"

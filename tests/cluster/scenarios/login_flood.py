@@ -8,6 +8,7 @@ import statistics
 import struct
 import time
 
+import pytest
 from confluent_kafka import Producer
 from harness.group_wire import blob, string
 from harness.sasl_wire import PLAIN, SASL_AUTHENTICATE, SASL_HANDSHAKE, SHA_256, plain, sasl_broker
@@ -15,6 +16,7 @@ from harness.sasl_wire import PLAIN, SASL_AUTHENTICATE, SASL_HANDSHAKE, SHA_256,
 from scenarios.authentication import librdkafka_config
 
 ONLY_WHEN_NAMED = True
+pytestmark = [pytest.mark.alone]
 ROUND_COUNT, RUN_S, RECORD_INTERVAL_S, FLOOD_CONNECTION_COUNT = 5, 2.5, 0.002, 400
 
 

@@ -3,7 +3,6 @@
 import collections
 import json
 import os
-import random
 import re
 import signal
 import subprocess
@@ -12,6 +11,7 @@ import urllib.request
 
 from harness.broker import Corelog
 from harness.local_cluster import WAIT_S, LocalCluster, run
+from harness.ports import reserve
 from harness.replicated import states
 from releases.load import Load
 
@@ -43,8 +43,7 @@ class Cluster:
     def __init__(self, binary, folder):
         self.binary, self.folder = binary, folder
         self.brokers = {}
-        # Below the ports that the kernel hands out.
-        self.base_port = random.randrange(24_000, 32_000, 100)
+        self.base_port = reserve(10)[0]
 
     def __enter__(self):
         return self

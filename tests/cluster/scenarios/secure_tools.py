@@ -4,13 +4,13 @@ import json
 import os
 import pathlib
 import re
-import socket
 import subprocess
 
 from certificates import Authority
 from harness.broker import Corelog, free_ports
 from harness.cluster import has
 from harness.local_cluster import SCRIPT, LocalCluster, run
+from harness.ports import reserve
 from harness.secured import CLIENT_SECRET, ONLY_THE_USER, PASSWORD, USER, WAYS, SecuredBroker
 
 SHORT_LOAD = "--rate 2MB/s --partitions 2 --warmup 0s --read-duration 0s --baseline-seconds 0s".split()
@@ -117,7 +117,7 @@ def the_commands_of_the_security_guide_give_a_secured_cluster(binary: str, folde
     walkthrough = guide.partition("\n## Set up a cluster")[2].partition("\n## ")[0]
     script = "".join(re.findall(r"^```sh\n(.*?)^```", walkthrough, re.M | re.S))
     # The guide's ports end in the node id.
-    base = next(port for port in range(21_000, 23_000, 100) if all(map(is_free, range(port, port + 40))))
+    base = reserve(30, alignment=10)[0]
     for number, prefix in enumerate(["1909", "1919", "1964"]):
         script = script.replace(prefix, str(base // 10 + number))
     script = "trap 'kill $(jobs -p) 2>/dev/null || true; wait' EXIT\n" + script
@@ -126,14 +126,6 @@ def the_commands_of_the_security_guide_give_a_secured_cluster(binary: str, folde
     assert done.returncode == 0, done.stdout + done.stderr
     has(done.stdout, "(?m)^first order$")
     has(done.stderr, "TOPIC_AUTHORIZATION_FAILED(.|\n)*requires a SASL login")
-
-
-def is_free(port: int) -> bool:
-    try:
-        socket.create_server(("127.0.0.1", port)).close()
-    except OSError:
-        return False
-    return True
 
 
 CHECKS = [

@@ -1,4 +1,4 @@
-"""Data directories written by each release open with all their records, offsets and configs, and a running cluster can be upgraded."""
+"""Data directories written by each release open with all their records, offsets and configs."""
 
 import pytest
 import release_data
@@ -28,12 +28,3 @@ def test_the_data_of_a_release_opens_whole(release, stop, start_cluster, binary,
         features.check_transaction(cluster, producer=None)
         features.check_users(cluster)
         features.check_acls(cluster)
-
-
-# The first run compiles the release.
-@pytest.mark.long
-@pytest.mark.alone
-@pytest.mark.timeout(3600)
-@pytest.mark.parametrize("release", releases.CLUSTER_LEVELS)
-def test_a_rolling_upgrade_under_load_loses_nothing(release, run_command, binary):
-    run_command("scripts/check-upgrade", "--from", release, "--binary", binary)

@@ -41,7 +41,8 @@ impl Reply {
         self
     }
 
-    pub(crate) fn len(&self) -> usize {
+    #[doc(hidden)]
+    pub fn size_bytes(&self) -> usize {
         self.pieces.iter().map(Bytes::len).sum()
     }
 }

@@ -271,7 +271,7 @@ async fn send_replies(
             let Ok(reply) = reply else { continue };
             let total_ns = now.since(*received_at).as_nanos() as u64;
             let metrics = context.shard.metrics();
-            metrics.record_request(id.key as i16, *frame_bytes, reply.len(), total_ns);
+            metrics.record_request(id.key as i16, *frame_bytes, reply.size_bytes(), total_ns);
             for code in &reply.error_codes {
                 metrics.record_error(id.key as i16, *code);
             }

@@ -180,7 +180,12 @@ impl Login {
         let reply = self.settle(context, turn).await;
         let total_ns = context.shard.clock().monotonic().since(started).as_nanos() as u64;
         let (metrics, key) = (context.shard.metrics(), id.key as i16);
-        metrics.record_request(key, frame.len() + SIZE_PREFIX_BYTES, reply.len(), total_ns);
+        metrics.record_request(
+            key,
+            frame.len() + SIZE_PREFIX_BYTES,
+            reply.size_bytes(),
+            total_ns,
+        );
         for code in &reply.error_codes {
             metrics.record_error(key, *code);
         }

@@ -135,7 +135,7 @@ impl ResponseOrder {
         if let Ok(reply) = &reply
             && reply.held.is_none()
         {
-            admitted.reply.settle(reply.len());
+            admitted.reply.settle(reply.size_bytes());
         }
         Completed {
             id,

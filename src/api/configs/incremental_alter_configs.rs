@@ -137,7 +137,16 @@ mod tests {
                 vec![resource(TOPIC, "t", ("retention.ms", DELETE, None))],
                 version,
             );
-            assert!(context.image().topic("t").unwrap().overrides.is_empty());
+            assert!(
+                context
+                    .image()
+                    .topic("t")
+                    .unwrap()
+                    .overrides
+                    .iter()
+                    .next()
+                    .is_none()
+            );
         }
     }
 
@@ -209,6 +218,15 @@ mod tests {
             run(handle(context.clone(), request, 1)).responses[0].error_code,
             0
         );
-        assert!(context.image().topic("t").unwrap().overrides.is_empty());
+        assert!(
+            context
+                .image()
+                .topic("t")
+                .unwrap()
+                .overrides
+                .iter()
+                .next()
+                .is_none()
+        );
     }
 }

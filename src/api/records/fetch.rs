@@ -408,7 +408,7 @@ impl Fetch {
         let codes = partitions.map(|partition| partition.error_code);
         let codes: Vec<i16> = codes.filter(|code| *code != 0).collect();
         let mut reply = encode(id, response)?.with_error_codes(codes);
-        held.settle(records_bytes.max(reply.len()));
+        held.settle(records_bytes.max(reply.size_bytes()));
         reply.held = Some(held);
         Ok(reply)
     }

@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use serde::Serialize;
+
 use crate::client::cluster::Cluster;
 use crate::client::error::ClientError;
 use crate::client::lag::{self, GroupLag};
@@ -31,7 +33,7 @@ pub(super) fn run(arguments: &DescribeArguments) -> Result<Outcome, CliError> {
     Ok(Outcome::Done)
 }
 
-fn describe(cluster: &mut Cluster, name: &str) -> Result<GroupLag, ClientError> {
+fn describe(cluster: &mut Cluster, name: &str) -> Result<Described, ClientError> {
     let group = cluster.group(name)?;
     let committed = cluster.committed(name)?;
     let partitions = lag::partitions_of(&group, &committed);
@@ -39,24 +41,34 @@ fn describe(cluster: &mut Cluster, name: &str) -> Result<GroupLag, ClientError> 
         .into_iter()
         .filter_map(|(name, end)| Some((name, end?)))
         .collect();
-    Ok(GroupLag::of(group, &partitions, &committed, &ends))
+    Ok(Described(GroupLag::of(
+        group,
+        &partitions,
+        &committed,
+        &ends,
+    )))
 }
 
-impl fmt::Display for GroupLag {
+#[derive(Serialize)]
+#[serde(transparent)]
+struct Described(GroupLag);
+
+impl fmt::Display for Described {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(group) = self;
         write!(
             f,
             "{}: {}, {}",
-            printable(&self.group),
-            printable(&self.state),
-            self.group_type
+            printable(&group.group),
+            printable(&group.state),
+            group.group_type
         )?;
-        if !self.assignor.is_empty() {
-            write!(f, ", {} assignor", printable(&self.assignor))?;
+        if !group.assignor.is_empty() {
+            write!(f, ", {} assignor", printable(&group.assignor))?;
         }
-        let members = counted(self.members.len(), "member");
-        write!(f, ", {members}, lag {}", self.lag)?;
-        if !self.members.is_empty() {
+        let members = counted(group.members.len(), "member");
+        write!(f, ", {members}, lag {}", group.lag)?;
+        if !group.members.is_empty() {
             let mut table = Table::new(&[
                 ("MEMBER", Align::Left),
                 ("CLIENT", Align::Left),
@@ -64,7 +76,7 @@ impl fmt::Display for GroupLag {
                 ("PARTITIONS", Align::Right),
                 ("LAG", Align::Right),
             ]);
-            for member in &self.members {
+            for member in &group.members {
                 let name = member.instance_id.as_ref().unwrap_or(&member.member_id);
                 table.push([
                     name.clone(),
@@ -76,7 +88,7 @@ impl fmt::Display for GroupLag {
             }
             write!(f, "\n{table}")?;
         }
-        if !self.partitions.is_empty() {
+        if !group.partitions.is_empty() {
             let mut table = Table::new(&[
                 ("TOPIC", Align::Left),
                 ("PARTITION", Align::Right),
@@ -86,7 +98,7 @@ impl fmt::Display for GroupLag {
                 ("MEMBER", Align::Left),
             ]);
             let number = |number: Option<i64>| number.map_or("-".to_owned(), |n| n.to_string());
-            for row in &self.partitions {
+            for row in &group.partitions {
                 table.push([
                     row.topic.clone(),
                     row.partition.to_string(),
@@ -145,6 +157,6 @@ TOPIC   PARTITION  COMMITTED  END  LAG  MEMBER
 gone            0          7    -    -  -
 orders          0         40  100   60  c-1
 orders          1          -    5    -  c-1";
-        assert_eq!(described.to_string(), expected);
+        assert_eq!(Described(described.clone()).to_string(), expected);
     }
 }

@@ -55,7 +55,8 @@ pub enum SecurityFailure {
 }
 
 impl SecurityFailure {
-    pub(crate) fn at(self, address: &str) -> ClientError {
+    #[doc(hidden)]
+    pub fn at(self, address: &str) -> ClientError {
         ClientError::Connect {
             address: address.to_owned(),
             source: io::Error::other(self),

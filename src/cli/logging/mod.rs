@@ -6,6 +6,7 @@
 mod output;
 mod queue;
 mod rate_limit;
+mod targets;
 
 use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal, Write};
@@ -58,10 +59,11 @@ pub(super) fn start_writer() -> io::Result<()> {
 /// Sends log events to the writer from here on. `RUST_LOG` chooses what is logged; without it, `info` and above. If it asks for
 /// `debug` or `trace` anywhere, repeated warnings are not rate-limited.
 pub(super) fn start(format: LogFormat) {
+    let directives = env::var(EnvFilter::DEFAULT_ENV).unwrap_or_default();
     let mut filter = EnvFilter::builder()
         .with_default_directive(LevelFilter::INFO.into())
-        .from_env_lossy();
-    if !env::var(EnvFilter::DEFAULT_ENV).is_ok_and(|directives| directives.contains("glommio")) {
+        .parse_lossy(targets::with_crate_names(&directives));
+    if !directives.contains("glommio") {
         let quiet = QUIET_BUFFER_REGISTRATION.parse();
         filter = filter.add_directive(quiet.expect("the directive is well-formed"));
     }
@@ -71,7 +73,7 @@ pub(super) fn start(format: LogFormat) {
         .with_env_filter(filter)
         // It would report them with `eprintln!`, which blocks or panics.
         .log_internal_errors(false)
-        .with_writer(|| QueueWriter);
+        .with_writer(move || QueueWriter(format));
     match format {
         LogFormat::Human => {
             let logs = logs
@@ -156,11 +158,16 @@ fn write_lines(rate_limit: &RateLimit) {
 }
 
 /// The formatter passes each event in one call.
-struct QueueWriter;
+struct QueueWriter(LogFormat);
 
 impl Write for QueueWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        print(line);
+        match self.0 {
+            LogFormat::Human => print(line),
+            LogFormat::Json => {
+                print(targets::with_public_target(&String::from_utf8_lossy(line)).as_bytes())
+            }
+        }
         Ok(line.len())
     }
 

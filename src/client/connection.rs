@@ -220,6 +220,14 @@ impl Connection {
         wait: Duration,
     ) -> Result<R::Response, ClientError> {
         let sent = self.send(request)?;
+        self.receive_late_response::<R>(sent, wait)
+    }
+
+    pub(super) fn receive_late_response<R: Request>(
+        &mut self,
+        sent: Sent,
+        wait: Duration,
+    ) -> Result<R::Response, ClientError> {
         let timeout = self.options.response_timeout + wait;
         self.set_timeout(timeout)?;
         let response = self.answer::<R>(sent, timeout)?;

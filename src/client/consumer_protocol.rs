@@ -41,36 +41,72 @@ pub fn decode_subscription(bytes: &[u8]) -> Result<Vec<String>, CutShort> {
 
 /// `partitions` in their order by topic.
 pub fn encode_assignment(partitions: &[TopicPartition]) -> Vec<u8> {
-    let topics: Vec<&[TopicPartition]> = partitions.chunk_by(|a, b| a.topic == b.topic).collect();
-    let mut out = vec![0, 0];
-    put_count(&mut out, topics.len());
-    for partitions in topics {
-        put_text(&mut out, &partitions[0].topic);
-        put_count(&mut out, partitions.len());
-        for at in partitions {
-            out.extend(at.partition.to_be_bytes());
-        }
-    }
-    out.extend((-1i32).to_be_bytes());
-    out
+    let assignment = Assignment {
+        partitions: partitions.to_vec(),
+        user_data: None,
+    };
+    assignment.encode()
 }
 
 /// An empty text is an assignment of nothing, as a coordinator hands it to a member that the leader left out.
 pub fn decode_assignment(bytes: &[u8]) -> Result<Vec<TopicPartition>, CutShort> {
-    let mut partitions = Vec::new();
-    if bytes.is_empty() {
-        return Ok(partitions);
-    }
-    let mut rest = bytes;
-    take::<2>(&mut rest)?;
-    for _ in 0..take_count(&mut rest)? {
-        let topic = take_text(&mut rest)?;
-        for _ in 0..take_count(&mut rest)? {
-            let partition = i32::from_be_bytes(take(&mut rest)?);
-            partitions.push(TopicPartition::new(&topic, partition));
+    Assignment::decode(bytes).map(|assignment| assignment.partitions)
+}
+
+#[doc(hidden)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Assignment {
+    /// Ordered by topic.
+    pub partitions: Vec<TopicPartition>,
+    /// Whatever the assignor adds. Truncated user data reads as none.
+    pub user_data: Option<Vec<u8>>,
+}
+
+impl Assignment {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let topics: Vec<_> = self
+            .partitions
+            .chunk_by(|a, b| a.topic == b.topic)
+            .collect();
+        let mut out = vec![0, 0];
+        put_count(&mut out, topics.len());
+        for partitions in topics {
+            put_text(&mut out, &partitions[0].topic);
+            put_count(&mut out, partitions.len());
+            for at in partitions {
+                out.extend(at.partition.to_be_bytes());
+            }
         }
+        match &self.user_data {
+            Some(user_data) => {
+                put_count(&mut out, user_data.len());
+                out.extend(user_data);
+            }
+            None => out.extend((-1i32).to_be_bytes()),
+        }
+        out
     }
-    Ok(partitions)
+
+    pub(super) fn decode(bytes: &[u8]) -> Result<Self, CutShort> {
+        if bytes.is_empty() {
+            return Ok(Self::default());
+        }
+        let (mut partitions, mut rest) = (Vec::new(), bytes);
+        take::<2>(&mut rest)?;
+        for _ in 0..take_count(&mut rest)? {
+            let topic = take_text(&mut rest)?;
+            for _ in 0..take_count(&mut rest)? {
+                let partition = i32::from_be_bytes(take(&mut rest)?);
+                partitions.push(TopicPartition::new(&topic, partition));
+            }
+        }
+        let length = take(&mut rest).map_or(-1, i32::from_be_bytes);
+        let user_data = usize::try_from(length).ok().and_then(|end| rest.get(..end));
+        Ok(Self {
+            partitions,
+            user_data: user_data.map(<[u8]>::to_vec),
+        })
+    }
 }
 
 fn put_count(out: &mut Vec<u8>, count: usize) {
@@ -135,6 +171,20 @@ mod tests {
         let read = ConsumerProtocolAssignment::decode(&mut &bytes[2..], 0).unwrap();
         assert_eq!(read.assigned_partitions[0].partitions, [0, 2]);
         assert_eq!(decode_assignment(&bytes), Ok(assigned()));
+    }
+
+    #[test]
+    fn the_user_data_of_an_assignment_is_written_as_another_codec_reads_it() {
+        for user_data in [None, Some(vec![]), Some(vec![1, 2, 3])] {
+            let assignment = Assignment {
+                partitions: assigned(),
+                user_data,
+            };
+            let bytes = assignment.encode();
+            let read = ConsumerProtocolAssignment::decode(&mut &bytes[2..], 0).unwrap();
+            assert_eq!(read.user_data.as_deref(), assignment.user_data.as_deref());
+            assert_eq!(Assignment::decode(&bytes), Ok(assignment));
+        }
     }
 
     #[test]

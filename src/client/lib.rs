@@ -19,6 +19,8 @@ pub mod delete_records;
 pub mod elections;
 pub mod error;
 pub mod fetch;
+#[doc(hidden)]
+pub mod group_member;
 pub mod groups;
 pub mod isolation;
 #[doc(hidden)]

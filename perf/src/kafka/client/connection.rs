@@ -66,13 +66,12 @@ impl Connection {
         self.0.into_nonblocking()
     }
 
-    /// For requests whose answer may take so much longer by design.
-    pub fn wait_longer_by(&mut self, by: Duration) -> Result<(), ClientError> {
-        self.0.set_response_timeout(OPTIONS.response_timeout + by)
-    }
-
     pub fn set_response_timeout(&mut self, timeout: Duration) -> Result<(), ClientError> {
         self.0.set_response_timeout(timeout)
+    }
+
+    pub(super) fn inner(&mut self) -> &mut connection::Connection {
+        &mut self.0
     }
 
     pub fn address(&self) -> &str {

@@ -1,8 +1,32 @@
 //! Which member reads which partitions, as Kafka's assignors of the same names decide for one topic.
 
+use std::collections::BTreeMap;
+
+use corelog_client::consumer_protocol::Assignment;
+use corelog_client::metadata::TopicPartition;
+use corelog_client::range_assignor::{self, Subscriber};
 use serde::{Deserialize, Serialize};
 
-use crate::kafka::client::coordinator::Share;
+/// What one member is to read of the group's topic.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Share {
+    pub partitions: Vec<usize>,
+    /// How many members the generation has. The leader sends it as the assignment's user data.
+    pub members: u32,
+}
+
+impl Share {
+    pub fn of(assignment: &Assignment, topic: &str) -> Self {
+        let of_topic = assignment.partitions.iter().filter(|at| at.topic == topic);
+        let members = assignment.user_data.as_deref();
+        Self {
+            partitions: of_topic.map(|at| at.partition as usize).collect(),
+            members: members
+                .and_then(|bytes| bytes.try_into().ok())
+                .map_or(0, u32::from_be_bytes),
+        }
+    }
+}
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -22,31 +46,38 @@ impl Assignor {
         }
     }
 
-    /// The members are taken in the order of their ids.
-    pub fn assign(self, mut members: Vec<String>, partitions: usize) -> Vec<(String, Share)> {
+    /// Every member reads `topic`. The members are taken in the order of their ids.
+    pub fn assign(
+        self,
+        mut members: Vec<String>,
+        topic: &str,
+        partition_count: usize,
+    ) -> Vec<(String, Assignment)> {
         members.sort_unstable();
         let count = members.len();
-        let (each, more) = (partitions / count.max(1), partitions % count.max(1));
-        let mine = |place: usize| -> Vec<usize> {
-            match self {
-                Self::Range => {
-                    let first = place * each + place.min(more);
-                    (first..first + each + usize::from(place < more)).collect()
-                }
-                Self::RoundRobin => (place..partitions).step_by(count).collect(),
+        let assigned = match self {
+            Self::Range => {
+                let subscribers = members.into_iter().map(|member_id| Subscriber {
+                    member_id,
+                    instance_id: None,
+                    topics: vec![topic.to_owned()],
+                });
+                let counts = BTreeMap::from([(topic.to_owned(), partition_count as i32)]);
+                range_assignor::assign(&subscribers.collect::<Vec<_>>(), &counts)
+            }
+            Self::RoundRobin => {
+                let own = |first: i32| (first..partition_count as i32).step_by(count);
+                let own = |first| own(first).map(|index| TopicPartition::new(topic, index));
+                let shares = (0..).map(|first| own(first).collect());
+                members.into_iter().zip(shares).collect()
             }
         };
-        members
-            .into_iter()
-            .enumerate()
-            .map(|(place, member)| {
-                let share = Share {
-                    partitions: mine(place),
-                    members: count as u32,
-                };
-                (member, share)
-            })
-            .collect()
+        let assignment = |partitions| Assignment {
+            partitions,
+            user_data: Some((count as u32).to_be_bytes().to_vec()),
+        };
+        let assigned = assigned.into_iter();
+        assigned.map(|(id, own)| (id, assignment(own))).collect()
     }
 }
 
@@ -56,8 +87,10 @@ mod tests {
 
     fn assigned(assignor: Assignor, members: &[&str], partitions: usize) -> Vec<Vec<usize>> {
         let members = members.iter().map(ToString::to_string).collect();
-        let shares = assignor.assign(members, partitions).into_iter();
-        shares.map(|(_, share)| share.partitions).collect()
+        let shares = assignor.assign(members, "t", partitions).into_iter();
+        shares
+            .map(|(_, own)| Share::of(&own, "t").partitions)
+            .collect()
     }
 
     #[test]
@@ -89,7 +122,10 @@ mod tests {
     #[test]
     fn members_go_by_their_ids_and_each_is_told_how_many_there_are() {
         let members = vec!["b".to_owned(), "a".to_owned()];
-        let shares = Assignor::Range.assign(members, 2);
+        let assigned = Assignor::Range.assign(members, "t", 2).into_iter();
+        let shares: Vec<_> = assigned
+            .map(|(id, own)| (id, Share::of(&own, "t")))
+            .collect();
         let expected = |name: &str, partition| {
             let share = Share {
                 partitions: vec![partition],

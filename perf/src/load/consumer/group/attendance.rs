@@ -5,9 +5,12 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
+use corelog_client::group_member::GroupMember;
+use corelog_client::groups::Committer;
+
 use super::desk::Desk;
 use super::{MemberPlan, Shared};
-use crate::kafka::client::coordinator::{Coordinator, Membership};
+use crate::kafka::client::coordinator::Coordinator;
 use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::load::consumer::tail::Following;
 use crate::probe::histogram::LatencyHistogram;
@@ -65,7 +68,8 @@ pub struct Attendance<'a> {
     pub(super) shared: &'a Shared,
     pub(super) commits: &'a mut Commits,
     pub(super) absences: u32,
-    pub(super) membership: &'a Membership,
+    pub(super) member: &'a GroupMember,
+    pub(super) membership: &'a Committer,
 }
 
 impl Attendance<'_> {
@@ -84,7 +88,7 @@ impl Attendance<'_> {
             let now = Instant::now();
             let mut told = Ok(());
             if now >= heartbeat_due {
-                told = coordinator.heartbeat(self.membership);
+                told = self.member.heartbeat(coordinator.connection());
                 heartbeat_due = now + settings.heartbeat_interval;
             }
             if told.is_ok() && now >= self.commits.due {

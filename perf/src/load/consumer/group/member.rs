@@ -6,11 +6,15 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, sleep};
 use std::time::{Duration, Instant};
 
+use corelog_client::group_member::GroupMember;
+use corelog_client::groups::Committer;
+
+use super::assignor::Share;
 use super::attendance::{Attendance, Commits, End, refusal};
 use super::desk::Desk;
 use super::{Handed, MemberPlan, Seen, Shared};
 use crate::kafka::client::cluster::BrokerAddress;
-use crate::kafka::client::coordinator::{Coordinator, Joined, Membership, Share};
+use crate::kafka::client::coordinator::Coordinator;
 use crate::kafka::client::error::{ClientError, ErrorCode};
 use crate::load::consumer::reader::{Position, ReadPlan};
 use crate::load::consumer::retries::RetryStreak;
@@ -47,8 +51,7 @@ pub struct Member {
     commits: Commits,
     /// Whether its generation has all the members that the group is to have.
     complete: Arc<AtomicBool>,
-    /// Empty: the coordinator gives one.
-    id: String,
+    member: GroupMember,
     paused_at: Option<Instant>,
     /// How often it has been away.
     absences: u32,
@@ -69,11 +72,11 @@ impl Member {
         Self {
             desk: Desk::new(seen, &plan.starts),
             commits: Commits::new(),
+            member: GroupMember::new(plan.member_settings()),
             plan,
             following,
             shared,
             complete: Arc::new(AtomicBool::new(false)),
-            id: String::new(),
             paused_at: None,
             absences: 0,
             read: TailResult::new(),
@@ -96,13 +99,11 @@ impl Member {
             };
             self.complete.store(false, Relaxed);
             let code = refusal(&error);
-            if code == Some(ErrorCode::UNKNOWN_MEMBER_ID) {
-                self.id.clear();
-            }
+            let must_rejoin = self.member.must_rejoin_after(&error);
             if code == Some(ErrorCode::REBALANCE_IN_PROGRESS) {
                 continue;
             }
-            let comes_back = code.is_some_and(|code| code.is_retriable() || is_exclusion(code));
+            let comes_back = must_rejoin || code.is_some_and(|code| code.is_retriable());
             if self.following.begun.get().is_some() {
                 self.read
                     .back_off(&error, &mut self.streak, &self.following.live);
@@ -136,8 +137,7 @@ impl Member {
     /// Asks the other brokers if the bootstrap broker is down.
     fn open_coordinator(&self) -> Result<Coordinator, ClientError> {
         let plan = &self.plan;
-        let open =
-            |broker: &BrokerAddress| Coordinator::open(&broker.0, &plan.group, plan.timeouts());
+        let open = |broker: &BrokerAddress| Coordinator::open(&broker.0, &plan.group);
         open(&plan.bootstrap).or_else(|error| {
             let mut others = plan
                 .topic
@@ -158,7 +158,7 @@ impl Member {
             match end? {
                 End::Rebalance => self.paused_at = Some(Instant::now()),
                 End::Away => {
-                    self.leave(&mut coordinator)?;
+                    self.member.leave(coordinator.connection())?;
                     self.absences += 1;
                     self.stay_away();
                 }
@@ -169,28 +169,21 @@ impl Member {
     }
 
     /// Joins, decides who reads what if it is the leader, and learns what it is to read.
-    fn enter(&mut self, coordinator: &mut Coordinator) -> Result<(Membership, Share), ClientError> {
+    fn enter(&mut self, coordinator: &mut Coordinator) -> Result<(Committer, Share), ClientError> {
         let (topic, assignor) = (&self.plan.topic, self.plan.settings.assignor);
-        let (membership, decided) = loop {
-            match coordinator.join(&self.id, assignor.name(), &topic.name, self.plan.timeouts())? {
-                Joined::IdGiven(id) => self.id = id,
-                Joined::Member(membership) => break (membership, Vec::new()),
-                Joined::Leader {
-                    membership,
-                    members,
-                } => break (membership, assignor.assign(members, topic.leaders.len())),
-            }
-        };
-        self.id = membership.member_id.clone();
-        let share = coordinator.sync(&membership, &topic.name, &decided)?;
-        Ok((membership, share))
+        let members = self.member.join(coordinator.connection())?.into_iter();
+        let members = members.map(|member| member.member_id).collect();
+        let assignments = assignor.assign(members, &topic.name, topic.leaders.len());
+        let own = self.member.sync(coordinator.connection(), &assignments)?;
+        let membership = self.member.identity().expect("the member has joined");
+        Ok((membership.clone(), Share::of(&own, &topic.name)))
     }
 
     /// Reads its share for as long as the generation lasts, then commits where it stands.
     fn take_part(
         &mut self,
         coordinator: &mut Coordinator,
-        membership: &Membership,
+        membership: &Committer,
         share: Share,
     ) -> Result<End, ClientError> {
         let plans = self.positions(coordinator, &share)?;
@@ -214,6 +207,7 @@ impl Member {
             shared: &self.shared,
             commits: &mut self.commits,
             absences: self.absences,
+            member: &self.member,
             membership,
         };
         let (end, tails) = thread::scope(|scope| {
@@ -278,18 +272,13 @@ impl Member {
         Ok(plans)
     }
 
-    fn leave(&mut self, coordinator: &mut Coordinator) -> Result<(), ClientError> {
-        let id = std::mem::take(&mut self.id);
-        coordinator.leave(&id)
-    }
-
     /// Whoever just vanished would keep the others waiting. What fails does not matter any more.
     fn leave_at_last(&mut self) {
-        if self.id.is_empty() {
+        if self.member.identity().is_none() {
             return;
         }
         let opened = self.open_coordinator();
-        let _left = opened.and_then(|mut coordinator| self.leave(&mut coordinator));
+        let _left = opened.and_then(|mut coordinator| self.member.leave(coordinator.connection()));
     }
 
     /// Until the others have noticed.
@@ -299,9 +288,4 @@ impl Member {
             sleep(TICK);
         }
     }
-}
-
-/// The group went on without the member.
-fn is_exclusion(code: ErrorCode) -> bool {
-    code == ErrorCode::UNKNOWN_MEMBER_ID || code == ErrorCode::ILLEGAL_GENERATION
 }

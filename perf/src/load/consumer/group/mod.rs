@@ -22,12 +22,12 @@ use std::sync::{Arc, Mutex};
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
+use corelog_client::group_member::{MemberSettings, Versions};
 use serde::{Deserialize, Serialize};
 
 use self::member::Member;
 use super::tail::{Begun, Following};
 use crate::kafka::client::cluster::{BrokerAddress, Topic};
-use crate::kafka::client::coordinator::JoinTimeouts;
 use crate::kafka::client::error::ClientError;
 use crate::kafka::client::fetch::FetchLimits;
 
@@ -68,10 +68,14 @@ pub struct MemberPlan {
 }
 
 impl MemberPlan {
-    fn timeouts(&self) -> JoinTimeouts {
-        JoinTimeouts {
-            session: self.settings.session_timeout,
-            rebalance: self.settings.rebalance_timeout,
+    fn member_settings(&self) -> MemberSettings {
+        MemberSettings {
+            group: self.group.clone(),
+            topics: vec![self.topic.name.clone()],
+            assignor: self.settings.assignor.name(),
+            session_timeout: self.settings.session_timeout,
+            rebalance_timeout: self.settings.rebalance_timeout,
+            versions: Versions::NotFlexible,
         }
     }
 }

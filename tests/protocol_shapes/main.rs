@@ -2,9 +2,9 @@
 //!
 //! The schemas are `common/message/*.json` of the jar `kafka-clients`; `scripts/test` unpacks them and sets `CORELOG_KAFKA_SCHEMAS`.
 
-#[path = "support/message_schemas.rs"]
+mod client_shapes;
 mod message_schemas;
-#[path = "support/request_bytes.rs"]
+#[path = "../support/request_bytes.rs"]
 mod request_bytes;
 
 use bytes::Bytes;

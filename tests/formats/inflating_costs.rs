@@ -13,12 +13,9 @@ use corelog::record::{
     Codec, InflateBounds, InvalidBatch, RecordValidation, Validation, ValidationRules, validate,
 };
 
-use compressed_batches::{
+use crate::compressed_batches::{
     CODECS, NOW, RECORD, RECORDS, RULES, batch_of, compressed, in_steps, record, refused, varint,
 };
-
-#[path = "support/compressed_batches.rs"]
-mod compressed_batches;
 
 const BY_HEADER: ValidationRules = ValidationRules {
     records: RecordValidation::Header,

@@ -5,7 +5,7 @@ use corelog::record::encode::BatchBuilder;
 use corelog::storage::leader_epochs::LEADER_EPOCHS_FILE;
 use corelog::storage::recovery::recover::recover;
 
-use crate::writer::{RULES, log_name, partition};
+use crate::recovery::writer::{RULES, log_name, partition};
 
 /// Recovers a log without a checkpoint that has offset 2 of epoch 1 and offset 9 of epoch 4. Returns its epoch file.
 fn recovered_epochs(stored: Option<&str>) -> String {

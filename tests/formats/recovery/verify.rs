@@ -13,7 +13,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use serde_json::Value;
 
-use crate::writer::Writer;
+use crate::recovery::writer::Writer;
 
 const FOUND_FAULT: Option<i32> = Some(3);
 
@@ -132,7 +132,7 @@ fn an_index_is_shown_entry_by_entry() {
 
 #[test]
 fn a_data_directory_is_verified_as_a_whole() {
-    let data = crate::writer::temp_dir();
+    let data = crate::recovery::writer::temp_dir();
     for (seed, name) in [(7, "a-0"), (8, "a-1")] {
         let writer = stopped_partition(seed);
         let dir = data.path().join(name);
@@ -153,7 +153,7 @@ fn a_data_directory_is_verified_as_a_whole() {
 
 #[test]
 fn what_is_no_log_is_refused_by_name() {
-    let dir = crate::writer::temp_dir();
+    let dir = crate::recovery::writer::temp_dir();
     fs::write(dir.path().join("notes.txt"), "x").unwrap();
     for (path, reason) in [
         ("notes.txt", "not a .log, .index or .timeindex"),

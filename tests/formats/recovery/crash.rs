@@ -3,7 +3,7 @@ use std::fs;
 use rand::RngExt;
 use rand::rngs::StdRng;
 
-use crate::writer::{Writer, log_name};
+use crate::recovery::writer::{Writer, log_name};
 
 /// What a crash leaves of the segment files: everything below the recovery point, and behind it what had reached the disk.
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Crash {
 
     /// How many batches, from the first on, are on disk as they were written.
     pub fn intact_batches(&self, writer: &Writer) -> usize {
-        let is_intact = |batch: &&crate::writer::WrittenBatch| {
+        let is_intact = |batch: &&crate::recovery::writer::WrittenBatch| {
             let range = batch.position..batch.position + batch.bytes.len();
             self.files[batch.segment]
                 .as_ref()

@@ -12,8 +12,8 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-use crate::writer::{RULES, Writer, log_name, partition};
-use crate::{assert_fits, for_each_seed};
+use crate::recovery::writer::{RULES, Writer, log_name, partition};
+use crate::recovery::{assert_fits, for_each_seed};
 
 /// Puts an empty segment file where a batch within a segment starts; gives its offset, and which segment that is in.
 fn abandon(writer: &Writer, random: &mut StdRng) -> Option<(Offset, usize)> {

@@ -2,12 +2,9 @@
 //!
 //! `scripts/test` unpacks them and sets `CORELOG_KAFKA_SCHEMAS`.
 
-#[path = "support/message_schemas.rs"]
-mod message_schemas;
-
 use corelog::client::response_shapes::SPOKEN;
 
-use message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
+use crate::message_schemas::{lines_of_schema, lines_of_shape, schema, versions_of};
 
 #[test]
 fn response_shapes_are_those_of_kafkas_message_schemas() {

@@ -8,12 +8,9 @@ use corelog::record::records::RecordProblem;
 use corelog::record::{Codec, InvalidBatch, RecordValidation, ValidationRules, validate};
 use proptest::prelude::*;
 
-use compressed_batches::{
+use crate::compressed_batches::{
     CODECS, NOW, RECORD, RECORDS, RULES, batch_of, compressed, in_steps, record, refused, varint,
 };
-
-#[path = "support/compressed_batches.rs"]
-mod compressed_batches;
 
 const BY_HEADER: ValidationRules = ValidationRules {
     records: RecordValidation::Header,

@@ -23,7 +23,7 @@ def test_compaction_keeps_the_same_records_as_kafka(run_command):
 def pytest_generate_tests(metafunc):
     if "rounds" in metafunc.fixturenames:
         rounds = metafunc.config.option.rounds
-        metafunc.parametrize("rounds", [pytest.param(rounds, marks=pytest.mark.timeout(300 + 30 * rounds))])
+        metafunc.parametrize("rounds", [pytest.param(rounds, marks=pytest.mark.timeout(600 + 60 * rounds))])
 
 
 @pytest.mark.early

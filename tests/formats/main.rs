@@ -10,3 +10,4 @@ mod record_codec;
 mod record_timestamps;
 mod record_validation;
 mod recovery;
+mod released_paths;

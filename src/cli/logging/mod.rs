@@ -211,7 +211,8 @@ mod tests {
         let mut child = Command::new(env::current_exe().unwrap())
             .args(["--nocapture", "a_shard_that_logs_and_panics"])
             .env(CHILD, line_count.to_string())
-            .env_remove(EnvFilter::DEFAULT_ENV)
+            // On a busy machine the watchdog would report the blocked shard, and so add a line to the counts.
+            .env(EnvFilter::DEFAULT_ENV, "info,corelog::io=off")
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())

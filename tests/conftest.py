@@ -61,7 +61,7 @@ def pytest_itemcollected(item: pytest.Function) -> None:
 
 def is_selected(item: pytest.Function, options) -> bool:
     check = getattr(item, "callspec", None) and item.callspec.params.get("check") or item.function
-    if options.word and not any(word in f"{check.__module__}.{check.__name__}" for word in options.word):
+    if options.word and not any(word in f"{check.__module__}.{check.__name__} {item.name}" for word in options.word):
         return False
     is_named = check.__module__.rpartition(".")[2].removeprefix("test_") in options.word
     if item.get_closest_marker("long") and not options.long and not is_named:

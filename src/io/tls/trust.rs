@@ -95,12 +95,23 @@ impl Trust {
     }
 }
 
-/// Java's rule for trust anchors. Version 1 has no extensions, and rustls accepts no such certificate from a client or a server.
+/// Java's rule for trust anchors, except that Java takes every certificate of version 1 for a CA.
 fn is_authority(certificate: &X509Certificate<'_>) -> bool {
+    if certificate.version() == X509Version::V1 {
+        // Version 1 has no extensions, so an old root CA looks like any other self-signed certificate.
+        let is_root = certificate.subject().as_raw() == certificate.issuer().as_raw();
+        if is_root {
+            tracing::warn!(
+                subject = %certificate.subject(),
+                "a self-signed X.509 version 1 certificate in a trust store counts as a CA: remove it if a client has its key"
+            );
+        }
+        return is_root;
+    }
     let is_ca = matches!(certificate.basic_constraints(), Ok(Some(found)) if found.value.ca);
     let usage = certificate.key_usage();
     let may_sign = usage.is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign()));
-    certificate.version() == X509Version::V1 || (is_ca && may_sign)
+    is_ca && may_sign
 }
 
 enum Anchors {
@@ -252,5 +263,35 @@ impl ClientCertVerifier for ClientVerifier {
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.with_authorities.supported_verify_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::pem;
+
+    const VERSION_1_ROOT: &str = "-----BEGIN CERTIFICATE-----
+        MIHaMIGNAhR7CefP9ojrrow9wUCZAYJCMvsHfTAFBgMrZXAwDzENMAsGA1UEAwwE
+        cm9vdDAgFw0yNjEyMjkwMDU4MjFaGA8yMTI2MTIwNTAwNTgyMVowDzENMAsGA1UE
+        AwwEcm9vdDAqMAUGAytlcAMhAG3VT8xwRGjSDaZde0GaHDjb/zz598w5wgg+adZQ
+        GiRrMAUGAytlcANBAPVM5mglpc5HnUjPNIZL5SmQvXOQlN+YUnGo4Q4DHoX+GQx3
+        B7aP4OOK7gHhpVkyoQVz/RO1DGa4cLYt1+9cjgI=
+        -----END CERTIFICATE-----";
+
+    const VERSION_1_LEAF: &str = "-----BEGIN CERTIFICATE-----
+        MIHGMHoCAQIwBQYDK2VwMA8xDTALBgNVBAMMBHJvb3QwIBcNMjYxMjI5MDA1ODIx
+        WhgPMjEyNjEyMDUwMDU4MjFaMA8xDTALBgNVBAMMBGxlYWYwKjAFBgMrZXADIQAD
+        Er+6gsTYhS4HDXO5vX+stNXurwymfdJpztNU25xHUTAFBgMrZXADQQB+KSgxbpW1
+        cAvUfrU8AS9RSPpuiK4oY0ZVDaAx8bTMF5c4NJ+FXdTNwAUcmQwndwmASdTFHBQp
+        EtvnZw6uQMQH
+        -----END CERTIFICATE-----";
+
+    #[test]
+    fn an_entry_of_version_1_is_a_ca_only_if_it_is_self_signed() {
+        for (entry, ca_count) in [(VERSION_1_ROOT, 1), (VERSION_1_LEAF, 0)] {
+            let trust = Trust::of(pem::certificates(entry.as_bytes()).unwrap()).unwrap();
+            assert_eq!(trust.authorities.len(), ca_count);
+        }
     }
 }

@@ -55,7 +55,7 @@ mod tests {
         let output = Command::new(test_binary)
             .args([
                 "--exact",
-                "io::executor::abort::tests::panicking_shard",
+                "executor::abort::tests::panicking_shard",
                 "--nocapture",
             ])
             .env(CHILD, "1")

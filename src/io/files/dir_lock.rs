@@ -306,7 +306,11 @@ mod tests {
     fn a_tied_lock_ends_with_the_rings_of_a_killed_owner() {
         let directory = tempfile::tempdir().expect("a directory");
         let mut owner = Command::new(std::env::current_exe().expect("the path of this test"))
-            .args(["--exact", "io::dir_lock::tests::lock_owner", "--nocapture"])
+            .args([
+                "--exact",
+                "files::dir_lock::tests::lock_owner",
+                "--nocapture",
+            ])
             .env(CHILD, directory.path())
             .stdout(Stdio::piped())
             .spawn()

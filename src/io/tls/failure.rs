@@ -135,6 +135,7 @@ fn of_certificate(error: &CertificateError) -> TlsFailure {
             BadCertificate,
             "is X.509 version 1: issue it again with a subject alternative name, which makes it version 3".into(),
         ),
+        E::Other(other) if format!("{other:?}").contains("EndEntityUsedAsCa") => (UnknownCa, IssuerIsNoCa.to_string()),
         E::Other(other) if format!("{other:?}").contains("CaUsedAsEndEntity") => (
             BadCertificate,
             "is a CA certificate: issue one with basicConstraints=CA:FALSE".into(),

@@ -21,7 +21,7 @@ use x509_parser::x509::X509Version;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "is signed by a trust store entry that is not a CA: a CA needs basicConstraints=CA:TRUE, and keyCertSign if it has a key usage"
+    "is signed by a certificate that is not a CA: a CA needs basicConstraints=CA:TRUE, and keyCertSign if it has a key usage"
 )]
 pub(super) struct IssuerIsNoCa;
 

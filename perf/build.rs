@@ -12,7 +12,6 @@ fn main() {
     );
     for (name, from) in [
         ("PROFILE", "PROFILE"),
-        ("OPT_LEVEL", "OPT_LEVEL"),
         ("TARGET", "TARGET"),
         ("RUSTFLAGS", "CARGO_ENCODED_RUSTFLAGS"),
     ] {
@@ -25,6 +24,7 @@ fn main() {
         }
     }
     println!("cargo:rerun-if-changed=src");
+    println!("cargo:rerun-if-changed=engine");
 }
 
 fn git(arguments: &[&str]) -> Option<String> {

@@ -54,7 +54,7 @@ fn rust_files() -> Vec<String> {
         }
     }
     let mut found = Vec::new();
-    for folder in ["src", "perf/src", "tests"] {
+    for folder in ["src", "perf/src", "perf/engine/src", "tests"] {
         walk(&root().join(folder), &mut found);
     }
     found.sort();
@@ -161,7 +161,7 @@ fn the_map_gives_the_reading_order_and_stays_a_map() {
         map.lines().count() < 200,
         "ARCHITECTURE.md is a map, not a book: fewer than 200 lines"
     );
-    let folders = ["src", "perf/src"]
+    let folders = ["src", "perf/src", "perf/engine/src"]
         .into_iter()
         .flat_map(|folder| fs::read_dir(root().join(folder)).expect("src can be read"));
     for path in folders

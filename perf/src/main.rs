@@ -6,10 +6,7 @@ mod baseline;
 mod cli;
 mod commands;
 mod input;
-mod kafka;
-mod load;
 mod output;
-mod probe;
 mod results;
 mod setup;
 
@@ -19,6 +16,7 @@ use std::process::ExitCode;
 
 use clap::{CommandFactory, Parser};
 use clap_complete::Shell;
+use corelog_perf_engine::{kafka, load, probe};
 
 use crate::baseline::BaselinePlan;
 use crate::cli::{BaselineArgs, Cli, Command, CompareArgs, NullBrokerArgs, ShowArgs, WorkerArgs};

@@ -3,9 +3,10 @@
 use super::rules::{Source, Violation};
 use super::scanner::{named_paths, root_modules, tokens};
 
-/// The folders of `perf/src`, lowest first, each with its modules, lowest first. A module imports only what is listed before it.
-/// A folder without a list is one module.
+/// The folders of `perf/engine/src` and `perf/src`, lowest first, each with its modules, lowest first.
+/// A module imports only what is listed before it. A folder without a list is one module.
 const PERF_LAYERS: &[(&str, &str)] = &[
+    ("plural", ""),
     (
         "input",
         "bootstrap interrupt quantity replay_from spelling text_file settings_file",
@@ -18,7 +19,7 @@ const PERF_LAYERS: &[(&str, &str)] = &[
     ),
     (
         "load",
-        "record payload keys schedule load_stage live producer audit consumer crew timeline",
+        "record payload keys schedule load_stage live producer audit consumer crew ledger_part timeline committer",
     ),
     ("setup", "offer workload driver run_flags plan"),
     ("baseline", ""),
@@ -47,14 +48,15 @@ fn rank(path: &[&str]) -> Option<(usize, usize)> {
 
 /// Tests are exempt: they may build their input with any module.
 pub fn perf_layers(source: Source<'_>) -> Vec<Violation> {
-    let Some(path) = source.path.strip_prefix("perf/src/") else {
+    let roots = ["perf/src/", "perf/engine/src/"];
+    let Some(path) = roots.iter().find_map(|root| source.path.strip_prefix(root)) else {
         return Vec::new();
     };
     let path = path.trim_end_matches(".rs").trim_end_matches("/mod");
     let own: Vec<&str> = path.split('/').collect();
     let is_layer = |name: &str| PERF_LAYERS.iter().any(|(layer, _)| *layer == name);
     let Some(own_rank) = rank(&own) else {
-        if path == "main" || is_layer(path) {
+        if path == "main" || path == "lib" || is_layer(path) {
             return Vec::new();
         }
         return vec![source.violation(1, "this module is missing from PERF_LAYERS")];
@@ -99,8 +101,11 @@ fn a_perf_module_imports_only_earlier_modules() {
     assert_eq!(count(plan, "use crate::cli::Cli;"), 1);
     assert_eq!(count(plan, "use super::super::driver;"), 1);
     assert_eq!(
-        count("perf/src/load/keys/mod.rs", "use crate::load::crew::Crew;"),
+        count(
+            "perf/engine/src/load/keys/mod.rs",
+            "use crate::load::crew::Crew;"
+        ),
         1
     );
-    assert_eq!(count("perf/src/load/unlisted.rs", ""), 1);
+    assert_eq!(count("perf/engine/src/load/unlisted.rs", ""), 1);
 }

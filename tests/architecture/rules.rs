@@ -23,7 +23,7 @@ pub const UNSAFE_PLACES: &[(&str, &str)] = &[
         "raw file descriptors, io_uring and aligned memory",
     ),
     (
-        "perf/src/baseline/ring.rs",
+        "perf/engine/src/baseline/ring.rs",
         "raw io_uring submissions and the aligned memory they need",
     ),
 ];

@@ -3,15 +3,9 @@
 //!
 //! Owns: its files and its sockets, all gone afterwards. Must never know: what it is compared with.
 
-pub mod appends;
-pub mod disk;
-pub mod memory;
-pub mod network;
 pub mod null_load;
-#[allow(unsafe_code)]
-mod ring;
-mod scratch_file;
-pub mod sustained;
+
+pub use corelog_perf_engine::baseline::{appends, disk, memory, network, sustained};
 
 use std::path::Path;
 use std::time::Duration;

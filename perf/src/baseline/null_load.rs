@@ -73,7 +73,7 @@ pub fn measure(load: NullLoad<'_>, how_long: Duration) -> Result<NullLoadBaselin
     // Until the last ack: a window's edge may be seen late, and this is short.
     let (mut acked_bytes, mut last_ack_ns) = (0, 0);
     let start_ns = clock.now_ns() + START_DELAY.as_nanos() as u64;
-    crew.work(start_ns, |news| {
+    crew.work(start_ns, &mut |news| {
         if let CrewNews::Second(sample) = news {
             acked_bytes = sample.totals.acked_bytes;
             last_ack_ns = last_ack_ns.max(sample.last_ack_ns.unwrap_or(0));

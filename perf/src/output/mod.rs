@@ -2,5 +2,6 @@
 
 pub mod columns;
 pub mod page;
-pub mod plural;
 pub mod progress;
+
+pub use corelog_perf_engine::plural;

@@ -88,7 +88,7 @@ pub fn measure(
     file_bytes: Bytes,
     each: Duration,
     sustained: Duration,
-    now_measuring: &mut impl FnMut(&str),
+    now_measuring: &mut dyn FnMut(&str),
 ) -> Result<DiskBaseline, DiskError> {
     let largest = BLOCK_BYTES[BLOCK_BYTES.len() - 1] as u64;
     let file_bytes = file_bytes.0.next_multiple_of(largest);

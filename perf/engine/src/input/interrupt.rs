@@ -40,7 +40,7 @@ impl Interrupt {
     }
 
     /// One that no signal reaches, and what asks for it.
-    #[cfg(test)]
+    #[cfg(any(test, feature = "testing"))]
     pub fn for_tests() -> (Self, Arc<AtomicBool>) {
         let asked = Arc::new(AtomicBool::new(false));
         (Self(Arc::clone(&asked)), asked)

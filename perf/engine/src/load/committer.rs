@@ -12,7 +12,7 @@ use crate::kafka::client::coordinator::{
     OFFSET_COMMIT_VERSION_MAX, OFFSET_COMMIT_VERSION_MIN, commit_request, committed_offsets,
 };
 use crate::kafka::client::error::{ClientError, ErrorCode};
-use crate::output::plural::counted;
+use crate::plural::counted;
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;
 

@@ -6,6 +6,9 @@ use crate::load::crew::TopicLedger;
 use crate::load::producer::ledger::{Acked, InDoubt, Ledger, StreamLedger};
 use crate::load::record::ProducerNumber;
 
+/// A part as JSON is smaller than this.
+pub const PART_BYTES_MAX: usize = 64 * 1024 * 1024;
+
 /// So many entries of at most 63 digits and signs stay far below the limit of a frame.
 const ENTRIES_PER_PART_MAX: usize = 100_000;
 
@@ -36,10 +39,10 @@ pub struct DamagedLedger {
 }
 
 /// The whole ledger, one part after the other.
-pub fn parts(of: &TopicLedger) -> impl Iterator<Item = LedgerPart> {
+pub fn parts(of: &TopicLedger) -> Box<dyn Iterator<Item = LedgerPart> + '_> {
     let TopicLedger { topic, ledger } = of;
     let streams = ledger.streams.iter().enumerate();
-    streams.flat_map(move |(partition, stream)| {
+    Box::new(streams.flat_map(move |(partition, stream)| {
         let part = LedgerPart {
             topic: *topic,
             producer: ledger.producer,
@@ -85,7 +88,7 @@ pub fn parts(of: &TopicLedger) -> impl Iterator<Item = LedgerPart> {
             ..part.clone()
         });
         with_acked.chain(with_refused).chain(with_in_doubt)
-    })
+    }))
 }
 
 /// Where the entry before ended.
@@ -242,7 +245,7 @@ mod tests {
             let mut count = 0;
             for part in parts(&sent) {
                 let wire = serde_json::to_string(&part).expect("plain data");
-                assert!(wire.len() < super::super::wire::FRAME_BYTES_MAX / 8);
+                assert!(wire.len() < PART_BYTES_MAX / 8);
                 let part = serde_json::from_str(&wire).expect("the same data");
                 received.add(part).expect("a whole ledger");
                 count += 1;

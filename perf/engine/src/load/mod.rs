@@ -1,9 +1,11 @@
 //! Load generation: records, schedules, producers, consumers, the audit, and the threads that run them.
 
 pub mod audit;
+pub mod committer;
 pub mod consumer;
 pub mod crew;
 pub mod keys;
+pub mod ledger_part;
 pub mod live;
 pub mod load_stage;
 pub mod payload;

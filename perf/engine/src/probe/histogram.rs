@@ -14,6 +14,12 @@ const LATENCY_NS_MAX: u64 = 3_600_000_000_000;
 #[derive(Clone, Debug)]
 pub struct LatencyHistogram(Histogram<u64>);
 
+impl Default for LatencyHistogram {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl LatencyHistogram {
     pub fn new() -> Self {
         Self(
@@ -76,26 +82,31 @@ impl LatencyHistogram {
     }
 }
 
-/// As HdrHistogram's V2 form in base64.
 impl Serialize for LatencyHistogram {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let mut bytes = Vec::new();
-        V2Serializer::new()
-            .serialize(&self.0, &mut bytes)
-            .map_err(S::Error::custom)?;
-        serializer.serialize_str(&BASE64_STANDARD.encode(bytes))
+        serializer.serialize_str(&self.encode().map_err(S::Error::custom)?)
     }
 }
 
 impl<'de> Deserialize<'de> for LatencyHistogram {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        let bytes = BASE64_STANDARD.decode(text).map_err(D::Error::custom)?;
-        let read: Histogram<u64> = HistogramReader::new()
-            .deserialize(&mut &bytes[..])
-            .map_err(D::Error::custom)?;
+        Self::decode(&String::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}
+
+/// HdrHistogram's V2 form in base64. These functions are not generic, so they are compiled in this crate.
+impl LatencyHistogram {
+    fn encode(&self) -> Result<String, Box<dyn std::error::Error>> {
+        let mut bytes = Vec::new();
+        V2Serializer::new().serialize(&self.0, &mut bytes)?;
+        Ok(BASE64_STANDARD.encode(bytes))
+    }
+
+    fn decode(text: &str) -> Result<Self, Box<dyn std::error::Error>> {
+        let bytes = BASE64_STANDARD.decode(text)?;
+        let read: Histogram<u64> = HistogramReader::new().deserialize(&mut &bytes[..])?;
         let mut histogram = Self::new();
-        histogram.0.add(&read).map_err(D::Error::custom)?;
+        histogram.0.add(&read)?;
         Ok(histogram)
     }
 }

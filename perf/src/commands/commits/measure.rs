@@ -6,7 +6,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::thread::{self, JoinHandle, sleep};
 use std::time::{Duration, Instant};
 
-use super::committer::{CommitsAudit, Committer, CommitterPlan, CommitterResult, Phase, Watch};
 use super::error::CommitsError;
 use super::flags::CommitsArgs;
 use super::report::{
@@ -18,6 +17,9 @@ use crate::kafka::client::cluster::{Cluster, Settings};
 use crate::kafka::client::connection::SecurityScope;
 use crate::kafka::client::coordinator::delete_groups;
 use crate::kafka::client::error::ClientError;
+use crate::load::committer::{
+    CommitsAudit, Committer, CommitterPlan, CommitterResult, Phase, Watch,
+};
 use crate::output::progress::{Extent, Progress};
 use crate::probe::clock::Clock;
 use crate::probe::histogram::LatencyHistogram;

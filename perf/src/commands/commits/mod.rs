@@ -3,7 +3,6 @@
 //! Owns: the load of commits and its report. Must never know: records; what consumers do. Runs on: a thread for each connection; the
 //! main thread watches.
 
-mod committer;
 mod error;
 mod flags;
 mod measure;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 
-use super::committer::CommitsAudit;
+use crate::load::committer::CommitsAudit;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::probe::histogram::LatencySummary;
 use crate::results::report::Loop;

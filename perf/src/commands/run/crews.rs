@@ -45,10 +45,14 @@ impl Hand<'_> {
     }
 
     /// Returns when all threads of the crew have ended, which needs a release.
-    pub fn work(self, start_ns: u64, tell: impl FnMut(CrewNews)) -> Result<Brought, WorkerError> {
+    pub fn work(
+        self,
+        start_ns: u64,
+        mut tell: impl FnMut(CrewNews),
+    ) -> Result<Brought, WorkerError> {
         match self {
             Self::Here(crew) => Ok(Brought {
-                load: crew.work(start_ns, tell),
+                load: crew.work(start_ns, &mut tell),
                 away: None,
             }),
             Self::There { link, offset } => {

@@ -1,9 +1,9 @@
 use std::io;
 use std::net::SocketAddr;
 
-use super::ledger_part::DamagedLedger;
 use super::message::ToolVersion;
 use super::wire::WireError;
+use crate::load::ledger_part::DamagedLedger;
 
 /// What goes wrong with a worker, as the coordinator sees it.
 #[derive(Debug, thiserror::Error)]

@@ -7,7 +7,6 @@ use std::time::Duration;
 use super::clock_offset::{ClockExchange, ClockOffset};
 use super::connect;
 use super::error::WorkerError;
-use super::ledger_part::LedgerParts;
 use super::message::{
     Ended, FromWorker, Greeting, GreetingAnswer, ToWorker, ToolVersion, WorkerHost,
 };
@@ -16,6 +15,7 @@ use super::wire::{
 };
 use crate::kafka::client::connection::security;
 use crate::load::crew::{CrewNews, LoadOrder};
+use crate::load::ledger_part::LedgerParts;
 use crate::load::load_stage::LoadStage;
 use crate::probe::clock::Clock;
 

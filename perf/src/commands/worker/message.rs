@@ -7,8 +7,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::ledger_part::LedgerPart;
 use crate::load::crew::{CrewNews, LoadOrder, LoadYield};
+use crate::load::ledger_part::LedgerPart;
 use crate::load::load_stage::LoadStage;
 use crate::probe::cpu::{CpuUse, MachineShare};
 use crate::results::report::provenance::{Machine, Tool};

@@ -8,7 +8,6 @@
 
 mod clock_offset;
 mod error;
-mod ledger_part;
 mod link;
 mod message;
 mod occupancy;

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::thread::{self, JoinHandle};
 
-use super::ledger_part::parts;
 use super::message::{
     Ended, FromWorker, Greeting, GreetingAnswer, ToWorker, ToolVersion, WorkerHost,
 };
@@ -17,6 +16,7 @@ use super::wire::{
 };
 use crate::kafka::client::connection::security;
 use crate::load::crew::{Crew, CrewControl, CrewNews, LoadOrder};
+use crate::load::ledger_part::parts;
 use crate::load::live::Totals;
 use crate::output::plural::counted;
 use crate::probe::clock::Clock;
@@ -217,7 +217,7 @@ impl Session {
 fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: &AtomicBool) {
     let mut totals = Totals::default();
     let (mut opened, mut closed) = (OwnCpu::read(), OwnCpu::read());
-    let news = |news: CrewNews| {
+    let mut news = |news: CrewNews| {
         match &news {
             CrewNews::WindowOpens => opened = OwnCpu::read(),
             CrewNews::WindowCloses => closed = OwnCpu::read(),
@@ -226,7 +226,7 @@ fn work(crew: Crew, start_ns: u64, writer: &FrameWriter, name: &str, has_ended: 
         }
         let _ = writer.write(&FromWorker::News(news));
     };
-    let mut load = crew.work(start_ns, news);
+    let mut load = crew.work(start_ns, &mut news);
     has_ended.store(true, Relaxed);
     say(
         name,

@@ -14,6 +14,7 @@ use serde::de::DeserializeOwned;
 
 /// The largest frame that is sent or taken.
 pub const FRAME_BYTES_MAX: usize = 64 * 1024 * 1024;
+const _: () = assert!(crate::load::ledger_part::PART_BYTES_MAX <= FRAME_BYTES_MAX);
 
 /// The largest first frame of a connection: whoever is not of this protocol is found out by it.
 pub const GREETING_BYTES_MAX: usize = 4096;

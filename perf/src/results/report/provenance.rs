@@ -45,7 +45,7 @@ impl Tool {
             version: env!("CARGO_PKG_VERSION"),
             commit: env!("CORELOG_PERF_COMMIT"),
             profile: env!("CORELOG_PERF_PROFILE"),
-            opt_level: env!("CORELOG_PERF_OPT_LEVEL"),
+            opt_level: corelog_perf_engine::OPT_LEVEL,
             target: env!("CORELOG_PERF_TARGET"),
             rustflags: env!("CORELOG_PERF_RUSTFLAGS"),
         }

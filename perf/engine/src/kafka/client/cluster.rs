@@ -1,6 +1,6 @@
 //! What a run asks of the cluster before and after the load: topics, leaders, offsets, settings, a producer id.
 
-use crate::output::plural::counted;
+use crate::plural::counted;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::thread::sleep;

@@ -1,6 +1,6 @@
 //! A group's coordinator: finding it, and the offsets that the group commits.
 
-use crate::output::plural::counted;
+use crate::plural::counted;
 use std::collections::BTreeMap;
 
 use corelog_client::groups::Committer;

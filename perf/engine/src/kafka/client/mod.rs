@@ -12,7 +12,7 @@ pub mod connection;
 pub mod coordinator;
 pub mod error;
 pub mod failure;
-#[cfg(test)]
+#[cfg(any(test, feature = "testing"))]
 pub mod fake_broker;
 #[cfg(test)]
 pub mod fake_coordinator;

@@ -1,6 +1,6 @@
 //! ListOffsets: where a partition begins, where it ends, and where it had come to at a time.
 
-use crate::output::plural::counted;
+use crate::plural::counted;
 use std::collections::{BTreeMap, BTreeSet};
 
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};

@@ -22,7 +22,7 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use crate::input::interrupt::Interrupt;
-use crate::output::plural::counted;
+use crate::plural::counted;
 use crate::probe::cpu::this_thread_cpu_seconds;
 use session::Session;
 use topics::Topics;

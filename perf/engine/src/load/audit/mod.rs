@@ -16,7 +16,5 @@ mod findings;
 mod partition;
 mod stream;
 
-#[cfg(test)]
-pub use findings::Anomaly;
-pub use findings::AuditFindings;
+pub use findings::{Anomaly, AuditFindings};
 pub use partition::PartitionAudit;

@@ -107,6 +107,12 @@ pub fn tail(
     result
 }
 
+impl Default for TailResult {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
 impl TailResult {
     pub fn new() -> Self {
         Self {

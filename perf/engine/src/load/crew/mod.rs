@@ -144,7 +144,7 @@ impl Crew {
     }
 
     /// Begins at `start_ns` of the crew's clock and returns when all threads have ended, which needs a release.
-    pub fn work(self, start_ns: u64, mut tell: impl FnMut(CrewNews)) -> LoadYield {
+    pub fn work(self, start_ns: u64, tell: &mut dyn FnMut(CrewNews)) -> LoadYield {
         let Self {
             order,
             producers,
@@ -198,14 +198,7 @@ impl Crew {
 
         let elapsed_ns = || clock.now_ns().saturating_sub(start_ns);
         let is_done = || producers.iter().all(JoinHandle::is_finished);
-        let measured = watch(
-            &order.window,
-            start_ns,
-            &live,
-            elapsed_ns,
-            is_done,
-            &mut tell,
-        );
+        let measured = watch(&order.window, start_ns, &live, elapsed_ns, is_done, tell);
         replays_done.store(true, Relaxed);
         let produced = join(producers);
         let replayed = join(replays);
@@ -232,7 +225,7 @@ fn watch(
     live: &Live,
     elapsed_ns: impl Fn() -> u64,
     is_done: impl Fn() -> bool,
-    tell: &mut impl FnMut(CrewNews),
+    tell: &mut dyn FnMut(CrewNews),
 ) -> Edges {
     let (mut opened, mut closed) = (None, None);
     let mut next_second_ns = SECOND_NS;

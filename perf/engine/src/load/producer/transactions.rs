@@ -51,7 +51,7 @@ pub struct TransactionPlan {
 }
 
 /// The transactions that ended within the measured window.
-#[derive(Debug, Serialize, Deserialize)]
+#[derive(Debug, Default, Serialize, Deserialize)]
 pub struct TransactionYield {
     pub aborts: u64,
     /// From the first EndTxn request to the response that confirms the commit.
@@ -62,11 +62,7 @@ pub struct TransactionYield {
 
 impl TransactionYield {
     pub fn new() -> Self {
-        Self {
-            aborts: 0,
-            commit_latency: LatencyHistogram::new(),
-            duration: LatencyHistogram::new(),
-        }
+        Self::default()
     }
 
     pub fn merged_with(mut self, other: &Self) -> Self {

@@ -21,14 +21,14 @@ sleep {settle_s}
 """
 
 
-def write_switch(path, started):
+def write_switch(path, started, settle_s=SETTLE_S):
     """The same as a program, for `corelog-perf versus --switch`. `started`: of `clusters`."""
     cases = []
     for broker in started:
         others = " ".join(str(pid) for other in started if other is not broker for pid in other.pids)
         stop = f"kill -STOP {others} && " if others else ""
         cases.append(f"{broker.name}) {stop}kill -CONT {' '.join(map(str, broker.pids))} ;;")
-    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=SETTLE_S))
+    path.write_text(SWITCH.format(cases="\n".join(cases), settle_s=settle_s))
     path.chmod(0o755)
 
 

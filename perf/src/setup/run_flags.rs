@@ -227,6 +227,9 @@ pub struct RunArgs {
     /// [default: 10 times --baseline-seconds]
     #[arg(help_heading = MEASURED, long, value_name = "TIME", value_parser = quantity::duration)]
     pub baseline_sustained: Option<Duration>,
+    /// Measure the disk's sustained write rate for this long, once before the load. With --baseline-seconds 0s it is the only baseline
+    #[arg(help_heading = MEASURED, long, value_name = "TIME", default_value = "0s", value_parser = quantity::duration)]
+    pub baseline_write: Duration,
     /// Repeat the run this many times and report the spread; each run has its own report
     #[arg(help_heading = REPORT, long, default_value_t = 1)]
     pub runs: u32,

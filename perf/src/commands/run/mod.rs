@@ -38,6 +38,7 @@ use self::proof::Loss;
 use self::step::StepPlan;
 use self::topics::Stretch;
 use crate::baseline::null_load::NullLoad;
+use crate::baseline::sustained::SustainedWrite;
 use crate::baseline::{self, Baseline, BaselinePlan};
 use crate::input::interrupt::Interrupt;
 use crate::input::quantity::Rate;
@@ -175,6 +176,11 @@ fn run(
         &mut progress,
         "baseline before the load",
     );
+    let baseline_write = measure_write(
+        arguments.baseline_write,
+        directory.as_deref(),
+        &mut progress,
+    );
 
     let id = RunId(rand::random());
     let name = arguments
@@ -256,6 +262,7 @@ fn run(
         ),
         baseline_before,
         baseline_after,
+        baseline_write,
         steps: measured.steps,
         search: measured.search,
         reads: measured.reads,
@@ -413,6 +420,24 @@ fn take_baseline(
         load: Some(load),
     };
     Some(baseline::measure(&plan, |what| progress.doing(what)))
+}
+
+fn measure_write(
+    duration: Duration,
+    directory: Option<&Path>,
+    progress: &mut Progress,
+) -> Option<SustainedWrite> {
+    if duration.is_zero() {
+        return None;
+    }
+    let Some(directory) = directory else {
+        progress.note("warning: --baseline-write needs a local broker or --baseline-dir");
+        return None;
+    };
+    progress.phase("sustained write before the load", None);
+    SustainedWrite::measure(directory, duration)
+        .inspect_err(|error| progress.note(&format!("warning: --baseline-write failed: {error}")))
+        .ok()
 }
 
 fn workload_report(run: &Run, broker: &Broker) -> WorkloadReport {

@@ -1,5 +1,6 @@
 //! One offered rate: what the load is, who puts it on the broker, and what comes of it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::Run;
@@ -14,7 +15,7 @@ use crate::commands::worker::WorkerError;
 use crate::input::quantity::Rate;
 use crate::kafka::client::error::ClientError;
 use crate::load::consumer::{ReadPlan, plans};
-use crate::load::crew::{LoadOrder, LoadYield, ProducerOrder};
+use crate::load::crew::{LoadOrder, LoadYield, ProducerOrder, TopicLedger};
 use crate::load::producer::Window;
 use crate::load::producer::batch::ProducerIdentity;
 use crate::load::producer::ledger::Ledger;
@@ -355,6 +356,7 @@ impl Run<'_> {
             replay_errors,
             backlog: course.backlog_report(),
             write_amplification: write_amplification(&cpu, acked_bytes),
+            busiest_partition_share: busiest_partition_share(&ledgers),
             cpu,
             network: NetworkReport {
                 client_sent_bytes: after.network_sent_bytes - before.network_sent_bytes,
@@ -451,6 +453,17 @@ fn with_workers(merged: GeneratorReport, workers: &[WorkerStepReport]) -> Genera
         },
         _ => merged,
     }
+}
+
+fn busiest_partition_share(ledgers: &[TopicLedger]) -> f64 {
+    let mut counts: BTreeMap<_, u64> = BTreeMap::new();
+    for TopicLedger { topic, ledger } in ledgers {
+        for (partition, stream) in ledger.streams.iter().enumerate() {
+            *counts.entry((topic, partition)).or_default() += stream.acked_count();
+        }
+    }
+    let busiest = counts.values().copied().max().unwrap_or(0);
+    busiest as f64 / counts.values().sum::<u64>().max(1) as f64
 }
 
 fn write_amplification(cpu: &CpuReport, acked_bytes: u64) -> Option<f64> {

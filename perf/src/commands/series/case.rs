@@ -23,7 +23,7 @@ const OWN_FLAGS: [&str; 6] = [
 ];
 
 /// Flags that a warm-up round drops or sets itself.
-const NOT_OF_A_WARM_UP: [&str; 14] = [
+const NOT_OF_A_WARM_UP: [&str; 15] = [
     "--bootstrap",
     "--topic",
     "--rate",
@@ -35,6 +35,7 @@ const NOT_OF_A_WARM_UP: [&str; 14] = [
     "--backlog-drain-ratio",
     "--rebalance-every",
     "--baseline-seconds",
+    "--baseline-write",
     "--read-duration",
     "--audit",
     "--broker-metrics",
@@ -49,6 +50,10 @@ pub struct Case {
     flags: Vec<String>,
     /// Added for cluster B alone, such as a topic config that A does not have.
     flags_of_b: Vec<String>,
+    /// The flags of the case file that the command line replaced, with their values.
+    overridden: Vec<String>,
+    /// The earlier case whose warm-up also serves this case.
+    warmed_by: Option<String>,
 }
 
 impl Case {
@@ -80,6 +85,8 @@ impl Case {
             what: what.to_owned(),
             flags,
             flags_of_b: Vec::new(),
+            overridden: Vec::new(),
+            warmed_by: None,
         };
         case.arguments(&[])?
             .plan()
@@ -116,6 +123,14 @@ impl Case {
 
     pub fn flags(&self) -> &[String] {
         &self.flags
+    }
+
+    pub fn overridden(&self) -> &[String] {
+        &self.overridden
+    }
+
+    pub fn is_warmed_by(&self, earlier: &Self) -> bool {
+        self.warmed_by.as_ref() == Some(&earlier.name)
     }
 
     pub fn plan(&self) -> Result<LoadPlan, PlanError> {
@@ -199,11 +214,17 @@ struct SetCase {
     /// More flags for cluster B.
     #[serde(default)]
     run_b: String,
+    warmed_by: Option<String>,
 }
 
-/// The cases of a file in its order, those that `wanted` names, or all where it names none; each with `more` flags, which go
-/// before the case's own of the same name.
-pub fn read_set(path: &Path, wanted: &[String], more: &[String]) -> Result<Vec<Case>, SeriesError> {
+/// The cases of a file in its order, those that `wanted` names, or all where it names none; each with `more` flags, which
+/// replace the case's own of the same name. `defaults` apply only where neither has the flag.
+pub fn read_set(
+    path: &Path,
+    wanted: &[String],
+    more: &[String],
+    defaults: &[(String, String)],
+) -> Result<Vec<Case>, SeriesError> {
     let text = crate::input::text_file::read(path).map_err(|source| SeriesError::Read {
         path: path.to_owned(),
         source,
@@ -218,7 +239,12 @@ pub fn read_set(path: &Path, wanted: &[String], more: &[String]) -> Result<Vec<C
             name: twice.name.clone(),
         });
     }
-    if let Some(unknown) = wanted.iter().find(|name| !names.contains(name)) {
+    let referenced = set.cases.iter().filter_map(|case| case.warmed_by.as_ref());
+    if let Some(unknown) = wanted
+        .iter()
+        .chain(referenced)
+        .find(|name| !names.contains(name))
+    {
         let known: Vec<_> = set.cases.iter().map(|case| case.name.as_str()).collect();
         return Err(SeriesError::UnknownCase {
             name: unknown.clone(),
@@ -240,23 +266,47 @@ pub fn read_set(path: &Path, wanted: &[String], more: &[String]) -> Result<Vec<C
                     run: run.clone(),
                 })
             };
-            let mut flags = without_overridden(split(&case.run)?, more);
+            let (mut flags, overridden) = split_overridden(split(&case.run)?, more);
             flags.extend(more.iter().cloned());
-            Case::for_clusters(&case.name, &case.what, flags)?.with_flags_of_b(split(&case.run_b)?)
+            let of_b = split(&case.run_b)?;
+            for (name, value) in defaults {
+                let flag = format!("--{name}");
+                if !has_flag(&flags, &flag) && !has_flag(&of_b, &flag) {
+                    flags.push(format!("{flag}={value}"));
+                }
+            }
+            Ok(Case {
+                overridden,
+                warmed_by: case.warmed_by,
+                ..Case::for_clusters(&case.name, &case.what, flags)?.with_flags_of_b(of_b)?
+            })
         })
         .collect()
 }
 
-/// `flags` without those that `more` gives another value.
-fn without_overridden(flags: Vec<String>, more: &[String]) -> Vec<String> {
-    let name_of = |flag: &str| flag.split('=').next().unwrap_or_default().to_owned();
-    let overridden: Vec<String> = more
+/// Ignores values after `=`.
+fn has_flag(words: &[String], flag: &str) -> bool {
+    words
         .iter()
-        .filter(|flag| flag.starts_with("--"))
-        .map(|flag| name_of(flag))
-        .collect();
-    let overridden: Vec<&str> = overridden.iter().map(String::as_str).collect();
-    without(flags, &overridden)
+        .any(|word| word.split('=').next() == flag.split('=').next())
+}
+
+/// Returns the words that stay, and the flags that `more` also has, with their values.
+fn split_overridden(words: Vec<String>, more: &[String]) -> (Vec<String>, Vec<String>) {
+    let mut awaits_value = false;
+    words.into_iter().partition(|word| {
+        if !word.starts_with("--") {
+            return !std::mem::take(&mut awaits_value);
+        }
+        let is_overridden = has_flag(more, word);
+        awaits_value = is_overridden && !word.contains('=');
+        !is_overridden
+    })
+}
+
+pub fn override_note(overridden: &[String]) -> Option<String> {
+    let flags = overridden.join(" ");
+    (!flags.is_empty()).then(|| format!("The command line overrides the case file's {flags}."))
 }
 
 #[cfg(test)]
@@ -264,11 +314,20 @@ mod tests {
     use super::*;
 
     fn set(text: &str, wanted: &[&str], more: &[&str]) -> Result<Vec<Case>, SeriesError> {
+        set_with_defaults(text, wanted, more, &[])
+    }
+
+    fn set_with_defaults(
+        text: &str,
+        wanted: &[&str],
+        more: &[&str],
+        defaults: &[(String, String)],
+    ) -> Result<Vec<Case>, SeriesError> {
         let directory = tempfile::tempdir().expect("a directory");
         let path = directory.path().join("set.yaml");
         std::fs::write(&path, text).expect("it is written");
         let owned = |texts: &[&str]| texts.iter().map(ToString::to_string).collect::<Vec<_>>();
-        read_set(&path, &owned(wanted), &owned(more))
+        read_set(&path, &owned(wanted), &owned(more), defaults)
     }
 
     const TWO: &str = "cases:\n\
@@ -321,6 +380,7 @@ mod tests {
     fn a_set_with_anything_unknown_in_it_is_refused_before_anything_runs() {
         for (wrong, why) in [
             (TWO.replace("run:", "rum:"), "rum"),
+            (TWO.replace("what:", "warmed_by:"), "unknown case"),
             (TWO.replace("name: two", "name: one"), "twice"),
             (TWO.replace("name: two", "name: ../two"), "directory"),
             (TWO.replace("--rate max", "--rate fast"), "fast"),
@@ -339,5 +399,43 @@ mod tests {
         }
         let refused = set(TWO, &["three"], &[]).expect_err("unknown").to_string();
         assert!(refused.contains("one, two"), "{refused}");
+    }
+
+    #[test]
+    fn a_default_yields_to_the_case_file_and_to_the_command_line() {
+        let durations = |more| {
+            let defaults = [("duration".to_owned(), "7s".to_owned())];
+            let cases = set_with_defaults(TWO, &[], more, &defaults).expect("a set");
+            [0, 1].map(|case| cases[case].plan().expect("a plan").duration.as_secs())
+        };
+        assert_eq!(durations(&[]), [5, 7]);
+        assert_eq!(durations(&["--duration=1s"]), [1, 1]);
+    }
+
+    #[test]
+    fn every_overridden_flag_is_listed_and_its_neighbours_stay() {
+        let text = TWO.replace("--rate max", "--keep-topic --rate max");
+        let cases = set(&text, &[], &["--keep-topic", "--duration=1s"]).expect("a set");
+        assert_eq!(cases[0].overridden(), ["--keep-topic", "--duration", "5s"]);
+        assert!(cases[1].overridden().is_empty());
+    }
+
+    #[test]
+    fn every_headline_case_is_valid_and_has_a_consumer() {
+        let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../scripts/bench");
+        for file in [
+            "headline.yaml",
+            "headline-replicated.yaml",
+            "headline-cloud.yaml",
+        ] {
+            for case in read_set(&folder.join(file), &[], &[], &[]).expect(file) {
+                let plan = case.plan().expect("a plan");
+                assert!(
+                    plan.consumers > 0 && plan.subscriptions > 0,
+                    "{}",
+                    case.name
+                );
+            }
+        }
     }
 }

@@ -7,6 +7,7 @@ use clap::Args;
 
 use super::turns::Contender;
 use crate::input::quantity::{self, Bytes};
+use crate::setup::run_flags::name_and_value;
 
 #[derive(Args)]
 pub struct VersusArgs {
@@ -40,9 +41,21 @@ pub struct VersusArgs {
     /// Longest warm-up per case and cluster; a cluster that is not steady by then is measured and flagged. 0s skips the warm-up
     #[arg(long, value_name = "TIME", default_value = "3m", value_parser = quantity::duration)]
     pub warm_max: Duration,
+    /// Measured time of a warm-up round; an unmeasured quarter of that comes first
+    #[arg(long, value_name = "TIME", default_value = "4s", value_parser = quantity::duration)]
+    pub warm_round: Duration,
+    /// Add this time to --warm and --warm-max for cluster A in the first case, for a JVM that has just started
+    #[arg(long, value_name = "TIME", default_value = "0s", value_parser = quantity::duration)]
+    pub warm_first_a: Duration,
     /// Replace the warm-up topic once its replicas hold this much, to bound disk usage
     #[arg(long, value_name = "SIZE", default_value = "4GB", value_parser = quantity::bytes_with_unit)]
     pub warm_bytes: Bytes,
+    /// A flag of 'run' for the cases of the set that do not have it, such as baseline-seconds=50ms; may be repeated
+    #[arg(long = "default", value_name = "FLAG=VALUE", requires = "set", value_parser = name_and_value)]
+    pub defaults: Vec<(String, String)>,
+    /// Keep the latencies of steps whose load generator lagged, and list them as upper bounds
+    #[arg(long)]
+    pub keep_lagged: bool,
     /// A line for the top of the report, such as a description of the disks; may be repeated
     #[arg(long = "note", value_name = "TEXT")]
     pub notes: Vec<String>,
@@ -52,7 +65,7 @@ pub struct VersusArgs {
     /// Directory for all reports; it must be new or empty [default: results/DATE-versus]
     #[arg(long)]
     pub out: Option<PathBuf>,
-    /// The workload and flags of 'corelog-perf run'; with --set, flags that are added to every case
+    /// The workload and flags of 'corelog-perf run'; with --set, flags for every case. The report lists the case's own flags that they replace
     #[arg(last = true)]
     pub run: Vec<String>,
 }

@@ -3,6 +3,7 @@
 use maud::{Markup, html};
 
 use super::SeriesReport;
+use super::case::override_note;
 use super::report::CaseReport;
 use crate::output::page::charts::{Axes, Line, lines};
 use crate::output::page::page;
@@ -14,12 +15,15 @@ use crate::results::report::number;
 const CURVE_POINTS_MIN: usize = 3;
 
 /// What the overview shows of each stretch.
-const OVERVIEW: [Metric; 5] = [
+const OVERVIEW: [Metric; 8] = [
     Metric::Throughput,
+    Metric::Consumed,
     Metric::Fetch,
     Metric::BrokerCpu,
+    Metric::P50,
     Metric::P99,
     Metric::P999,
+    Metric::DiskWrite,
 ];
 
 pub fn html(report: &SeriesReport) -> String {
@@ -33,7 +37,7 @@ pub fn html(report: &SeriesReport) -> String {
     };
     let body = html! {
         @if !report.complete { p class="bad" { "Partial: the series was interrupted." } }
-        @if let Some(warning) = report.unsteady_warning() { p class="bad" { (warning) } }
+        @for warning in report.warnings() { p class="bad" { (warning) } }
         @for note in &report.notes { p { (note) } }
         @for case in &report.cases {
             @for failure in &case.failures { p class="bad" { (case.name) ": " (failure) } }
@@ -98,6 +102,7 @@ fn case_section(index: usize, case: &CaseReport) -> Markup {
         h2 id=(anchor(index)) { (case.name) }
         @if !case.what.is_empty() { p { (case.what) } }
         p { code { "corelog-perf run " (case.run.join(" ")) } }
+        @if let Some(note) = override_note(&case.overridden) { p { (note) } }
         @for contender in &case.contenders {
             p class="soft" {
                 (contender.name)

@@ -36,6 +36,9 @@ pub struct CaseReport {
     pub what: String,
     /// What followed `corelog-perf run`.
     pub run: Vec<String>,
+    /// The flags of the case file that the command line replaced, with their values.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub overridden: Vec<String>,
     pub contenders: Vec<ContenderReport>,
     /// Warm-ups and runs that failed, and why.
     pub failures: Vec<String>,
@@ -56,8 +59,29 @@ pub struct ContenderReport {
 }
 
 impl SeriesReport {
+    pub fn warnings(&self) -> impl Iterator<Item = String> {
+        self.unsteady_warning()
+            .into_iter()
+            .chain(self.consumer_warning())
+    }
+
+    fn consumer_warning(&self) -> Option<String> {
+        let mut behind = Vec::new();
+        for case in &self.cases {
+            for side in &case.comparison.sides {
+                if side.checks.iter().any(|step| step.consumers_fell_behind()) {
+                    behind.push(format!("{} in {}", side.name, case.name));
+                }
+            }
+        }
+        let sides = behind.join(", ");
+        (!behind.is_empty()).then(|| {
+            format!("CONSUMERS FELL BEHIND, so the throughput overstates the whole load: {sides}.")
+        })
+    }
+
     /// Names the cases and sides that were measured without having become steady.
-    pub fn unsteady_warning(&self) -> Option<String> {
+    fn unsteady_warning(&self) -> Option<String> {
         let mut unsteady = Vec::new();
         for case in &self.cases {
             for side in &case.contenders {

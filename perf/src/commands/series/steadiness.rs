@@ -2,13 +2,20 @@
 //!
 //! Comparing adjacent rounds does not work. A JIT compiler can raise a broker's rate by a few percent per round for minutes, and a shared
 //! disk moves it by more than that from one round to the next. So the rule fits a trend through several rounds, ignoring outliers.
+//! Noise alone also gives such a fit a slope, so a trend counts only if the rounds are also ordered more than chance explains.
 
 use serde::Serialize;
 
-/// How many of the latest rounds the rule looks at.
-pub const ROUNDS_JUDGED: usize = 8;
+/// Fewer rounds cannot tell a trend from noise.
+pub const ROUNDS_MIN: usize = 8;
 
-/// The largest change across those rounds that counts as steady, as a share of their median.
+/// The rule looks at this many of the latest rounds, or at the later half of a longer warm-up.
+const WINDOW_ROUNDS: usize = 12;
+
+/// Independent noise exceeds this Mann-Kendall score in one window of ten. A false alarm usually costs only a few more rounds.
+const TREND_SCORE_MAX: f64 = 1.645;
+
+/// The largest change across the window that always counts as steady, as a share of their median.
 const CHANGE_MAX: f64 = 0.05;
 
 /// One measured interval of a warm-up.
@@ -30,10 +37,13 @@ pub enum Steadiness {
 }
 
 pub fn steadiness(rounds: &[Round]) -> Steadiness {
-    let Some(latest) = rounds.last_chunk::<ROUNDS_JUDGED>() else {
+    if rounds.len() < ROUNDS_MIN {
         return Steadiness::TooFewRounds;
-    };
-    if !is_level(&latest.map(|round| round.acked_mb_per_s)) {
+    }
+    let window = WINDOW_ROUNDS.max(rounds.len() / 2);
+    let latest = &rounds[rounds.len().saturating_sub(window)..];
+    let rates: Vec<f64> = latest.iter().map(|round| round.acked_mb_per_s).collect();
+    if !is_level(&rates) {
         return Steadiness::ThroughputChanging;
     }
     // Inverted, so that higher is better, as with throughput.
@@ -54,15 +64,29 @@ fn is_level(values: &[f64]) -> bool {
     let middle = median(values.to_vec());
     let tolerance = CHANGE_MAX * middle;
     let change = slope(values) * earlier.len() as f64;
-    // The slope ignores a single outlier, but a new best in the last round may be the start of another rise.
-    let is_new_best = earlier.iter().all(|value| *last > value + tolerance);
-    middle > 0.0 && change.abs() <= tolerance && !is_new_best
+    let has_trend = change.abs() > tolerance && trend_score(values).abs() > TREND_SCORE_MAX;
+    // The slope ignores a single outlier, but a last round far above the earlier noise may be the start of another rise.
+    let best = earlier.iter().copied().fold(0.0, f64::max);
+    let has_jumped = *last > best + tolerance.max(best - middle);
+    middle > 0.0 && !has_trend && !has_jumped
+}
+
+/// The Mann-Kendall score: rising pairs minus falling pairs, in standard deviations of a random order.
+fn trend_score(values: &[f64]) -> f64 {
+    let signs = pairs(values.len()).map(|(from, to)| values[to].total_cmp(&values[from]) as i32);
+    let count = values.len() as f64;
+    let variance = count * (count - 1.0) * (2.0 * count + 5.0) / 18.0;
+    f64::from(signs.sum::<i32>()) / variance.sqrt()
+}
+
+fn pairs(count: usize) -> impl Iterator<Item = (usize, usize)> {
+    (0..count).flat_map(|to| (0..to).map(move |from| (from, to)))
 }
 
 /// The Theil-Sen estimate of the change per round: the median of the slopes between all pairs of values.
 fn slope(values: &[f64]) -> f64 {
-    let pairs = (0..values.len()).flat_map(|to| (0..to).map(move |from| (from, to)));
-    let slopes = pairs.map(|(from, to)| (values[to] - values[from]) / (to - from) as f64);
+    let slopes =
+        pairs(values.len()).map(|(from, to)| (values[to] - values[from]) / (to - from) as f64);
     median(slopes.collect())
 }
 
@@ -73,6 +97,9 @@ fn median(mut values: Vec<f64>) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
     use super::*;
 
     fn at_rates(rates: impl IntoIterator<Item = f64>) -> Vec<Round> {
@@ -95,14 +122,14 @@ mod tests {
     #[test]
     fn a_constant_rate_is_steady_as_soon_as_there_are_enough_rounds() {
         let rounds = at_rates([200.0; 20]);
-        assert_eq!(rounds_until_steady(&rounds), Some(ROUNDS_JUDGED));
+        assert_eq!(rounds_until_steady(&rounds), Some(ROUNDS_MIN));
         assert_eq!(steadiness(&[]), Steadiness::TooFewRounds);
     }
 
     #[test]
     fn a_slow_ramp_is_steady_only_after_it_ends() {
         let count = rounds_until_steady(&at_rates(jit_ramp())).expect("the ramp ends");
-        assert!((20..=18 + ROUNDS_JUDGED).contains(&count), "{count}");
+        assert!((20..=18 + WINDOW_ROUNDS).contains(&count), "{count}");
     }
 
     #[test]
@@ -115,8 +142,8 @@ mod tests {
 
     #[test]
     fn a_disk_stall_in_one_round_is_not_a_trend() {
-        for stalled in 0..ROUNDS_JUDGED {
-            let mut rates = [200.0; ROUNDS_JUDGED];
+        for stalled in 0..ROUNDS_MIN {
+            let mut rates = [200.0; ROUNDS_MIN];
             rates[stalled] = 20.0;
             assert_eq!(steadiness(&at_rates(rates)), Steadiness::Steady);
         }
@@ -148,5 +175,59 @@ mod tests {
         let rounds: Vec<Round> = (0..30).map(round).collect();
         assert_eq!(steadiness(&rounds[..12]), Steadiness::CpuChanging);
         assert_eq!(steadiness(&rounds), Steadiness::Steady);
+    }
+
+    /// How many of 1,000 warm-ups of 14 rounds never become steady. Each round deviates by up to `noise` from a line.
+    fn flagged_count(rise_per_round: f64, noise: f64) -> usize {
+        let is_flagged = |seed: &u64| {
+            let mut random = StdRng::seed_from_u64(*seed);
+            let line = (0..14).map(|round| 1.0 + rise_per_round * f64::from(round));
+            let rates = line.map(|rate| rate * (1.0 + random.random_range(-noise..noise)));
+            rounds_until_steady(&at_rates(rates)).is_none()
+        };
+        (0..1000).filter(is_flagged).count()
+    }
+
+    #[test]
+    fn noise_without_a_trend_is_rarely_flagged() {
+        for noise in [0.05, 0.2, 0.5] {
+            let count = flagged_count(0.0, noise);
+            assert!(count < 20, "{count} at {noise}");
+        }
+    }
+
+    #[test]
+    fn a_trend_under_noise_is_nearly_always_flagged() {
+        let count = flagged_count(0.1, 0.15);
+        assert!(count > 900, "{count}");
+    }
+
+    /// MB/s of the warm-up rounds in the stored `versus-kafka` reports of 2026-12-26 and 2026-12-27.
+    fn recorded(rates: &str) -> Vec<Round> {
+        at_rates(rates.split(' ').map(|rate| rate.parse().expect("a number")))
+    }
+
+    #[test]
+    fn recorded_disk_noise_is_steady() {
+        for rates in [
+            "397 435 478 407 638 663 604 343 590 484 687 663 639 403 647 380 663",
+            "547 437 310 460 285 485 307 498 319 421 378 454 528 447 374 475 562",
+            "174 128 115 142 147 153 157 119 123 130 121",
+            "55 207 142 130 56 244 48 138 80 70",
+        ] {
+            assert_eq!(steadiness(&recorded(rates)), Steadiness::Steady, "{rates}");
+        }
+    }
+
+    #[test]
+    fn a_recorded_jit_ramp_is_not_steady_at_any_round() {
+        for rates in [
+            "6 19 24 34 25 28 51 49 46 32 53 57 77 66 42 78 76",
+            "9 15 25 32 34 44 52 55 49 54 47 66 64 52",
+            "48 85 91 108 124 95 115 122 98 133 135 145 141",
+            "194 212 207 215 367 301 362 340 302 338 368 351 478 411",
+        ] {
+            assert_eq!(rounds_until_steady(&recorded(rates)), None, "{rates}");
+        }
     }
 }

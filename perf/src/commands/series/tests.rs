@@ -102,6 +102,8 @@ fn clusters_take_turns_and_every_run_leaves_its_report() {
         .flatten()
         .map(|cell| cell.values.len());
     assert_eq!(values.collect::<Vec<_>>(), [2, 2]);
+    let text = fs::read_to_string(out.join("report.txt")).expect("a report");
+    assert!(text.contains("pairs"), "{text}");
 }
 
 #[test]

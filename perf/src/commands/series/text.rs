@@ -3,6 +3,7 @@
 use std::fmt::Write;
 
 use super::SeriesReport;
+use super::case::override_note;
 use crate::output::columns::Columns;
 use crate::results::compare;
 
@@ -25,6 +26,9 @@ fn write_all(out: &mut String, report: &SeriesReport, columns: Columns) -> std::
             writeln!(out, "{}", case.what)?;
         }
         writeln!(out, "corelog-perf run {}", case.run.join(" "))?;
+        if let Some(note) = override_note(&case.overridden) {
+            writeln!(out, "{note}")?;
+        }
         for contender in &case.contenders {
             if let Some(warm_up) = &contender.warm_up {
                 out.write_str(&columns.fit(&format!("{}: {warm_up}\n", contender.name)))?;
@@ -35,7 +39,7 @@ fn write_all(out: &mut String, report: &SeriesReport, columns: Columns) -> std::
         }
         out.write_str(&compare::text(&case.comparison, columns))?;
     }
-    if let Some(warning) = report.unsteady_warning() {
+    for warning in report.warnings() {
         out.write_str(&columns.fit(&format!("\n{warning}\n")))?;
     }
     Ok(())

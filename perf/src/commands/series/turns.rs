@@ -5,9 +5,10 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::str::FromStr;
+use std::time::Duration;
 
 use super::VersusArgs;
-use super::case::{Case, is_directory_name, read_set};
+use super::case::{Case, is_directory_name, override_note, read_set};
 use super::report::{CaseReport, ContenderReport, SERIES_SCHEMA, SERIES_SCHEMA_VERSION};
 use super::warm_up::{WarmUpLimits, WarmUpReport, warm_up};
 use super::{SeriesError, SeriesReport, write_directory};
@@ -17,7 +18,7 @@ use crate::input::bootstrap::with_ports;
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
-use crate::results::compare::{Comparison, Side};
+use crate::results::compare::{Comparison, LaggedLatencies, Side};
 use crate::results::report::provenance::{Machine, Tool, unix_ms_now};
 use crate::results::report::{
     AuditOutcome, Loop, Report, StepReport, WriteError, check_free, default_directory, number,
@@ -69,6 +70,9 @@ pub struct Series {
     runs: u32,
     /// None for `run --runs`.
     warm_up: Option<WarmUpLimits>,
+    /// Extra warm-up of the first cluster in the first case.
+    warm_first_a: Duration,
+    lagged_latencies: LaggedLatencies,
     notes: Vec<String>,
     /// Runs before each warm-up and run, with the cluster's name as its argument, and must succeed.
     switch: Option<PathBuf>,
@@ -121,6 +125,8 @@ impl Series {
             runs: arguments.runs,
             switch: None,
             warm_up: None,
+            warm_first_a: Duration::ZERO,
+            lagged_latencies: LaggedLatencies::Exclude,
             notes: Vec::new(),
             directory: arguments
                 .out
@@ -137,7 +143,7 @@ impl Series {
             .extend(arguments.command_config.iter().map(config_flag));
         let of_b: Vec<String> = arguments.b_command_config.iter().map(config_flag).collect();
         let cases = match &arguments.set {
-            Some(set) => read_set(set, &arguments.cases, &arguments.run)?,
+            Some(set) => read_set(set, &arguments.cases, &arguments.run, &arguments.defaults)?,
             None => vec![Case::for_clusters("versus", "", arguments.run)?],
         };
         let series = Self {
@@ -151,8 +157,15 @@ impl Series {
             warm_up: Some(WarmUpLimits {
                 min: arguments.warm,
                 max: arguments.warm_max,
+                round: arguments.warm_round,
                 topic_bytes: arguments.warm_bytes.0,
             }),
+            warm_first_a: arguments.warm_first_a,
+            lagged_latencies: if arguments.keep_lagged {
+                LaggedLatencies::Keep
+            } else {
+                LaggedLatencies::Exclude
+            },
             notes: arguments.notes,
             switch: arguments.switch,
             directory: arguments.out.unwrap_or_else(|| default_directory("versus")),
@@ -252,12 +265,24 @@ impl Series {
     }
 
     fn case(&self, number: usize, case: &Case, interrupt: &Interrupt) -> CaseReport {
+        if let Some(note) = override_note(case.overridden()) {
+            eprintln!("{}: {note}", case.name());
+        }
         let mut reports = vec![Vec::new(); self.contenders.len()];
         let mut failures = Vec::new();
         let mut warm_ups = Vec::new();
         let cases = [case.clone(), case.of_b()];
         for (contender, case) in self.contenders.iter().zip(&cases) {
-            let warmed = self.warm_up.map(|limits| {
+            let warmed = self.warm_up.map(|mut limits| {
+                if self.cases[..number]
+                    .iter()
+                    .any(|earlier| case.is_warmed_by(earlier))
+                {
+                    return WarmUpReport::skipped();
+                }
+                if number == 0 && *contender == self.contenders[0] {
+                    limits = limits.longer_by(self.warm_first_a);
+                }
                 self.warm(case, contender, limits, interrupt)
                     .unwrap_or_else(|failure| WarmUpReport::failed(failure.to_string()))
             });
@@ -287,7 +312,7 @@ impl Series {
                 match self.turn(case, contender, &self.directory.join(&path), interrupt) {
                     Ok(result) => {
                         eprintln!("{name}: {result}");
-                        reports.push(path);
+                        reports.push((run, path));
                     }
                     Err(failure) => {
                         audit_failed |= matches!(failure, Failure::Audit);
@@ -302,14 +327,17 @@ impl Series {
             .iter()
             .zip(&reports)
             .map(|(contender, reports)| {
-                let full: Vec<_> = reports.iter().map(|it| self.directory.join(it)).collect();
-                Side::of_runs(&contender.name, &full)
+                let runs = reports
+                    .iter()
+                    .map(|(run, path)| (*run, self.directory.join(path)));
+                Side::of_runs(&contender.name, runs, self.lagged_latencies)
             })
             .collect();
         CaseReport {
             name: case.name().to_owned(),
             what: case.what().to_owned(),
             run: case.flags().to_vec(),
+            overridden: case.overridden().to_vec(),
             failures,
             audit_failed,
             contenders: self
@@ -320,7 +348,7 @@ impl Series {
                     warm_up,
                     name: contender.name.clone(),
                     bootstrap: contender.bootstrap.clone(),
-                    reports,
+                    reports: reports.into_iter().map(|(_run, path)| path).collect(),
                 })
                 .collect(),
             comparison: Comparison::of(&sides),

@@ -6,21 +6,20 @@ use std::time::{Duration, Instant};
 use serde::Serialize;
 
 use super::case::Case;
-use super::steadiness::{ROUNDS_JUDGED, Round, Steadiness, steadiness};
+use super::steadiness::{ROUNDS_MIN, Round, Steadiness, steadiness};
 use crate::commands::run::{self, RunError};
 use crate::input::interrupt::Interrupt;
 use crate::kafka::client::cluster::Cluster;
 use crate::kafka::client::connection::SecurityScope;
 use crate::results::report::number;
 
-/// The measured part of a round. An unmeasured quarter of that comes first, in which the clients connect.
-const ROUND: Duration = Duration::from_secs(4);
-
 #[derive(Clone, Copy, Debug)]
 pub struct WarmUpLimits {
     pub min: Duration,
     /// No round starts after this time, unless `min` is longer.
     pub max: Duration,
+    /// The measured part of a round. An unmeasured quarter of that comes first, in which the clients connect.
+    pub round: Duration,
     /// The topic is replaced once its replicas hold this much payload.
     pub topic_bytes: u64,
 }
@@ -56,6 +55,18 @@ enum WarmUpError {
 }
 
 impl WarmUpLimits {
+    /// A skipped warm-up stays skipped.
+    pub fn longer_by(self, time: Duration) -> Self {
+        if self.skips() {
+            return self;
+        }
+        Self {
+            min: self.min.saturating_add(time),
+            max: self.max.saturating_add(time),
+            ..self
+        }
+    }
+
     pub fn skips(&self) -> bool {
         self.min.is_zero() || self.max.is_zero()
     }
@@ -91,12 +102,12 @@ impl WarmUpReport {
 impl fmt::Display for WarmUpReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verdict = match self.outcome {
-            Outcome::Skipped => return f.write_str("not warmed up"),
+            Outcome::Skipped => return f.write_str("no warm-up for this case"),
             Outcome::Interrupted => "NOT STEADY: interrupted".to_owned(),
             Outcome::Failed => "NOT STEADY: the warm-up failed".to_owned(),
             Outcome::Judged(Steadiness::Steady) => "steady".to_owned(),
             Outcome::Judged(Steadiness::TooFewRounds) => format!(
-                "NOT STEADY: --warm-max allowed only {} of the {ROUNDS_JUDGED} rounds needed",
+                "NOT STEADY: --warm-max allowed only {} of the {ROUNDS_MIN} rounds needed",
                 self.rounds.len()
             ),
             Outcome::Judged(Steadiness::ThroughputChanging) => {
@@ -143,7 +154,7 @@ pub fn warm_up(
         case,
         bootstrap,
         interrupt,
-        round: ROUND.min(limits.max.max(limits.min)),
+        round: limits.round.min(limits.max.max(limits.min)),
         started: Instant::now(),
         topic: None,
     };
@@ -299,6 +310,7 @@ mod tests {
         WarmUpLimits {
             min: Duration::from_secs(min_s),
             max: Duration::from_secs(max_s),
+            round: Duration::from_secs(4),
             topic_bytes: 3 * ROUND_BYTES,
         }
     }
@@ -360,5 +372,15 @@ mod tests {
             (Outcome::Interrupted, None)
         );
         assert_eq!(target.stored_bytes, 0);
+    }
+
+    #[test]
+    fn extra_time_lengthens_a_warm_up_unless_it_is_skipped() {
+        let extra = Duration::from_secs(60);
+        assert_eq!(
+            warm([100.0; 50], limits(5, 30).longer_by(extra)).0.seconds,
+            65.0
+        );
+        assert!(limits(5, 0).longer_by(extra).skips());
     }
 }

@@ -2,8 +2,9 @@
 
 use serde::Serialize;
 
+use super::checks::StepChecks;
 use super::metric::{FailOn, Metric};
-use super::sample::Sample;
+use super::sample::{PairRatios, Sample};
 use super::side::{Key, Side, Unlike};
 use crate::results::report::StoredError;
 
@@ -55,6 +56,8 @@ pub struct Difference {
     /// As a share of the first side's; negative if this side is better.
     pub worse_by: f64,
     pub verdict: Verdict,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub pairs: Option<PairRatios>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
@@ -81,6 +84,9 @@ pub struct SideSummary {
     pub runs: usize,
     /// Runs and latencies that are in no figure, and why.
     pub left_out: Vec<String>,
+    /// Latencies that count although the load generator lagged.
+    pub lagged: Vec<String>,
+    pub checks: Vec<StepChecks>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -175,6 +181,8 @@ impl Comparison {
                     name: side.name.clone(),
                     runs: side.run_count,
                     left_out: side.left_out.clone(),
+                    lagged: side.lagged.clone(),
+                    checks: side.checks(),
                 })
                 .collect(),
         }
@@ -227,6 +235,7 @@ impl Cell {
             let spread = first.spread().zip(sample.spread());
             Difference {
                 ratio: median / first.median(),
+                pairs: sample.pair_ratios(first),
                 worse_by,
                 verdict: match spread.map(|(one, other)| one.max(other)) {
                     None => Verdict::SpreadUnknown,
@@ -242,6 +251,17 @@ impl Cell {
             max: sample.max(),
             values: sample.values().to_vec(),
             against_first,
+        }
+    }
+}
+
+impl Difference {
+    /// The verdict, and the lowest and highest ratio within a pair of runs.
+    pub fn in_words(&self) -> String {
+        let verdict = self.verdict.in_words();
+        match self.pairs {
+            Some(pairs) => format!("{verdict}, pairs {:.2}-{:.2}", pairs.min, pairs.max),
+            None => verdict.to_owned(),
         }
     }
 }
@@ -264,7 +284,7 @@ mod tests {
 
     use serde_json::json;
 
-    use super::super::parse_fail_on;
+    use super::super::{LaggedLatencies, parse_fail_on};
     use super::*;
     use crate::results::report::sample;
 
@@ -471,7 +491,14 @@ mod tests {
             serde_json::from_str(&fs::read_to_string(&paths[2]).unwrap()).unwrap();
         late["steps"][1]["generator"]["valid"] = false.into();
         fs::write(&paths[2], late.to_string()).unwrap();
-        let side = Side::of_runs("both", &paths);
+        let kept = Side::of_runs("both", (1..).zip(&paths), LaggedLatencies::Keep);
+        assert_eq!((kept.left_out.len(), kept.lagged.len()), (1, 1));
+        assert!(
+            kept.samples
+                .values()
+                .all(|sample| sample.values().len() == 3)
+        );
+        let side = Side::of_runs("both", (1..).zip(&paths), LaggedLatencies::Exclude);
         assert_eq!((side.run_count, side.left_out.len()), (3, 2));
         let compared = Comparison::of(&[side]);
         let runs_of = |metric| {

@@ -8,6 +8,8 @@ use serde::Serialize;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Metric {
     Throughput,
+    /// Per subscription, so it equals the throughput if the consumers keep up.
+    Consumed,
     P50,
     P90,
     P99,
@@ -21,11 +23,14 @@ pub enum Metric {
     Fetch,
     Commits,
     CommitP99,
+    /// The sustained write rate of the disk without a broker.
+    DiskWrite,
 }
 
 impl Metric {
-    const ALL: [Self; 13] = [
+    const ALL: [Self; 15] = [
         Self::Throughput,
+        Self::Consumed,
         Self::P50,
         Self::P90,
         Self::P99,
@@ -38,11 +43,13 @@ impl Metric {
         Self::Fetch,
         Self::Commits,
         Self::CommitP99,
+        Self::DiskWrite,
     ];
 
     pub fn name(self) -> &'static str {
         match self {
             Self::Throughput => "throughput",
+            Self::Consumed => "consumed",
             Self::P50 => "p50",
             Self::P90 => "p90",
             Self::P99 => "p99",
@@ -55,12 +62,13 @@ impl Metric {
             Self::Fetch => "fetch",
             Self::Commits => "commits",
             Self::CommitP99 => "commit-p99",
+            Self::DiskWrite => "disk-write",
         }
     }
 
     pub fn unit(self) -> &'static str {
         match self {
-            Self::Throughput | Self::Fetch => "MB/s",
+            Self::Throughput | Self::Consumed | Self::Fetch | Self::DiskWrite => "MB/s",
             Self::BrokerCpu | Self::ClientCpu => "CPU-s/GB",
             Self::Commits => "1/s",
             _ => "ms",
@@ -68,7 +76,10 @@ impl Metric {
     }
 
     pub fn more_is_better(self) -> bool {
-        matches!(self, Self::Throughput | Self::Fetch | Self::Commits)
+        matches!(
+            self,
+            Self::Throughput | Self::Consumed | Self::Fetch | Self::Commits | Self::DiskWrite
+        )
     }
 
     /// By how much `value` is worse than `base`, as a share of it; negative if it is better.

@@ -5,6 +5,7 @@
 //! measured. A report that another version wrote, or a run that is not valid, is refused.
 
 mod chart;
+mod checks;
 mod comparison;
 mod metric;
 mod page;
@@ -15,5 +16,5 @@ mod table;
 pub use comparison::{Cell, Comparison};
 pub use metric::{FailOn, Metric, parse_fail_on};
 pub use page::{metric_cell, page, ratio_cell, section};
-pub use side::Side;
+pub use side::{LaggedLatencies, Side};
 pub use table::text;

@@ -20,6 +20,10 @@ pub fn section(comparison: &Comparison) -> Markup {
                 @match side.runs { 0 => "no valid run",
                     1 => "one run", runs => { (runs) " runs: median (minimum and maximum)" } }
             }
+            @for checks in &side.checks {
+                p class=(if checks.consumers_fell_behind() { "bad" } else { "soft" }) { (checks.in_words()) }
+            }
+            @for lagged in &side.lagged { p class="soft" { "Upper bound: " (lagged) } }
             @for left_out in &side.left_out { p class="bad" { "Excluded: " (left_out) } }
         }
         @for differing in &comparison.differing { p class="soft" { "Conditions differ: " (differing) } }
@@ -69,7 +73,7 @@ pub fn ratio_cell(cell: Option<&Cell>) -> Markup {
         td {
             @if let Some(difference) = cell.and_then(|cell| cell.against_first) {
                 b { (format!("{:.2}", difference.ratio)) } " "
-                small class=[(difference.verdict == Verdict::Worse).then_some("bad")] { (difference.verdict.in_words()) }
+                small class=[(difference.verdict == Verdict::Worse).then_some("bad")] { (difference.in_words()) }
             }
         }
     }

@@ -1,23 +1,57 @@
 //! The values of one metric over the runs of one side.
 
+use std::collections::BTreeMap;
+
+use serde::Serialize;
+
 /// Two runs that happen to be alike say little about how far runs lie apart.
 const SPREAD_RUNS_MIN: usize = 3;
 
 /// One value for each run.
 #[derive(Clone, Debug, Default)]
-pub struct Sample(Vec<f64>);
+pub struct Sample {
+    values: Vec<f64>,
+    /// The same values by the number of their pair. Empty unless the sides ran in alternation.
+    by_pair: BTreeMap<u32, f64>,
+}
+
+/// The ratios within pairs of adjacent runs. A slow minute of the machine affects both runs of a pair.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize)]
+pub struct PairRatios {
+    pub count: usize,
+    pub median: f64,
+    pub min: f64,
+    pub max: f64,
+}
 
 impl Sample {
-    pub fn push(&mut self, value: f64) {
-        self.0.push(value);
+    pub fn push(&mut self, value: f64, pair: Option<u32>) {
+        self.values.push(value);
+        self.by_pair.extend(pair.map(|pair| (pair, value)));
+    }
+
+    /// None with fewer than two complete pairs, which have no spread.
+    pub fn pair_ratios(&self, base: &Self) -> Option<PairRatios> {
+        let mut ratios = Self::default();
+        for (pair, value) in &self.by_pair {
+            if let Some(base_value) = base.by_pair.get(pair) {
+                ratios.push(value / base_value, None);
+            }
+        }
+        (ratios.values.len() > 1).then(|| PairRatios {
+            count: ratios.values.len(),
+            median: ratios.median(),
+            min: ratios.min(),
+            max: ratios.max(),
+        })
     }
 
     pub fn values(&self) -> &[f64] {
-        &self.0
+        &self.values
     }
 
     pub fn median(&self) -> f64 {
-        let mut sorted = self.0.clone();
+        let mut sorted = self.values.clone();
         sorted.sort_by(f64::total_cmp);
         let middle = sorted.len() / 2;
         match sorted.len() % 2 {
@@ -27,16 +61,16 @@ impl Sample {
     }
 
     pub fn min(&self) -> f64 {
-        self.0.iter().copied().fold(f64::MAX, f64::min)
+        self.values.iter().copied().fold(f64::MAX, f64::min)
     }
 
     pub fn max(&self) -> f64 {
-        self.0.iter().copied().fold(f64::MIN, f64::max)
+        self.values.iter().copied().fold(f64::MIN, f64::max)
     }
 
     /// How far the runs lie apart, as a share of the median; None of fewer than three, which do not tell.
     pub fn spread(&self) -> Option<f64> {
-        (self.0.len() >= SPREAD_RUNS_MIN).then(|| (self.max() - self.min()) / self.median())
+        (self.values.len() >= SPREAD_RUNS_MIN).then(|| (self.max() - self.min()) / self.median())
     }
 }
 
@@ -47,16 +81,29 @@ mod tests {
     #[test]
     fn the_spread_is_from_the_least_to_the_most_as_a_share_of_the_median() {
         let mut sample = Sample::default();
-        sample.push(10.0);
+        sample.push(10.0, None);
         assert_eq!(sample.spread(), None);
-        sample.push(8.0);
+        sample.push(8.0, None);
         assert_eq!(sample.spread(), None);
-        sample.push(12.0);
+        sample.push(12.0, None);
         assert_eq!(
             (sample.median(), sample.min(), sample.max(), sample.spread()),
             (10.0, 8.0, 12.0, Some(0.4))
         );
-        sample.push(11.0);
+        sample.push(11.0, None);
         assert_eq!(sample.median(), 10.5);
+    }
+
+    #[test]
+    fn a_missing_run_drops_its_pair_and_does_not_shift_the_others() {
+        let (mut base, mut other) = (Sample::default(), Sample::default());
+        for (pair, value) in [(1, 100.0), (2, 10.0), (3, 50.0)] {
+            base.push(value, Some(pair));
+        }
+        other.push(200.0, Some(1));
+        assert_eq!(other.pair_ratios(&base), None);
+        other.push(150.0, Some(3));
+        let ratios = other.pair_ratios(&base).expect("two pairs");
+        assert_eq!((ratios.count, ratios.min, ratios.max), (2, 2.0, 3.0));
     }
 }

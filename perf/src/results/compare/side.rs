@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use serde::Deserialize;
 use serde_json::{Map, Value};
 
+use super::checks::{self, Check, StepChecks, Tally};
 use super::metric::Metric;
 use super::sample::Sample;
 use crate::results::report::{StoredError, StoredReport};
@@ -15,7 +16,22 @@ use crate::results::report::{StoredError, StoredReport};
 pub enum Stretch {
     Step(usize),
     Read(String),
+    Baseline,
 }
+
+/// What happens to the latencies of a step whose load generator lagged. They include that lag, so they are upper bounds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum LaggedLatencies {
+    Exclude,
+    Keep,
+}
+
+/// Where a report has the disk's sustained write rate.
+const DISK_WRITE_RATES: [&str; 3] = [
+    "/baseline_write/mb_per_s",
+    "/baseline_before/disk/measured/sustained_write/mb_per_s",
+    "/baseline_after/disk/measured/sustained_write/mb_per_s",
+];
 
 pub type Key = (Stretch, Metric);
 
@@ -27,6 +43,13 @@ pub struct Side {
     pub rates: Vec<String>,
     /// Runs and steps that are not in the samples, and why.
     pub left_out: Vec<String>,
+    /// Latencies that are in the samples although the load generator lagged.
+    pub lagged: Vec<String>,
+    lagged_latencies: LaggedLatencies,
+    /// By step.
+    tallies: BTreeMap<usize, BTreeMap<Check, Tally>>,
+    /// The pair of the run that is being added, if the sides ran in alternation.
+    pair: Option<u32>,
     /// What the side's own runs are unlike each other in.
     pub unlike: Vec<Unlike>,
     /// What must be the same for figures to compare, from the first run.
@@ -82,11 +105,18 @@ impl Side {
         Ok(side)
     }
 
-    /// The same of runs that were made together: one that failed is left out, and so are the latencies of a step whose
-    /// generator was late. The side says which.
-    pub fn of_runs(name: &str, reports: &[impl AsRef<Path>]) -> Self {
-        let mut side = Self::empty(name);
-        for path in reports {
+    /// The runs of a series, each with the number of its pair. A failed run is left out, and the side says so.
+    pub fn of_runs(
+        name: &str,
+        reports: impl IntoIterator<Item = (u32, impl AsRef<Path>)>,
+        lagged_latencies: LaggedLatencies,
+    ) -> Self {
+        let mut side = Self {
+            lagged_latencies,
+            ..Self::empty(name)
+        };
+        for (pair, path) in reports {
+            side.pair = Some(pair);
             let path = path.as_ref();
             let pushed = StoredReport::read_whole(path).and_then(|report| side.push(path, &report));
             if let Err(error) = pushed {
@@ -103,6 +133,10 @@ impl Side {
             samples: BTreeMap::new(),
             rates: Vec::new(),
             left_out: Vec::new(),
+            lagged: Vec::new(),
+            lagged_latencies: LaggedLatencies::Exclude,
+            tallies: BTreeMap::new(),
+            pair: None,
             unlike: Vec::new(),
             conditions: BTreeMap::new(),
             first: PathBuf::new(),
@@ -132,15 +166,47 @@ impl Side {
                 false => figures.steps.iter().map(|step| step.rate.clone()).collect(),
             };
         }
+        let subscriptions = checks::subscriptions(report.at(""));
         for (number, step) in figures.steps.iter().enumerate() {
             self.add_step(number, step);
+            let consumed = subscriptions.map(|count| step.consumed_mb_per_s / count);
+            self.add(&Stretch::Step(number), Metric::Consumed, consumed);
         }
+        self.add_checks(report);
+        self.add(
+            &Stretch::Baseline,
+            Metric::DiskWrite,
+            disk_write_mb_per_s(report),
+        );
         for read in &figures.reads {
             let stretch = Stretch::Read(read.kind.clone());
             self.add(&stretch, Metric::Fetch, Some(read.mb_per_s));
             self.add(&stretch, Metric::BrokerCpu, read.cpu.broker_cpu_s_per_gb);
         }
         Ok(())
+    }
+
+    fn add_checks(&mut self, report: &StoredReport) {
+        for (step, results) in checks::of_steps(report.at("")).into_iter().enumerate() {
+            for (check, passed) in results {
+                let tally = self
+                    .tallies
+                    .entry(step)
+                    .or_default()
+                    .entry(check)
+                    .or_default();
+                tally.runs += 1;
+                tally.passed += usize::from(passed);
+            }
+        }
+    }
+
+    pub fn checks(&self) -> Vec<StepChecks> {
+        let steps = self.tallies.iter().map(|(step, tallies)| StepChecks {
+            stretch: self.name_of(&Stretch::Step(*step)),
+            tallies: tallies.clone(),
+        });
+        steps.collect()
     }
 
     fn add_step(&mut self, number: usize, step: &StoredStep) {
@@ -167,11 +233,17 @@ impl Side {
                 .reason
                 .as_deref()
                 .unwrap_or("the load generator lagged");
-            self.left_out.push(format!(
+            let note = format!(
                 "{}: latencies of run {} at {}: {reason}",
-                self.name, self.run_count, self.rates[number]
-            ));
-            return;
+                self.name,
+                self.pair.map_or(self.run_count, |pair| pair as usize),
+                self.rates[number]
+            );
+            if self.lagged_latencies == LaggedLatencies::Exclude {
+                self.left_out.push(note);
+                return;
+            }
+            self.lagged.push(note);
         }
         self.add(&stretch, Metric::P50, Some(latency.p50_ms));
         self.add(&stretch, Metric::P90, Some(latency.p90_ms));
@@ -195,7 +267,7 @@ impl Side {
         // Zero is what was not measured; nothing is a share of it.
         if let Some(value) = value.filter(|value| *value > 0.0) {
             let key = (stretch.clone(), metric);
-            self.samples.entry(key).or_default().push(value);
+            self.samples.entry(key).or_default().push(value, self.pair);
         }
     }
 
@@ -207,6 +279,7 @@ impl Side {
                 None => format!("produce {}", number + 1),
             },
             Stretch::Read(kind) => format!("fetch, {kind}"),
+            Stretch::Baseline => "without a broker".to_owned(),
         }
     }
 
@@ -214,6 +287,14 @@ impl Side {
     pub fn differs(&self, other: &Self) -> Vec<Disparity> {
         all_disparities(&self.conditions, &other.conditions).collect()
     }
+}
+
+fn disk_write_mb_per_s(report: &StoredReport) -> Option<f64> {
+    let rates: Vec<f64> = DISK_WRITE_RATES
+        .iter()
+        .filter_map(|pointer| report.at(pointer).as_f64())
+        .collect();
+    (!rates.is_empty()).then(|| rates.iter().sum::<f64>() / rates.len() as f64)
 }
 
 fn conditions_of(report: &StoredReport) -> BTreeMap<&'static str, Value> {
@@ -279,6 +360,8 @@ struct StoredWorkload {
 struct StoredStep {
     rate: String,
     acked_mb_per_s: f64,
+    #[serde(default)]
+    consumed_mb_per_s: f64,
     offered_mb_per_s: Option<f64>,
     publish_latency: Option<StoredLatency>,
     end_to_end_latency: Option<StoredLatency>,

@@ -25,9 +25,15 @@ fn write_head(out: &mut String, comparison: &Comparison) -> std::fmt::Result {
             count => format!("median of {count} runs, with minimum and maximum"),
         };
         writeln!(out, "{}: {} ({runs})", letter(number), side.name)?;
+        for checks in &side.checks {
+            writeln!(out, "  {}", checks.in_words())?;
+        }
     }
     for left_out in comparison.sides.iter().flat_map(|side| &side.left_out) {
         writeln!(out, "excluded: {left_out}")?;
+    }
+    for lagged in comparison.sides.iter().flat_map(|side| &side.lagged) {
+        writeln!(out, "upper bound: {lagged}")?;
     }
     for differing in &comparison.differing {
         writeln!(out, "conditions differ: {differing}")?;
@@ -76,10 +82,7 @@ fn value(cell: &Option<Cell>) -> String {
 fn against_first(cell: &Option<Cell>) -> [String; 2] {
     match cell.as_ref().and_then(|cell| cell.against_first) {
         None => Default::default(),
-        Some(difference) => [
-            format!("{:.2}", difference.ratio),
-            difference.verdict.in_words().to_owned(),
-        ],
+        Some(difference) => [format!("{:.2}", difference.ratio), difference.in_words()],
     }
 }
 

@@ -37,6 +37,7 @@ use std::collections::BTreeMap;
 use serde::Serialize;
 
 use crate::baseline::Baseline;
+use crate::baseline::sustained::SustainedWrite;
 use crate::input::quantity::Rate;
 use crate::input::replay_from::ReplayFrom;
 use crate::load::audit::AuditFindings;
@@ -66,6 +67,9 @@ pub struct Report {
     pub workload: WorkloadReport,
     pub baseline_before: Option<Baseline>,
     pub baseline_after: Option<Baseline>,
+    /// From `--baseline-write`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub baseline_write: Option<SustainedWrite>,
     pub steps: Vec<StepReport>,
     /// Only where the highest rate that holds was searched.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -213,6 +217,8 @@ pub struct StepReport {
     pub cpu: CpuReport,
     /// Bytes that all brokers together wrote to disks for each byte of payload that was acked, copies included; None if they do not tell.
     pub write_amplification: Option<f64>,
+    /// The share of the acknowledged records, warm-up included, that the busiest partition got.
+    pub busiest_partition_share: f64,
     pub network: NetworkReport,
     /// When acks stopped, and when errors came.
     pub outages: Vec<Outage>,

@@ -101,6 +101,13 @@ fn write_all(out: &mut String, report: &Report, columns: Columns) -> std::fmt::R
     {
         writeln!(out, "No disk baseline: {reason}.")?;
     }
+    if let Some(write) = &report.baseline_write {
+        writeln!(
+            out,
+            "The disk sustained {} MB/s before the load.",
+            number(write.mb_per_s)
+        )?;
+    }
     write_audit(out, report)?;
     groups::write_consumption(out, report)
 }

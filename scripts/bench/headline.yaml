@@ -1,0 +1,24 @@
+# The cases of scripts/versus-kafka --headline. Every record is also consumed.
+# Each run's --warmup fills Corelog's cache, whose size the script sets. The segments are small enough to roll within --duration.
+cases:
+  - name: quickstart
+    what: The quick start's workload of 16 partitions and one consumer; maximum rate, then 100 MB/s.
+    run: 1-topic-16-partitions-1kb --rate max,100MB/s
+      --duration 6s --warmup 3s --topic-config segment.bytes=33554432 --read-duration 0s --audit watermark --baseline-seconds 0s --baseline-write 2s
+  - name: backlog-in-memory
+    what: Repeated reads of the newest 256 MB, and one read of all 300 MB. The log fits in the cache. Warmed up by quickstart, if that ran.
+    run: 1-topic-16-partitions-1kb --rate 150MB/s --linger-ms 20 --recent-bytes 256MB
+      --duration 1500ms --warmup 500ms --read-duration 2s --audit watermark --baseline-seconds 0s
+    warmed_by: quickstart
+  - name: small-batches
+    what: 100 partitions, 16 KiB batches and one consumer; maximum rate.
+    run: 1-topic-100-partitions-1kb --rate max --batch-bytes 16KiB
+      --duration 5s --warmup 3s --topic-config segment.bytes=16777216 --read-duration 0s --audit watermark --baseline-seconds 0s --baseline-write 2s
+  - name: keyed
+    what: 100 partitions, zipf keys, 4 producers and 2 subscriptions of 2 consumers; maximum rate.
+    run: 1-topic-100-partitions-1kb --rate max --keys zipf --producers 4 --subscriptions 2 --consumers 2 --batch-bytes 16KiB --linger-ms 5
+      --duration 5s --warmup 4s --topic-config segment.bytes=33554432 --read-duration 0s --audit watermark --baseline-seconds 0s --baseline-write 2s
+  - name: light
+    what: 1,000 single records a second and one consumer. This rate neither fills the cache nor rolls a segment.
+    run: 1-topic-16-partitions-1kb --rate 1000msg/s --linger-ms 0 --batch-bytes 2KiB
+      --duration 4s --warmup 1s --read-duration 0s --audit watermark --baseline-seconds 0s

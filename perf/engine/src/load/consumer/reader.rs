@@ -74,8 +74,8 @@ struct Place {
 pub struct Reader {
     connection: Connection,
     plan: ReadPlan,
-    /// The answer that is being read through, and one that may arrive meanwhile.
-    buffers: [Vec<u8>; 2],
+    /// The current response. The next one waits in the socket.
+    buffer: Vec<u8>,
     /// The request that has been sent.
     asked: Option<i32>,
 }
@@ -95,7 +95,7 @@ impl Reader {
         Ok(Self {
             connection,
             plan,
-            buffers: [Vec::new(), Vec::new()],
+            buffer: Vec::new(),
             asked: None,
         })
     }
@@ -134,7 +134,7 @@ impl Reader {
         let Some(correlation_id) = self.asked.take() else {
             return Ok(false);
         };
-        let mut buffer = mem::take(&mut self.buffers[0]);
+        let mut buffer = mem::take(&mut self.buffer);
         let size_bytes = self.connection.receive(&mut buffer)?;
         let mut fetched = Vec::new();
         // If either fails, what has arrived is still handed out.
@@ -148,7 +148,7 @@ impl Reader {
                 records: &buffer[place.bytes],
             });
         }
-        self.buffers[0] = mem::replace(&mut self.buffers[1], buffer);
+        self.buffer = buffer;
         asked.map(|()| true)
     }
 
@@ -181,13 +181,16 @@ impl Reader {
         let mut unreadable = None;
         let is_read_committed = self.plan.limits.is_read_committed;
         let positions = &mut self.plan.positions;
+        let (mut next_place, mut is_served) = (0, vec![false; positions.len()]);
         let error = partitions(answer, correlation_id, |part| {
-            let Some(place) = positions
-                .iter()
-                .position(|position| position.partition as i32 == part.partition)
+            // Brokers usually respond in the order of the request, so the search resumes after the last match.
+            let Some(place) = (next_place..positions.len())
+                .chain(0..next_place)
+                .find(|place| positions[*place].partition as i32 == part.partition)
             else {
                 return;
             };
+            next_place = place + 1;
             if !part.error.is_ok() {
                 refused = Some(part.error);
                 return;
@@ -219,9 +222,7 @@ impl Reader {
                 }
             }
             if fetched.len() > first_place {
-                // A broker fills its answer in the order asked: who was served goes to the back.
-                let served = positions.remove(place);
-                positions.push(served);
+                is_served[place] = true;
             } else if !part.records.is_empty() {
                 unreadable = Some(format!(
                     "partition {} returned no complete record batch at offset {}",
@@ -230,6 +231,12 @@ impl Reader {
             }
         })
         .map_err(|error| self.connection.protocol(format!("Fetch: {error}")))?;
+        // A broker fills its response in the order of the request, so partitions that got records move to the back.
+        let mut is_served = is_served.into_iter();
+        let served: Vec<_> = positions
+            .extract_if(.., |_| is_served.next() == Some(true))
+            .collect();
+        positions.extend(served);
         if let Some(code) = refused.or((!error.is_ok()).then_some(error)) {
             self.connection.refuse_error(ApiKey::Fetch, code.0, None)?;
         }

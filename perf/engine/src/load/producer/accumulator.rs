@@ -131,9 +131,11 @@ impl Accumulator {
     }
 
     fn complete(&mut self, partition: usize, since_ns: u64) {
+        // The partition's next batch is probably as long, so it needs only one allocation.
+        let next = Vec::with_capacity(self.filling[partition].len());
         self.complete.push_back(Complete {
             partition,
-            records: std::mem::take(&mut self.filling[partition]),
+            records: std::mem::replace(&mut self.filling[partition], next),
             since_ns,
         });
     }
@@ -145,6 +147,31 @@ impl Accumulator {
             .iter()
             .position(|batch| may_send(batch.partition))?;
         self.complete.remove(at)
+    }
+
+    /// `first`, and the oldest complete batch of each other partition that may be sent, up to `count_max` in all.
+    pub fn take_request(
+        &mut self,
+        first: Complete,
+        count_max: usize,
+        may_send: impl Fn(usize) -> bool,
+    ) -> Vec<Complete> {
+        let mut is_taken = vec![false; self.filling.len()];
+        is_taken[first.partition] = true;
+        let mut batches = vec![first];
+        self.complete.retain_mut(|batch| {
+            if batches.len() >= count_max || is_taken[batch.partition] || !may_send(batch.partition)
+            {
+                return true;
+            }
+            is_taken[batch.partition] = true;
+            batches.push(Complete {
+                records: std::mem::take(&mut batch.records),
+                ..*batch
+            });
+            false
+        });
+        batches
     }
 
     pub fn has_complete(&self) -> bool {
@@ -246,5 +273,19 @@ mod tests {
         assert_eq!(accumulator.take(|_| false), None);
         assert_eq!(next_record, COMPLETE_MAX as u64);
         assert_eq!(accumulator.left().count(), COMPLETE_MAX);
+    }
+
+    #[test]
+    fn a_request_takes_the_oldest_batch_of_each_partition_and_leaves_the_rest_in_order() {
+        let keys = Arc::new(Keys::new(KeyDistributor::Uniform, 10, 0.0).expect("keys"));
+        let mut accumulator = Accumulator::new(&keys, 1, 5, 1, Duration::ZERO);
+        for (since_ns, partition) in (0..).zip([0, 0, 1, 2, 1, 3, 4]) {
+            accumulator.complete(partition, since_ns);
+        }
+        let first = accumulator.take(|_| true).expect("a batch");
+        let taken = accumulator.take_request(first, 3, |partition| partition != 2);
+        let since = |batch: &Complete| batch.since_ns;
+        assert!(taken.iter().map(since).eq([0, 2, 5]));
+        assert!(accumulator.complete.iter().map(since).eq([1, 3, 4, 6]));
     }
 }

@@ -47,9 +47,10 @@ impl Producer {
             Path::Down { .. } => 0,
         };
         let accumulator = self.accumulator.as_mut().expect("the batch came from it");
-        let mut spans: Vec<BatchSpan> = Vec::new();
-        let mut next = Some(first);
-        while let Some(batch) = next {
+        let is_led = |partition| self.routes.leader_of(partition) == broker;
+        let batches = accumulator.take_request(first, batches_max, is_led);
+        let mut spans = Vec::with_capacity(batches.len());
+        for batch in batches {
             let record_count = batch.records.len() as u32;
             spans.push(BatchSpan {
                 partition: batch.partition,
@@ -58,14 +59,6 @@ impl Producer {
                 first_record: batch.records[0].record,
                 built_ns: now_ns,
                 keyed: Some(batch.records.into_boxed_slice()),
-            });
-            if spans.len() >= batches_max {
-                break;
-            }
-            // A request has one batch of a partition.
-            next = accumulator.take(|partition| {
-                self.routes.leader_of(partition) == broker
-                    && spans.iter().all(|span| span.partition != partition)
             });
         }
         spans

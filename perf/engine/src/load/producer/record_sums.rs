@@ -53,8 +53,8 @@ impl std::ops::BitXor for Shares {
 pub struct RecordSums {
     sequence: FieldShares,
     intended: FieldShares,
-    /// Over all that stands behind a key.
-    behind_key: Shift,
+    /// What each byte of a key adds to the batch's checksum, by its place and value.
+    of_key_byte: Box<[[u32; 256]; KEY_BYTES]>,
 }
 
 impl RecordSums {
@@ -66,10 +66,18 @@ impl RecordSums {
         };
         let behind_key_bytes =
             key_to_stamp_bytes - KEY_BYTES + STAMP_BYTES + filler_bytes + HEADER_COUNT_BYTES;
+        let after_key = Shift::new(behind_key_bytes);
+        let of_key_byte = |place: usize| {
+            std::array::from_fn(|value| {
+                let mut key = [0; KEY_BYTES];
+                key[place] = value as u8;
+                after_key.of(share_of(&key))
+            })
+        };
         Self {
             sequence: FieldShares::new(SEQUENCE_AT, &filler),
             intended: FieldShares::new(INTENDED_AT, &filler),
-            behind_key: Shift::new(behind_key_bytes),
+            of_key_byte: Box::new(std::array::from_fn(of_key_byte)),
         }
     }
 
@@ -82,7 +90,9 @@ impl RecordSums {
     }
 
     pub fn of_key(&self, key: &[u8; KEY_BYTES]) -> Shares {
-        Shares::new(0, self.behind_key.of(share_of(key)))
+        let places = self.of_key_byte.iter().zip(key);
+        let share = places.fold(0, |sum, (shares, byte)| sum ^ shares[usize::from(*byte)]);
+        Shares::new(0, share)
     }
 }
 

@@ -12,7 +12,6 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::BudgetPart;
 use corelog_base::model::limits::{ADMIN_CONNECTIONS_MAX, BLOCKING_THREADS_PER_EXECUTOR};
 use corelog_io::descriptors::{self, OpenDescriptors};
-use corelog_io::disk::OPEN_SPARE_DESCRIPTORS;
 
 /// The part of the descriptors that are to be divided that client connections may have at most, in percent; segment files have the rest.
 const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
@@ -21,21 +20,17 @@ const CONNECTION_DESCRIPTORS_PERCENT_MAX: u64 = 40;
 /// process, signals, a log file, and a few that libraries open for a moment.
 const PROCESS_RESERVE: u64 = 32 + EXECUTOR_DESCRIPTORS;
 
-/// Of one executor: three rings and what wakes it.
-const EXECUTOR_DESCRIPTORS: u64 = 6;
+/// Of one executor: its ring, the runtime's three unused rings, and their eventfds.
+const EXECUTOR_DESCRIPTORS: u64 = 8;
 
 /// What a call on a blocking thread has open at a time: a segment, an index, a directory.
 const BLOCKING_CALL_DESCRIPTORS: u64 = 3;
 
-/// Of one shard: a connection on its way in has two for a moment, a refused one is being closed, and a file that a reader held longer than
-/// its log is closed a turn later.
+/// Of one shard: a refused connection is being closed, and a reader may hold a file longer than its log does.
 const TURNOVER_DESCRIPTORS: u64 = 8;
 
 /// The ring of one shard.
 const JOURNAL_DESCRIPTORS: u64 = 1;
-
-/// The pipe through which a shard lends pages to sockets.
-const PIPE_DESCRIPTORS: u64 = 2;
 
 /// To leaders and from followers: enough for 33 brokers with equal numbers of shards. More come out of what the other parts leave unused.
 const STREAMS_PER_SHARD: usize = 64;
@@ -120,9 +115,7 @@ impl DescriptorBudget {
         let per_shard = EXECUTOR_DESCRIPTORS
             + demand.listener_count as u64
             + BLOCKING_THREADS_PER_EXECUTOR as u64 * BLOCKING_CALL_DESCRIPTORS
-            + OPEN_SPARE_DESCRIPTORS
             + JOURNAL_DESCRIPTORS
-            + PIPE_DESCRIPTORS
             + TURNOVER_DESCRIPTORS;
         let reserve = demand.already_open + PROCESS_RESERVE + shards * per_shard;
         let needed = reserve + ADMIN_MIN + CONNECTIONS_MIN + shards * SEGMENTS_PER_SHARD_MIN;

@@ -151,7 +151,6 @@ impl Broker {
             let targets = memory_watch::Targets {
                 reserve_bytes: memory.margin_bytes as usize,
                 ahead_bytes_max: memory.touched_ahead_bytes,
-                parked_bytes_max: memory.parked_bytes,
             };
             memory_watch::start(cache.clone(), targets)
         });

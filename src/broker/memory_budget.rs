@@ -36,9 +36,6 @@ const READ_BLOCKS_BYTES_MAX_PER_SHARD: usize = 16 * 1024 * 1024;
 const CACHE_PART: u64 = 2;
 const CACHE_BYTES_MIN: u64 = 16 * MIB;
 
-/// Freed memory of one shard that waits until its whole huge page can be renewed (see `io::page_allocator`).
-const PARKED_BYTES_PER_SHARD_MAX: u64 = 256 * MIB;
-
 /// Memory of one shard for records that are not in their segments yet. More memory makes the segment writes of many partitions larger.
 const WRITE_BACK_BYTES_PER_SHARD_MAX: usize = 512 * 1024 * 1024;
 
@@ -61,7 +58,7 @@ const MARGIN_BYTES_MAX: u64 = 1024 * MIB;
 /// The program itself, the controller, the admin listener.
 const PROCESS_BYTES: u64 = 48 * MIB;
 
-/// Rings, lanes, touched stacks and small things of one shard, beside the memory that it registers for reads.
+/// Rings, lanes, touched stacks and small things of one shard, beside the memory for its uncached reads.
 const EXECUTOR_BYTES: u64 = 16 * MIB;
 
 /// The window of a codec that every broker has: what zstd uses by default. Where memory is plenty, as much as a batch may inflate to.
@@ -92,7 +89,7 @@ const ELASTIC_NAMES: [&str; 14] = [
 ];
 const CACHING_PART_COUNT: usize = 3;
 
-/// Parked pages and pre-faulted pages each take at most this part of the cache's size, so that a small cache makes a small broker.
+/// Pre-faulted pages take at most this part of the cache's size, so that a small cache makes a small broker.
 const CACHE_RESERVE_PART: u64 = 4;
 
 /// The parts as they are where there is enough, and where there is least.
@@ -119,6 +116,7 @@ pub struct MemoryBudget {
     pub tail_cache_bytes: usize,
     /// Memory made resident in advance.
     pub touched_ahead_bytes: usize,
+    /// Always 0.
     pub parked_bytes: usize,
     /// What each shard has.
     pub share: MemoryShare,
@@ -326,7 +324,8 @@ impl Wishes {
             .max(shards * windows * INFLATE_WINDOW_BYTES_MIN);
         let connection_bytes = demand.connections_max * demand.bytes_per_connection as u64;
         let elastic = [
-            of_process(0, reserve_bytes.min(shards * PARKED_BYTES_PER_SHARD_MAX)),
+            // `parked_pages` remains as a label of the metric.
+            of_process(0, 0),
             of_shards(MIB, WRITE_BACK_BYTES_PER_SHARD_MAX),
             of_shards(0, FETCH_SESSION_BYTES_PER_SHARD_MAX),
             of_shards(4 * MIB, READ_BLOCKS_BYTES_MAX_PER_SHARD),

@@ -13,9 +13,6 @@ use corelog_storage::cache::CacheBudget;
 /// The cache keeps this much under any pressure.
 const CACHE_BYTES_MIN: usize = 16 << 20;
 
-/// With less room for parked pages, lent memory is renewed in small pages, which costs more than lending saves.
-const PARKED_BYTES_FOR_LENDING_MIN: usize = 32 << 20;
-
 /// The next check comes before a process that allocates at this rate could reach the reserve.
 const ALLOCATION_BYTES_PER_MS: usize = 4 << 20;
 const INTERVAL_MS_MIN: u64 = 10;
@@ -25,7 +22,6 @@ const INTERVAL_MS_MAX: u64 = 500;
 pub struct Targets {
     pub reserve_bytes: usize,
     pub ahead_bytes_max: usize,
-    pub parked_bytes_max: usize,
 }
 
 /// What was found at one check.
@@ -48,8 +44,6 @@ struct Plan {
 /// The watch lasts as long as the result. `None`: the broker runs without one.
 pub fn start(cache: CacheBudget, targets: Targets) -> Option<PeriodicThread> {
     page_allocator::limit_ahead(targets.ahead_bytes_max);
-    page_allocator::limit_parked(targets.parked_bytes_max);
-    page_allocator::allow_lending(false);
     let (available, mut is_short) = (AvailableMemory::of_this_process(), false);
     let step = move || check(&available, &cache, targets, &mut is_short);
     let started = PeriodicThread::start("memory-watch", step);
@@ -74,7 +68,6 @@ fn check(
     };
     let plan = plan(usage, targets);
     page_allocator::limit_ahead(plan.ahead_bytes);
-    page_allocator::allow_lending(may_lend(usage.available_bytes, targets));
     cache.set_limit(plan.cache_bytes);
     page_allocator::return_spare(plan.return_bytes);
     if !*is_short && plan.cache_bytes < usage.cache_bytes.min(cache.size_bytes()) {
@@ -89,11 +82,6 @@ fn check(
         tracing::info!("memory is available again: the cache may grow to its full size");
     }
     plan.interval
-}
-
-fn may_lend(available_bytes: usize, targets: Targets) -> bool {
-    available_bytes >= targets.reserve_bytes.saturating_mul(2)
-        && targets.parked_bytes_max >= PARKED_BYTES_FOR_LENDING_MIN
 }
 
 fn plan(usage: Usage, targets: Targets) -> Plan {
@@ -134,7 +122,6 @@ mod tests {
         let targets = Targets {
             reserve_bytes: 100 * MIB,
             ahead_bytes_max: 50 * MIB,
-            parked_bytes_max: 0,
         };
         let plan = plan(usage, targets);
         [plan.return_bytes, plan.ahead_bytes, plan.cache_bytes].map(|bytes| bytes / MIB)
@@ -155,18 +142,6 @@ mod tests {
     fn evicted_bytes_that_are_not_returned_yet_cause_no_further_eviction() {
         assert_eq!(plan_mib(10, 90, 250)[2], 250);
         assert_eq!(plan_mib(100, 0, 250), [0, 0, 250]);
-    }
-
-    #[test]
-    fn pages_are_lent_only_with_twice_the_reserve_available_and_room_to_park_them() {
-        let targets = |parked_bytes_max| Targets {
-            reserve_bytes: 100 * MIB,
-            ahead_bytes_max: 0,
-            parked_bytes_max,
-        };
-        assert!(may_lend(200 * MIB, targets(32 * MIB)));
-        assert!(!may_lend(199 * MIB, targets(32 * MIB)));
-        assert!(!may_lend(1_000 * MIB, targets(31 * MIB)));
     }
 
     #[test]

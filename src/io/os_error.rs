@@ -77,7 +77,7 @@ impl OsErrorKind {
             libc::EMFILE | libc::ENFILE => Self::Shortage(Shortage::Descriptors),
             libc::ENOMEM | libc::ENOBUFS => Self::Shortage(Shortage::Memory),
             libc::EAGAIN | libc::EINTR | libc::EBUSY => Self::Shortage(Shortage::Busy),
-            // glommio reports a cancelled request as timed out; nothing here cancels, so the device or its driver did.
+            // No file operation is cancelled or timed out here, so the device or its driver did that.
             libc::EIO
             | libc::EREMOTEIO
             | libc::EILSEQ

@@ -91,7 +91,6 @@ pub async fn serve(
             }
         }
     }
-    writer.lend_pages();
     let order = ResponseOrder::default();
     let pace = Rc::new(Pace::new(mark, order.clone()));
     let mut replies = executor::spawn_local({

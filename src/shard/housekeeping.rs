@@ -8,8 +8,8 @@ use crate::context::ShardContext;
 use crate::parts::Parts;
 use corelog_base::metrics::{Counter, Gauge};
 use corelog_io::clock::Monotonic;
+use corelog_io::executor;
 use corelog_io::reached::Reached;
-use corelog_io::{disk, executor};
 
 /// How often a shard looks after its partitions.
 const HOUSEKEEPING_MS: u64 = 100;
@@ -144,7 +144,6 @@ pub async fn evict_on_demand(context: Rc<ShardContext>) {
         loop {
             let has_more = context.cache().evict_excess();
             context.pool().trim();
-            disk::collect_returned_reads();
             if !has_more {
                 break;
             }

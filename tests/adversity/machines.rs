@@ -102,11 +102,9 @@ fn log_files_open_whatever_sysfs_says_about_their_device() {
         command.arg(directory.path()).output().unwrap()
     };
     let without_attributes = format!("mkdir -p /sys/dev/block/{major}:0/queue");
-    for setup in ["true", &without_attributes] {
+    for setup in ["true", &without_attributes, "touch /sys/dev"] {
         expect_report(&preflight_after(setup), 0, &["OK   O_DIRECT"]);
     }
-    let words = ["FAIL log file", "/sys/dev/block must be"];
-    expect_report(&preflight_after("touch /sys/dev"), 3, &words);
 }
 
 #[test]

@@ -48,14 +48,13 @@ pub const PARTITIONS_PER_TOPIC_MAX: i32 = 100_000;
 /// Receive buffers come in powers of two from this size on.
 pub const RECV_BUF_BYTES_MIN: usize = 64 * 1024;
 
-/// How often every executor wakes although it has nothing to do, which is the longest that an executor sleeps on a runnable task (once in
-/// about a million turns). A wake costs about 100 us of a core: 10 ms are 1 % of it, 2 ms would be 3 %.
+/// The period of retries that no event triggers, such as a send into a full queue.
 pub const TICK_MS: u64 = 10;
 
 /// Threads of one executor for calls that block. Calls beyond these queue.
 pub const BLOCKING_THREADS_PER_EXECUTOR: usize = 2;
 
-/// Memory that each executor registers with its rings for disk reads. Reads beyond it use plain memory.
+/// What the memory budget counts for each executor's disk reads outside the cache, such as those of compaction.
 pub const READ_MEMORY_BYTES_PER_EXECUTOR: usize = 8 * 1024 * 1024;
 
 /// What one batch may inflate to where the broker must inflate it. More: MESSAGE_TOO_LARGE to a producer, an error in a tool.

@@ -33,8 +33,8 @@ const QUEUE_BYTES_MAX: usize = 1024 * 1024;
 /// How long an exit or a panic waits for the queue to be written. Lines still queued then are lost.
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// glommio warns there when the locked-memory limit is too low to register its read buffers with the kernel. Reads then use the same
-/// buffers unregistered, so there is nothing for an operator to do. The module logs no other warning.
+/// glommio warns there when the locked-memory limit is too low to register its read buffers with the kernel. The broker does not use
+/// those buffers, so there is nothing for an operator to do. The module logs no other warning.
 const QUIET_BUFFER_REGISTRATION: &str = "glommio::sys::uring=error";
 
 static QUEUE: LineQueue = LineQueue::new(QUEUE_BYTES_MAX);

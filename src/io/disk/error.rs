@@ -4,8 +4,6 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use glommio::GlommioError;
-
 use crate::files::file_error::{FileError, SYNC_DIRECTORY};
 use crate::os_error::{OsErrorKind, Shortage};
 use crate::test_hooks::planted::Planted;
@@ -133,36 +131,12 @@ impl DiskError {
         Self::file(DiskOperation::Open, path, source)
     }
 
-    pub(super) fn file(operation: DiskOperation, path: &Path, source: impl Into<Cause>) -> Self {
+    pub(super) fn file(operation: DiskOperation, path: &Path, source: io::Error) -> Self {
         Self::File {
             operation,
             path: path.to_owned(),
-            source: source.into().0,
+            source,
         }
-    }
-}
-
-/// The system's error inside whatever glommio wrapped it in.
-pub(super) struct Cause(io::Error);
-
-impl From<io::Error> for Cause {
-    fn from(error: io::Error) -> Self {
-        Self(error)
-    }
-}
-
-impl From<GlommioError<()>> for Cause {
-    fn from(error: GlommioError<()>) -> Self {
-        Self(match error {
-            GlommioError::IoError(source) | GlommioError::EnhancedIoError { source, .. } => source,
-            other => io::Error::other(other.to_string()),
-        })
-    }
-}
-
-impl Cause {
-    pub(super) fn into_io(self) -> io::Error {
-        self.0
     }
 }
 
@@ -195,18 +169,6 @@ mod tests {
             assert_eq!(failed(operation, libc::EIO).shortage(), None);
             assert_eq!(failed(operation, libc::EIO).kind(), OsErrorKind::Device);
         }
-    }
-
-    #[test]
-    fn the_error_number_survives_what_glommio_wraps_it_in() {
-        let wrapped: GlommioError<()> = GlommioError::EnhancedIoError {
-            source: io::Error::from_raw_os_error(libc::ENOSPC),
-            op: "Writing",
-            path: None,
-            fd: None,
-        };
-        let error = DiskError::file(DiskOperation::Write, Path::new("/x"), wrapped);
-        assert_eq!(error.shortage(), Some(Shortage::Space));
     }
 
     #[test]

@@ -3,20 +3,19 @@
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::io;
+use std::os::fd::{IntoRawFd, OwnedFd};
 use std::path::{Path, PathBuf};
 use std::rc::{Rc, Weak};
+use std::sync::Arc;
 
-use glommio::io::DmaFile;
-use rustix::fs::OFlags;
-
-use super::dma_open::{self, descriptor_of};
-use super::error::Cause;
+use super::direct_open;
 use super::{DiskError, DiskOperation, ReadBytes};
-use crate::executor;
 use crate::memory::chunk::Chunk;
+use crate::ring::file as ring;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, DeviceFile, SimulatedOpen};
 use crate::sync::turns::Turns;
+use crate::threads::blocking;
 use corelog_base::model::FilePosition;
 use corelog_base::model::limits::PAGE_BYTES;
 
@@ -32,7 +31,7 @@ pub enum OpenMode {
     ReadOnly,
 }
 
-/// A file of one executor. A clone is the same open file; the last one dropped closes it in the executor's next turn.
+/// A file of one executor. A clone is the same open file; the last one dropped closes it, once its operations have completed.
 #[derive(Clone)]
 pub struct LogFile(Rc<OpenFile>);
 
@@ -55,15 +54,14 @@ struct OpenFile {
 }
 
 enum Handle {
-    Real(DmaFile),
+    Real(Arc<OwnedFd>),
     #[cfg(feature = "simulation")]
     Simulated(DeviceFile),
 }
 
 impl LogFile {
-    /// Fails if the path is removed or renamed meanwhile: glommio looks it up a second time.
     pub async fn open(path: &Path, mode: OpenMode) -> Result<Self, DiskError> {
-        let failed = |cause: Cause| DiskError::file(DiskOperation::Open, path, cause);
+        let failed = |cause| DiskError::file(DiskOperation::Open, path, cause);
         #[cfg(feature = "simulation")]
         if simulation::here().is_some() {
             let open = SimulatedOpen {
@@ -72,14 +70,11 @@ impl LogFile {
                 create_new: mode == OpenMode::CreateNew,
                 truncate: false,
             };
-            let file = DeviceFile::open(path, open)
-                .await
-                .map_err(|error| failed(error.into()))?;
+            let file = DeviceFile::open(path, open).await.map_err(failed)?;
             return Ok(Self::new(Handle::Simulated(file), path, true));
         }
-        let file = dma_open::open(path, mode).await.map_err(failed)?;
-        let is_direct = has_o_direct(&file).map_err(|error| failed(error.into()))?;
-        Ok(Self::new(Handle::Real(file), path, is_direct))
+        let (file, is_direct) = direct_open::open(path, mode).await.map_err(failed)?;
+        Ok(Self::new(Handle::Real(Arc::new(file)), path, is_direct))
     }
 
     fn new(file: Handle, path: &Path, is_direct: bool) -> Self {
@@ -109,8 +104,7 @@ impl LogFile {
     /// Writes the chunk's whole padded length. `Ok` means that the device has answered for all of it. After an error
     /// nothing is known about the range: parts may have been written.
     ///
-    /// The future is to be driven to its end. Dropped before that, the write still happens and the chunk's memory is
-    /// never reused.
+    /// If the future is dropped, the write still happens, and its result is lost.
     ///
     /// Panics if `position` is not on a page or the chunk is empty.
     pub async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), DiskError> {
@@ -121,17 +115,9 @@ impl LogFile {
         assert!(!chunk.is_empty(), "an empty chunk has nothing to write");
         let wanted_bytes = chunk.padded_len();
         let written = match &self.0.file {
-            Handle::Real(file) => {
-                let loan = chunk.lend_to_kernel();
-                let written = file.write_rc_at(loan.buffer(), position.0).await;
-                loan.end();
-                written.map_err(Cause::from)
-            }
+            Handle::Real(file) => ring::write(file, chunk, position.0).await,
             #[cfg(feature = "simulation")]
-            Handle::Simulated(file) => {
-                let written = file.write(position.0, chunk.padded_bytes()).await;
-                written.map_err(Cause::from)
-            }
+            Handle::Simulated(file) => file.write(position.0, chunk.padded_bytes()).await,
         };
         match written {
             Ok(got_bytes) if got_bytes == wanted_bytes => Ok(()),
@@ -160,20 +146,13 @@ impl LogFile {
         let start = position.0 - position.0 % page_bytes;
         let lead_bytes = usize::try_from(position.0 - start).expect("less than a page");
         let wanted_bytes = (lead_bytes + len_bytes).next_multiple_of(PAGE_BYTES);
-        // An end of file or a range behind it: the kernel answers an empty read with nothing to wrap.
-        let failed =
-            |cause: Cause| self.range_error(DiskOperation::Read, position, len_bytes, cause);
-        let result: ReadResult = match &self.0.file {
-            Handle::Real(file) => {
-                let result = file.read_at_aligned(start, wanted_bytes).await;
-                ReadResult::Real(result.map_err(|error| failed(error.into()))?)
-            }
+        let failed = |cause| self.range_error(DiskOperation::Read, position, len_bytes, cause);
+        let result = match &self.0.file {
+            Handle::Real(file) => ring::read(file, start, wanted_bytes).await,
             #[cfg(feature = "simulation")]
-            Handle::Simulated(file) => {
-                let result = file.read(start, wanted_bytes).await;
-                ReadResult::Simulated(result.map_err(|error| failed(error.into()))?)
-            }
+            Handle::Simulated(file) => file.read(start, wanted_bytes).await.map(Into::into),
         };
+        let result = result.map_err(failed)?;
         let got_bytes = result.len();
         if got_bytes < wanted_bytes && start + (got_bytes as u64) < self.size_now()? {
             return Err(DiskError::Short {
@@ -186,24 +165,16 @@ impl LogFile {
             });
         }
         let end = got_bytes.min(lead_bytes + len_bytes);
-        let range = lead_bytes.min(end)..end;
-        Ok(match result {
-            ReadResult::Real(result) => ReadBytes::new(result, range),
-            #[cfg(feature = "simulation")]
-            ReadResult::Simulated(bytes) => ReadBytes::copied(&bytes[range]),
-        })
+        Ok(ReadBytes(result.slice(lead_bytes.min(end)..end)))
     }
 
     /// Makes the file `size_bytes` long at least, with space behind all of it; new space reads as zeros. A failure
     /// may leave the file longer than it was.
     pub async fn allocate(&self, size_bytes: u64) -> Result<(), DiskError> {
         let allocated = match &self.0.file {
-            Handle::Real(file) => file
-                .pre_allocate(size_bytes, false)
-                .await
-                .map_err(Cause::from),
+            Handle::Real(file) => ring::allocate(file, size_bytes).await,
             #[cfg(feature = "simulation")]
-            Handle::Simulated(file) => file.allocate(size_bytes).await.map_err(Cause::from),
+            Handle::Simulated(file) => file.allocate(size_bytes).await,
         };
         allocated.map_err(|error| DiskError::file(DiskOperation::Allocate, &self.path(), error))
     }
@@ -211,21 +182,12 @@ impl LogFile {
     /// Cuts the file to `size_bytes`, or extends it with a hole.
     pub async fn truncate(&self, size_bytes: u64) -> Result<(), DiskError> {
         let truncated = match &self.0.file {
-            Handle::Real(_) => {
-                // glommio has a blocking thread do it.
-                let open = Rc::clone(&self.0);
-                let call = async move {
-                    match &open.file {
-                        Handle::Real(file) => file.truncate(size_bytes).await,
-                        #[cfg(feature = "simulation")]
-                        Handle::Simulated(_) => unreachable!("the file is not simulated"),
-                    }
-                };
-                let truncated = executor::on_blocking_thread(call).await;
-                truncated.map_err(Cause::from)
+            Handle::Real(file) => {
+                let file = Arc::clone(file);
+                blocking::run(move || Ok(rustix::fs::ftruncate(file, size_bytes)?)).await
             }
             #[cfg(feature = "simulation")]
-            Handle::Simulated(file) => file.truncate(size_bytes).await.map_err(Cause::from),
+            Handle::Simulated(file) => file.truncate(size_bytes).await,
         };
         truncated.map_err(|error| DiskError::file(DiskOperation::Truncate, &self.path(), error))
     }
@@ -238,12 +200,10 @@ impl LogFile {
     pub async fn fdatasync(&self) -> Result<(), DiskError> {
         let _turn = self.0.syncs.take().await;
         let synced = match &self.0.file {
-            _ if self.0.has_sync_failed.get() => {
-                Err(io::Error::from_raw_os_error(libc::EIO).into())
-            }
-            Handle::Real(file) => file.fdatasync().await.map_err(Cause::from),
+            _ if self.0.has_sync_failed.get() => Err(io::Error::from_raw_os_error(libc::EIO)),
+            Handle::Real(file) => ring::fdatasync(file).await,
             #[cfg(feature = "simulation")]
-            Handle::Simulated(file) => file.sync().await.map_err(Cause::from),
+            Handle::Simulated(file) => file.sync().await,
         };
         self.0.has_sync_failed.set(synced.is_err());
         synced.map_err(|error| DiskError::file(DiskOperation::Sync, &self.path(), error))
@@ -260,7 +220,7 @@ impl LogFile {
             return Ok(());
         };
         let closed = match open.file {
-            Handle::Real(file) => file.close().await,
+            Handle::Real(file) => Arc::into_inner(file).map_or(Ok(()), close),
             #[cfg(feature = "simulation")]
             Handle::Simulated(_) => Ok(()),
         };
@@ -277,7 +237,7 @@ impl LogFile {
         FileWatch(Rc::downgrade(&self.0))
     }
 
-    /// By descriptor, and not by path as glommio asks: the file may have been renamed.
+    /// By descriptor, because the file may have been renamed.
     fn size_now(&self) -> Result<u64, DiskError> {
         let file = match &self.0.file {
             Handle::Real(file) => file,
@@ -288,7 +248,7 @@ impl LogFile {
                     .map_err(|error| DiskError::file(DiskOperation::Stat, &self.path(), error));
             }
         };
-        let stat = rustix::fs::fstat(descriptor_of(file));
+        let stat = rustix::fs::fstat(file);
         let stat = stat.map_err(|error| {
             DiskError::file(DiskOperation::Stat, &self.path(), io::Error::from(error))
         })?;
@@ -301,7 +261,7 @@ impl LogFile {
             #[cfg(feature = "simulation")]
             Handle::Simulated(file) => return file.free_bytes() < len_bytes as u64,
         };
-        let stat = rustix::fs::fstatvfs(descriptor_of(file));
+        let stat = rustix::fs::fstatvfs(file);
         stat.is_ok_and(|stat| stat.f_bavail.saturating_mul(stat.f_frsize) < len_bytes as u64)
     }
 
@@ -310,9 +270,8 @@ impl LogFile {
         operation: DiskOperation,
         position: FilePosition,
         len_bytes: usize,
-        cause: impl Into<Cause>,
+        source: io::Error,
     ) -> DiskError {
-        let source = cause.into().into_io();
         DiskError::Range {
             operation,
             path: self.path(),
@@ -329,24 +288,11 @@ impl fmt::Debug for LogFile {
     }
 }
 
-/// What a read gave.
-enum ReadResult {
-    Real(glommio::io::ReadResult),
-    #[cfg(feature = "simulation")]
-    Simulated(Vec<u8>),
-}
-
-impl ReadResult {
-    fn len(&self) -> usize {
-        match self {
-            Self::Real(result) => result.len(),
-            #[cfg(feature = "simulation")]
-            Self::Simulated(bytes) => bytes.len(),
-        }
+/// Unlike a drop, this reports an error.
+fn close(file: OwnedFd) -> io::Result<()> {
+    // SAFETY: this function owns the descriptor.
+    match unsafe { libc::close(file.into_raw_fd()) } {
+        0 => Ok(()),
+        _ => Err(io::Error::last_os_error()),
     }
-}
-
-fn has_o_direct(file: &DmaFile) -> io::Result<bool> {
-    let flags = rustix::fs::fcntl_getfl(descriptor_of(file))?;
-    Ok(flags.contains(OFlags::DIRECT))
 }

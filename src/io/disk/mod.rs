@@ -3,7 +3,7 @@
 //! When [`LogFile::write`] succeeds, the device has acknowledged all the bytes. They are only certain to survive a power loss after
 //! [`LogFile::fdatasync`].
 
-mod dma_open;
+mod direct_open;
 mod error;
 mod file_system;
 mod log_file;
@@ -11,14 +11,13 @@ mod read_bytes;
 #[cfg(test)]
 mod tests;
 
-pub use dma_open::OPEN_SPARE_DESCRIPTORS;
 pub use error::{DiskError, DiskOperation};
 pub use file_system::FileSystemSpace;
 pub use log_file::{FileWatch, LogFile, OpenMode};
 pub use read_bytes::ReadBytes;
 
-#[doc(hidden)]
-pub use read_bytes::collect_returned_reads;
+#[deprecated(note = "opening a file needs no spare descriptor")]
+pub const OPEN_SPARE_DESCRIPTORS: u64 = 4;
 
 /// A directory for tests on the disk that the build is on, where O_DIRECT works although /tmp may be memory.
 #[cfg(feature = "simulation")]

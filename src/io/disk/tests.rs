@@ -32,7 +32,6 @@ async fn new_file(directory: &tempfile::TempDir) -> LogFile {
 
 #[test]
 fn the_first_file_of_an_executor_may_be_empty() {
-    // On a thread of its own: glommio's own `dma_open` would decide from this file to poll the device.
     let thread = spawn("first", Core::Unpinned, || async {
         let directory = test_directory();
         let file = new_file(&directory).await;
@@ -56,7 +55,7 @@ fn many_files_opened_at_once_each_get_their_own_descriptor() {
     block_on(async {
         let directory = test_directory();
         let path_of = |number: u64| directory.path().join(number.to_string());
-        let opens = (0..10 * OPEN_SPARE_DESCRIPTORS).map(|number| {
+        let opens = (0..40).map(|number| {
             let path = path_of(number);
             spawn_local(async move {
                 let file = LogFile::open(&path, OpenMode::CreateNew).await?;
@@ -168,7 +167,7 @@ fn writes_may_be_in_flight_at_the_same_time_and_chunks_come_home_after_them() {
 }
 
 #[test]
-fn a_write_that_nobody_waits_for_keeps_its_memory_from_being_reused() {
+fn an_abandoned_write_keeps_its_memory_and_its_file_until_it_completes() {
     block_on(async {
         let directory = test_directory();
         let file = new_file(&directory).await;
@@ -176,9 +175,13 @@ fn a_write_that_nobody_waits_for_keeps_its_memory_from_being_reused() {
         let chunk = chunk_of(&pool, &[9; 16 * 1024]);
         let started = poll_once(file.write(&chunk, FilePosition::ZERO)).await;
         assert!(started.is_none(), "the write was not even queued");
-        drop(chunk);
-        sleep(Duration::from_millis(20)).await;
+        let path = file.path();
+        drop((chunk, file));
         assert_eq!((pool.bytes_in_use(), pool.free_bytes()), (16 * 1024, 0));
+        while pool.bytes_in_use() > 0 {
+            sleep(Duration::from_millis(1)).await;
+        }
+        assert_eq!(fs::read(path).expect("the file"), [9; 16 * 1024]);
     });
 }
 

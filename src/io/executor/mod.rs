@@ -1,23 +1,23 @@
 //! The async runtimes: one executor per core for shards, and a short-lived executor for tests and tools.
 //!
-//! Every executor has:
-//!
-//! - A foreground queue, which is preempted after `PREEMPT_AFTER_MS` and which other threads can wake immediately.
-//! - A background queue, which gets a tenth of the foreground queue's CPU share.
-//! - A timer that is always armed. Without it, glommio 0.9 can sleep forever while tasks are runnable (see `tick`).
+//! glommio stores the tasks and runs them from one FIFO queue. Its reactor stays unused: one task, the `event_loop`, drives the executor's
+//! own ring and sleeps in it. So glommio's timers, files, sockets and channels must not be used, and every task must be spawned here.
 
 mod abort;
+mod event_loop;
+mod mailbox;
 mod outside_work;
 mod pulse;
 mod runtime;
+mod scheduler;
+#[cfg(test)]
+mod stress_tests;
 mod task;
 mod thread;
-mod tick;
 mod time;
 
 pub(crate) use outside_work::on_blocking_thread;
 pub use runtime::block_on;
 pub use task::{Task, spawn_background, spawn_local, yield_if_needed, yield_now};
 pub use thread::{Core, ExecutorError, ExecutorThread, available_cores, spawn, spawn_small};
-pub use tick::next_tick;
-pub use time::{Elapsed, sleep, timeout};
+pub use time::{Elapsed, next_tick, sleep, timeout};

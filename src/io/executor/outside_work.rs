@@ -1,65 +1,56 @@
-//! Tracks the calls that an executor has in flight on its blocking threads.
-//!
-//! The executor must not exit before these calls complete. A glommio blocking thread panics if it cannot deliver its result, and a panic
-//! aborts the process.
+//! An executor's blocking threads. The executor exits only after their calls have completed, so no call changes a file after a stop.
 
-use std::cell::Cell;
-use std::future::Future;
+use std::cell::RefCell;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::time;
+use crate::threads::worker_pool::WorkerPool;
+
+struct Threads {
+    pool: WorkerPool,
+    /// Each call in flight holds a clone.
+    in_flight: Arc<()>,
+}
 
 thread_local! {
-    static UNDER_WAY_COUNT: Cell<usize> = const { Cell::new(0) };
-    /// The executor is about to exit. Detached tasks still run in its last iterations, and nothing would wait for their calls.
-    static IS_CLOSED: Cell<bool> = const { Cell::new(false) };
+    static THREADS: RefCell<Option<Threads>> = const { RefCell::new(None) };
 }
 
-/// Counts as under way until dropped.
-struct UnderWay;
-
-impl UnderWay {
-    fn begin() -> Self {
-        UNDER_WAY_COUNT.set(UNDER_WAY_COUNT.get() + 1);
-        Self
-    }
-}
-
-impl Drop for UnderWay {
-    fn drop(&mut self) {
-        UNDER_WAY_COUNT.set(UNDER_WAY_COUNT.get() - 1);
-    }
-}
-
-/// Awaits `work`, a call on a blocking thread. Dropping the future leaves the call under way, and the executor waits for it at its
-/// end. `work` must not start before it is polled: after `close` it is never polled, and this never completes.
-pub(crate) async fn on_blocking_thread<T: 'static>(work: impl Future<Output = T> + 'static) -> T {
-    // A timer holds the waker. Without one glommio would drop the caller's task, and release what it holds between two of its steps.
-    while IS_CLOSED.get() {
-        time::sleep(Duration::from_secs(60)).await;
-    }
-    let under_way = UnderWay::begin();
-    let task = glommio::spawn_local(async move {
-        let result = work.await;
-        drop(under_way);
-        result
+/// Runs `work`, which must not panic. Dropping the future leaves the call in flight. After `close`, this never completes.
+pub(crate) async fn on_blocking_thread<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> T {
+    let call = THREADS.with_borrow(|threads| {
+        let Threads { pool, in_flight } = threads.as_ref()?;
+        let in_flight = Arc::clone(in_flight);
+        // The callers' own limits bound the queue.
+        pool.submit(usize::MAX, move || {
+            let _in_flight = in_flight;
+            work()
+        })
     });
-    task.detach()
-        .await
-        .expect("a detached task is not cancelled")
+    match call {
+        Some(call) => call.await.expect("a blocking thread completes its calls"),
+        // The timer holds the waker. Otherwise glommio would drop the task, and release what it holds between two of its steps.
+        None => loop {
+            time::sleep(Duration::MAX).await;
+        },
+    }
 }
 
-/// Allows calls again on a thread whose previous executor has exited.
-pub(super) fn open() {
-    IS_CLOSED.set(false);
+pub(super) fn open(pool: WorkerPool) {
+    let in_flight = Arc::default();
+    THREADS.set(Some(Threads { pool, in_flight }));
 }
 
-/// Completes when no call is in flight on another thread. No call starts after that.
+/// Completes when no call is in flight. No call starts after that.
 pub(super) async fn close() {
-    while UNDER_WAY_COUNT.get() > 0 {
+    let is_busy = |threads: &mut Threads| Arc::get_mut(&mut threads.in_flight).is_none();
+    while THREADS.with_borrow_mut(|threads| threads.as_mut().is_some_and(is_busy)) {
         time::sleep(Duration::from_millis(1)).await;
     }
-    IS_CLOSED.set(true);
+    THREADS.set(None);
 }
 
 #[cfg(test)]

@@ -1,186 +1,159 @@
-//! A watchdog thread that monitors the ticks of all executors and wakes any executor whose tick has stopped.
+//! A watchdog thread that logs when an executor is stalled: it neither sleeps in its ring nor completes an iteration.
 //!
-//! An executor that is only busy gets a spurious wake-up, which costs one write to an eventfd.
+//! The watchdog also wakes such an executor through glommio. If a stray completion ever makes glommio 0.9 preempt its queue, it can park in
+//! its own reactor although tasks are runnable.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::task::Waker;
 use std::thread;
 use std::time::Duration;
 
-/// How often executors are looked after whose tick has stopped.
-const PULSE_MS: u64 = 50;
+const PERIOD_MS: u64 = 500;
+const PERIODS_UNTIL_WARNING: u64 = 2;
 
-/// Periods without a tick after which the log says so: about a second.
-const PERIODS_UNTIL_WARNING: u64 = 1000u64.div_ceil(PULSE_MS).next_power_of_two();
+/// A wake-up that was not needed keeps a reference to its task, and glommio counts those in 16 bits. At the limit, stalls are only logged.
+const WAKES_PER_EXECUTOR_MAX: u32 = 30_000;
 
-/// One executor's sign of life.
-pub(super) struct Heart {
+/// What the watchdog sees of one executor.
+#[derive(Default)]
+pub(super) struct Progress {
     name: String,
-    beats: AtomicU64,
-    tick: Mutex<Option<Waker>>,
+    has_iterated: AtomicBool,
+    is_asleep: AtomicBool,
+    event_loop: OnceLock<Waker>,
 }
 
-impl Heart {
-    /// From now on a stopped tick is woken by `tick`.
-    pub(super) fn start(&self, tick: Waker) {
-        *lock(&self.tick) = Some(tick);
+impl Progress {
+    pub fn set_waker(&self, event_loop: Waker) {
+        self.event_loop.get_or_init(|| event_loop);
     }
 
-    pub(super) fn beat(&self) {
-        self.beats.fetch_add(1, Ordering::Relaxed);
+    pub fn on_iteration(&self) {
+        self.has_iterated.store(true, Ordering::Relaxed);
     }
 
-    pub(super) fn stop(&self) {
-        *lock(&self.tick) = None;
+    pub fn asleep(&self, sleep: impl FnOnce()) {
+        self.is_asleep.store(true, Ordering::Relaxed);
+        sleep();
+        self.on_iteration();
+        self.is_asleep.store(false, Ordering::Relaxed);
     }
 }
 
+#[derive(Default)]
 struct Watched {
-    heart: Weak<Heart>,
-    beats_seen: u64,
-    periods_without_beat: u64,
+    progress: Weak<Progress>,
+    stalled_periods: u64,
+    wake_count: u32,
 }
 
-struct Watch {
-    hearts: Vec<Watched>,
-    thread_runs: bool,
+struct Watchdog {
+    executors: Vec<Watched>,
+    has_thread: bool,
 }
 
-static WATCH: Mutex<Watch> = Mutex::new(Watch {
-    hearts: Vec::new(),
-    thread_runs: false,
-});
+fn watchdog() -> MutexGuard<'static, Watchdog> {
+    static WATCHDOG: Mutex<Watchdog> = Mutex::new(Watchdog {
+        executors: Vec::new(),
+        has_thread: false,
+    });
+    WATCHDOG.lock().unwrap_or_else(PoisonError::into_inner)
+}
 
-/// Puts an executor under watch for as long as its heart is held.
-pub(super) fn watch(name: &str) -> Arc<Heart> {
-    let heart = Arc::new(Heart {
+/// Watches an executor for as long as the result is held.
+pub(super) fn watch(name: &str) -> Arc<Progress> {
+    let progress = Arc::new(Progress {
         name: name.to_owned(),
-        beats: AtomicU64::new(0),
-        tick: Mutex::new(None),
+        ..Progress::default()
     });
-    let mut watch = lock(&WATCH);
-    watch.hearts.push(Watched {
-        heart: Arc::downgrade(&heart),
-        beats_seen: 0,
-        periods_without_beat: 0,
-    });
-    if !watch.thread_runs {
-        let started = thread::Builder::new()
+    let mut watchdog = watchdog();
+    watchdog.executors.push(Watched::new(&progress));
+    if !watchdog.has_thread {
+        match thread::Builder::new()
             .name("pulse".to_owned())
-            .spawn(look_after_all);
-        match started {
-            Ok(_detached) => watch.thread_runs = true,
-            // The next executor tries again; until then the tick alone has to do.
-            Err(error) => {
-                tracing::warn!(%error, "cannot start the executor watchdog thread")
-            }
+            .spawn(check_all)
+        {
+            Ok(_detached) => watchdog.has_thread = true,
+            // The next executor tries again.
+            Err(error) => tracing::warn!(%error, "cannot start the executor watchdog thread"),
         }
     }
-    heart
+    progress
 }
 
 /// Runs while there is an executor.
-fn look_after_all() {
+fn check_all() {
     loop {
-        thread::sleep(Duration::from_millis(PULSE_MS));
-        let mut watch = lock(&WATCH);
-        watch.hearts.retain_mut(look_after);
-        if watch.hearts.is_empty() {
-            watch.thread_runs = false;
+        thread::sleep(Duration::from_millis(PERIOD_MS));
+        let mut watchdog = watchdog();
+        watchdog.executors.retain_mut(Watched::check);
+        if watchdog.executors.is_empty() {
+            watchdog.has_thread = false;
             return;
         }
     }
 }
 
-/// False once the executor is gone.
-fn look_after(watched: &mut Watched) -> bool {
-    let Some(heart) = watched.heart.upgrade() else {
-        return false;
-    };
-    let beats = heart.beats.load(Ordering::Relaxed);
-    if beats != watched.beats_seen {
-        watched.beats_seen = beats;
-        watched.periods_without_beat = 0;
-        return true;
-    }
-    watched.periods_without_beat += 1;
-    // Ever more rarely: each wake that the executor has not seen yet holds a 16-bit reference to its tick.
-    if watched.periods_without_beat.is_power_of_two() {
-        let tick = lock(&heart.tick);
-        if let Some(tick) = tick.as_ref() {
-            tick.wake_by_ref();
-            if watched.periods_without_beat >= PERIODS_UNTIL_WARNING {
-                let stopped_ms = watched.periods_without_beat * PULSE_MS;
-                tracing::warn!(executor = heart.name, stopped_ms, "an executor is stalled");
-            }
+impl Watched {
+    fn new(progress: &Arc<Progress>) -> Self {
+        Self {
+            progress: Arc::downgrade(progress),
+            ..Self::default()
         }
     }
-    true
-}
 
-/// A panic while one of these locks is held leaves plain data that is still right.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+    /// False once the executor is gone.
+    fn check(&mut self) -> bool {
+        let Some(progress) = self.progress.upgrade() else {
+            return false;
+        };
+        if progress.has_iterated.swap(false, Ordering::Relaxed)
+            || progress.is_asleep.load(Ordering::Relaxed)
+        {
+            self.stalled_periods = 0;
+            return true;
+        }
+        self.stalled_periods += 1;
+        if self.stalled_periods.is_power_of_two() {
+            if let Some(event_loop) = progress.event_loop.get()
+                && self.wake_count < WAKES_PER_EXECUTOR_MAX
+            {
+                self.wake_count += 1;
+                event_loop.wake_by_ref();
+            }
+            if self.stalled_periods >= PERIODS_UNTIL_WARNING {
+                let stopped_ms = self.stalled_periods * PERIOD_MS;
+                tracing::warn!(
+                    executor = progress.name,
+                    stopped_ms,
+                    "an executor is stalled"
+                );
+            }
+        }
+        true
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::atomic::AtomicUsize;
-    use std::task::Wake;
-
     use super::*;
 
-    #[derive(Default)]
-    struct Wakes(AtomicUsize);
-
-    impl Wake for Wakes {
-        fn wake(self: Arc<Self>) {
-            self.0.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
     #[test]
-    fn a_stopped_tick_is_woken_at_once_and_then_ever_more_rarely() {
-        let heart = Arc::new(Heart {
-            name: "shard-0".to_owned(),
-            beats: AtomicU64::new(0),
-            tick: Mutex::new(None),
-        });
-        let wakes = Arc::new(Wakes::default());
-        let count = || wakes.0.load(Ordering::Relaxed);
-        heart.start(Arc::clone(&wakes).into());
-        let mut watched = Watched {
-            heart: Arc::downgrade(&heart),
-            beats_seen: 0,
-            periods_without_beat: 0,
+    fn only_a_stalled_executor_is_woken_and_ever_more_rarely() {
+        let progress = Arc::new(Progress::default());
+        progress.set_waker(Waker::noop().clone());
+        let mut watched = Watched::new(&progress);
+        let mut wakes_after = |periods| {
+            assert!((0..periods).all(|_| watched.check()));
+            watched.wake_count
         };
-
-        heart.beat();
-        assert!(look_after(&mut watched));
-        assert_eq!(count(), 0, "a beating heart was woken");
-        assert!(look_after(&mut watched));
-        assert_eq!(count(), 1);
-        for _ in 1..1000 {
-            assert!(look_after(&mut watched));
-        }
-        assert_eq!(count(), 10, "the periods 1, 2, 4 ... 512");
-
-        heart.beat();
-        assert!(look_after(&mut watched));
-        assert!(look_after(&mut watched));
-        assert_eq!(
-            count(),
-            11,
-            "a heart that stops again is woken at once again"
-        );
-
-        heart.stop();
-        for _ in 0..10 {
-            assert!(look_after(&mut watched));
-        }
-        assert_eq!(count(), 11, "an executor that has ended was woken");
-        drop(heart);
-        assert!(!look_after(&mut watched));
+        progress.asleep(|| assert_eq!(wakes_after(10), 0));
+        assert_eq!(wakes_after(1), 0);
+        assert_eq!(wakes_after(1000), 10, "the periods 1, 2, 4 ... 512");
+        progress.on_iteration();
+        assert_eq!(wakes_after(2), 11);
+        drop(progress);
+        assert!(!watched.check());
     }
 }

@@ -1,63 +1,90 @@
 //! Builds an executor and runs a main task on it to completion.
 
 use std::future::Future;
-use std::time::Duration;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
 
-use glommio::{LocalExecutor, LocalExecutorBuilder, Placement, PoolPlacement};
+use glommio::{LocalExecutor, LocalExecutorBuilder, Placement};
 
-use super::task::Queues;
+use super::scheduler::{Priority, Scheduled, Scheduler};
 use super::thread::{Core, ExecutorError};
-use super::{outside_work, tick, time};
-use crate::disk;
-use corelog_base::model::limits::{
-    BLOCKING_THREADS_PER_EXECUTOR, READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS,
-};
+use super::{event_loop, outside_work, pulse, time};
+use crate::ring::{Features, Ring};
+use crate::threads::worker_pool::WorkerPool;
+use corelog_base::model::limits::BLOCKING_THREADS_PER_EXECUTOR;
 
-/// The first turn of an executor, which puts its guards against sleeping for ever in place, is never preempted within this time.
-const START_WITHIN_MS: u64 = 60_000;
+/// glommio runs its reactor only when it preempts its queue, or when that queue is empty. The event loop is always in the queue.
+const NEVER_PREEMPT: Duration = Duration::from_secs(50 * 365 * 24 * 3600);
 
-/// The time slice of the one task of a tool or test. Its first turn is lost if it does not come within it.
-const TOOL_PREEMPT_AFTER_MS: u64 = 50;
+/// Entries of each of glommio's unused rings.
+const UNUSED_RING_DEPTH: usize = 16;
 
-/// Entries of each io_uring submission queue. At the limit submissions wait for the next turn.
-const RING_DEPTH: usize = 256;
+/// How long an exit waits for abandoned file operations. After that, their buffers and descriptors are leaked.
+const EXIT_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// An executor for the current thread, which is pinned as asked.
-pub(super) fn build(
-    name: &str,
-    core: Core,
-    read_memory_bytes: usize,
-) -> Result<LocalExecutor, ExecutorError> {
-    // The default queue holds nothing but the task that starts the others. Were it preempted before its first turn, the executor would
-    // sleep at once and for ever, since only that turn puts the guards in place. The other queues ask for their own, shorter slice.
-    build_preempted_after(
-        Duration::from_millis(START_WITHIN_MS),
-        name,
-        core,
-        read_memory_bytes,
-    )
+/// An executor for the current thread.
+pub(super) struct Runtime {
+    name: String,
+    executor: LocalExecutor,
+    scheduler: Rc<Scheduler>,
+    ring: Rc<Ring>,
+    blocking_threads: WorkerPool,
 }
 
-fn build_preempted_after(
-    time_slice: Duration,
-    name: &str,
-    core: Core,
-    read_memory_bytes: usize,
-) -> Result<LocalExecutor, ExecutorError> {
-    let executor = LocalExecutorBuilder::new(Placement::Unbound)
-        .name(name)
-        .io_memory(read_memory_bytes)
-        .ring_depth(RING_DEPTH)
-        .preempt_timer(time_slice)
-        .blocking_thread_pool_placement(PoolPlacement::Unbound(BLOCKING_THREADS_PER_EXECUTOR))
-        .make()
-        .map_err(|error| ExecutorError::Ring {
+impl Runtime {
+    pub fn new(name: &str, allowed: Features) -> Result<Self, ExecutorError> {
+        let failed = |error: &dyn std::error::Error| ExecutorError::Ring {
             name: name.to_owned(),
             reason: error.to_string(),
+        };
+        let ring = Ring::new(allowed).map_err(|error| failed(&error))?;
+        let scheduler = Scheduler::new().map_err(|error| failed(&error))?;
+        let executor = LocalExecutorBuilder::new(Placement::Unbound)
+            .name(name)
+            .io_memory(0)
+            .ring_depth(UNUSED_RING_DEPTH)
+            .preempt_timer(NEVER_PREEMPT)
+            .make()
+            .map_err(|error| failed(&error))?;
+        let blocking_threads = WorkerPool::with_niceness(name, BLOCKING_THREADS_PER_EXECUTOR, 0);
+        let blocking_threads = blocking_threads.map_err(|source| ExecutorError::Thread {
+            name: name.to_owned(),
+            source,
         })?;
-    // After the blocking threads were started: they would inherit the core and then block the shard with their work.
-    pin(name, core)?;
-    Ok(executor)
+        Ok(Self {
+            name: name.to_owned(),
+            executor,
+            scheduler: Rc::new(scheduler),
+            ring: Rc::new(ring),
+            blocking_threads,
+        })
+    }
+
+    pub fn run<T>(self, main: impl Future<Output = T>) -> T {
+        let (scheduler, ring) = (self.scheduler, self.ring);
+        scheduler.make_current();
+        ring.make_current();
+        outside_work::open(self.blocking_threads);
+        let progress = pulse::watch(&self.name);
+        let main = Box::pin(main);
+        let whole = async {
+            let _event_loop = glommio::spawn_local(event_loop::run(progress));
+            let result = main.await;
+            outside_work::close().await;
+            // The first sleep also lets glommio drop the tasks that were cancelled.
+            let started = Instant::now();
+            loop {
+                time::sleep(Duration::from_millis(1)).await;
+                if !ring.has_file_operations() || started.elapsed() >= EXIT_WAIT_MAX {
+                    break;
+                }
+            }
+            scheduler.close();
+            result
+        };
+        self.executor
+            .run(Scheduled::new(whole, Priority::Foreground))
+    }
 }
 
 /// Pins this thread, and what it starts from here on.
@@ -77,126 +104,11 @@ fn pin_this_thread(core: usize) -> bool {
         && core_affinity::set_for_current(core_affinity::CoreId { id: core })
 }
 
-/// Runs `main` with queues and tick in place.
-pub(super) fn run<T>(
-    executor: &LocalExecutor,
-    name: &str,
-    tick_ms: u64,
-    main: impl Future<Output = T>,
-) -> T {
-    outside_work::open();
-    executor.run(async {
-        let _queues = Queues::install();
-        let _tick = tick::start(name, tick_ms).await;
-        let result = main.await;
-        outside_work::close().await;
-        // Tasks that were cancelled have yet to be dropped, and files that were dropped have yet to be closed: both
-        // happen in the executor's next turns.
-        time::sleep(Duration::from_millis(1)).await;
-        // A read buffer that was dropped after the last tick would keep all of the executor's read memory allocated.
-        disk::collect_returned_reads();
-        result
-    })
-}
-
 /// Runs `main` on a fresh executor of this thread, for tests and tools. Tasks that were detached and still wait when
 /// `main` is done are leaked with what they hold.
 ///
 /// Panics inside an executor, and where io_uring is not available.
 pub fn block_on<T>(main: impl Future<Output = T>) -> T {
-    // `main` is in the default queue, so that its panic reaches the caller, and has the slice of that.
-    let time_slice = Duration::from_millis(TOOL_PREEMPT_AFTER_MS);
-    let executor = build_preempted_after(
-        time_slice,
-        "block-on",
-        Core::Unpinned,
-        READ_MEMORY_BYTES_PER_EXECUTOR,
-    )
-    .unwrap_or_else(|error| panic!("{error}"));
-    run(&executor, "block-on", TICK_MS, main)
-}
-
-#[cfg(test)]
-mod tests {
-    use std::future::poll_fn;
-    use std::task::Poll;
-    use std::thread;
-
-    use crossbeam::channel;
-    use glommio::{Latency, Shares};
-
-    use super::super::pulse;
-    use super::super::task::yield_now;
-    use super::*;
-
-    /// Short enough that the timer is now and then over before the first queue runs, which is when glommio parks on
-    /// runnable queues. A bare glommio executor stops within some ten thousand yields (with slices of 1 ms, within a
-    /// million).
-    const SHORT_TIME_SLICE: Duration = Duration::from_micros(100);
-    const YIELD_COUNT: usize = 200_000;
-
-    /// Fails, instead of waiting, where an executor sleeps for ever. Its thread is left behind then.
-    fn ends_within_a_minute(work: impl FnOnce() + Send + 'static) {
-        let (done, is_done) = channel::bounded(1);
-        thread::spawn(move || {
-            work();
-            // Nobody listens any more where it took too long.
-            let _late = done.send(());
-        });
-        is_done
-            .recv_timeout(Duration::from_secs(60))
-            .expect("the executor sleeps on runnable tasks");
-    }
-
-    /// The short slice belongs to a queue, as in a shard. As the slice of the default queue it could end before the
-    /// executor's first turn, when no guard is in place yet.
-    async fn in_short_slices(work: impl Future<Output = ()> + 'static) {
-        let queue = glommio::executor().create_task_queue(
-            Shares::default(),
-            Latency::Matters(SHORT_TIME_SLICE),
-            "short slices",
-        );
-        glommio::spawn_local_into(work, queue)
-            .expect("the queue exists")
-            .await;
-    }
-
-    fn executor(name: &str) -> LocalExecutor {
-        build(name, Core::Unpinned, READ_MEMORY_BYTES_PER_EXECUTOR).expect("an executor")
-    }
-
-    #[test]
-    fn executor_does_not_park_for_ever_with_runnable_queues() {
-        ends_within_a_minute(|| {
-            let work = in_short_slices(async {
-                for _ in 0..YIELD_COUNT {
-                    yield_now().await;
-                }
-            });
-            run(&executor("parks"), "parks", TICK_MS, work);
-        });
-    }
-
-    #[test]
-    fn an_executor_that_sleeps_on_its_own_tick_is_woken_from_outside() {
-        ends_within_a_minute(|| {
-            // No tick here, as after a sleep on the tick's own task: only the pulse is left.
-            let heart = pulse::watch("no tick");
-            executor("no tick").run(async {
-                poll_fn(|cx| {
-                    heart.start(cx.waker().clone());
-                    Poll::Ready(())
-                })
-                .await;
-                in_short_slices(async move {
-                    for _ in 0..YIELD_COUNT {
-                        heart.beat();
-                        yield_now().await;
-                    }
-                    heart.stop();
-                })
-                .await;
-            });
-        });
-    }
+    let runtime = Runtime::new("block-on", Features::ALL);
+    runtime.unwrap_or_else(|error| panic!("{error}")).run(main)
 }

@@ -1,63 +1,12 @@
-//! Tasks and the two queues that they run in.
+//! Spawns tasks, and lets them yield.
 
-use std::cell::Cell;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
-use std::time::Duration;
 
-use glommio::{Latency, Shares, TaskQueueHandle};
-
+use super::scheduler::{self, Priority, Scheduled};
 #[cfg(feature = "simulation")]
 use crate::simulation;
-
-/// The time slice after which a task that asks gives way, and the longest that a busy executor lets completions wait.
-const PREEMPT_AFTER_MS: u64 = 1;
-
-const FOREGROUND_SHARES: usize = 1000;
-const BACKGROUND_SHARES: usize = 100;
-
-thread_local! {
-    static QUEUES: Cell<Option<Queues>> = const { Cell::new(None) };
-}
-
-/// The queues of this thread's executor.
-#[derive(Clone, Copy)]
-pub(super) struct Queues {
-    foreground: TaskQueueHandle,
-    background: TaskQueueHandle,
-}
-
-impl Queues {
-    /// Makes the queues on the running executor; they are this thread's until the guard is dropped.
-    pub(super) fn install() -> QueuesGuard {
-        let executor = glommio::executor();
-        let at_once = Latency::Matters(Duration::from_millis(PREEMPT_AFTER_MS));
-        let foreground =
-            executor.create_task_queue(Shares::Static(FOREGROUND_SHARES), at_once, "foreground");
-        let background =
-            executor.create_task_queue(Shares::Static(BACKGROUND_SHARES), at_once, "background");
-        QUEUES.set(Some(Self {
-            foreground,
-            background,
-        }));
-        QueuesGuard
-    }
-
-    fn here() -> Self {
-        QUEUES
-            .get()
-            .expect("tasks are spawned from inside an executor")
-    }
-}
-
-pub(super) struct QueuesGuard;
-
-impl Drop for QueuesGuard {
-    fn drop(&mut self) {
-        QUEUES.set(None);
-    }
-}
 
 /// A spawned task, and a future of its result. Dropping it cancels the task at its next await.
 #[must_use = "a task is cancelled when it is dropped; `detach` lets it run"]
@@ -103,35 +52,26 @@ impl<T> Future for Task<T> {
     }
 }
 
-/// Starts a task in the queue of the task that calls. It runs at once, inside this call, up to its first await that
+/// Starts a task with the priority of the calling task. It runs at once, inside this call, up to its first await that
 /// waits: hold no borrow that it needs.
 pub fn spawn_local<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
         return Task(Handle::Simulated(simulation::spawn(future, true)));
     }
+    let future = Scheduled::new(future, scheduler::current_priority());
     Task(Handle::Real(glommio::spawn_local(future)))
 }
 
-/// Starts a task in the queue for what may wait: preparing segments, retention, statistics. Its first turn comes
+/// Starts a task with the priority of work that may wait: preparing segments, retention, statistics. Its first turn comes
 /// later.
 pub fn spawn_background<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
         return Task(Handle::Simulated(simulation::spawn(future, false)));
     }
-    spawn_into(Queues::here().background, future)
-}
-
-pub(super) fn spawn_foreground<T: 'static>(future: impl Future<Output = T> + 'static) -> Task<T> {
-    spawn_into(Queues::here().foreground, future)
-}
-
-fn spawn_into<T: 'static>(
-    queue: TaskQueueHandle,
-    future: impl Future<Output = T> + 'static,
-) -> Task<T> {
-    let task = glommio::spawn_local_into(future, queue);
+    let future = Scheduled::new(future, Priority::Background);
+    let task = glommio::spawn_local_into(future, glommio::executor().current_task_queue());
     Task(Handle::Real(
         task.expect("an executor's queues are never removed"),
     ))
@@ -146,7 +86,9 @@ pub async fn yield_if_needed() {
         }
         return;
     }
-    glommio::yield_if_needed().await;
+    if scheduler::is_slice_over() {
+        yield_now().await;
+    }
 }
 
 /// Lets every task that is runnable now run first.
@@ -156,7 +98,9 @@ pub async fn yield_now() {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
     use std::rc::Rc;
+    use std::time::Duration;
 
     use super::*;
     use crate::executor::block_on;

@@ -5,19 +5,14 @@ use std::thread;
 
 use crossbeam::channel;
 
-use super::{abort, runtime, task};
+use super::abort;
+use super::runtime::{self, Runtime};
+use crate::ring::Features;
 #[cfg(feature = "simulation")]
 use crate::simulation;
-use corelog_base::model::limits::{READ_MEMORY_BYTES_PER_EXECUTOR, TICK_MS};
-
-/// At `TICK_MS` an executor that has nothing to do takes 0.6 % of a core. This is still within a period of `pulse`.
-const TICK_MS_OF_SMALL_EXECUTOR: u64 = 40;
 
 /// The stack of an executor's thread; only what is touched takes memory.
 const EXECUTOR_STACK_BYTES: usize = 8 * 1024 * 1024;
-
-/// Memory for disk reads of an executor that reads no logs.
-const READ_MEMORY_BYTES_OF_SMALL_EXECUTOR: usize = 64 * 1024;
 
 #[derive(Debug, thiserror::Error)]
 pub enum ExecutorError {
@@ -80,7 +75,7 @@ impl<T> ExecutorThread<T> {
     }
 }
 
-/// Starts a thread called `name` whose executor runs what `main` makes there, in the foreground queue, and ends with
+/// Starts a thread called `name` whose executor runs what `main` makes there, in the foreground, and ends with
 /// it. Returns once the executor stands or could not be set up. A panic on the thread ends the process: a half-dead
 /// broker that still answers is worse than a dead one.
 pub fn spawn<T, F, M>(name: &str, core: Core, main: F) -> Result<ExecutorThread<T>, ExecutorError>
@@ -92,7 +87,7 @@ where
     spawn_with(name, core, Size::Full, main)
 }
 
-/// The same for an executor that reads no logs: it registers next to no memory for disk reads, and its blocking threads stay on its core.
+/// The same for an executor that reads no logs: its blocking threads stay on its core.
 pub fn spawn_small<T, F, M>(
     name: &str,
     core: Core,
@@ -127,11 +122,12 @@ where
     let thread_name = name.to_owned();
     let run = move || {
         abort::abort_process_on_panic_here();
+        let build = || Runtime::new(&thread_name, Features::ALL);
+        let pin = || runtime::pin(&thread_name, core);
+        // The blocking threads inherit the cores. On a shard's core, their work would delay the shard.
         let built = match size {
-            Size::Full => runtime::build(&thread_name, core, READ_MEMORY_BYTES_PER_EXECUTOR),
-            Size::Small => runtime::pin(&thread_name, core).and_then(|()| {
-                runtime::build(&thread_name, core, READ_MEMORY_BYTES_OF_SMALL_EXECUTOR)
-            }),
+            Size::Full => build().and_then(|runtime| pin().map(|()| runtime)),
+            Size::Small => pin().and_then(|()| build()),
         };
         let (executor, built) = match built {
             Ok(executor) => (Some(executor), Ok(())),
@@ -140,14 +136,7 @@ where
         verdict
             .send(built)
             .expect("the spawning thread waits for this message");
-        let executor = executor?;
-        let tick_ms = match size {
-            Size::Full => TICK_MS,
-            Size::Small => TICK_MS_OF_SMALL_EXECUTOR,
-        };
-        Some(runtime::run(&executor, &thread_name, tick_ms, async move {
-            task::spawn_foreground(main()).await
-        }))
+        Some(executor?.run(async move { main().await }))
     };
     let thread = thread::Builder::new()
         .name(name.to_owned())

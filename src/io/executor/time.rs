@@ -4,10 +4,11 @@ use std::future::Future;
 use std::time::Duration;
 
 use futures_lite::future;
-use glommio::timer::Timer;
 
+use crate::ring::timer::Timer;
 #[cfg(feature = "simulation")]
 use crate::simulation;
+use corelog_base::model::limits::TICK_MS;
 
 /// The time was over first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,7 +20,23 @@ pub async fn sleep(duration: Duration) {
     if simulation::here().is_some() {
         return simulation::sleep(duration).await;
     }
-    Timer::new(duration).await;
+    if !duration.is_zero() {
+        Timer::after(duration).await;
+    }
+}
+
+/// Completes within `TICK_MS`, unless the core is busy. It is for retries that no event triggers; they all share one wake-up.
+#[cfg_attr(not(feature = "simulation"), allow(clippy::manual_async_fn))]
+pub fn next_tick() -> impl Future<Output = ()> {
+    #[cfg(feature = "simulation")]
+    let simulated = simulation::tick_event().map(|ticks| ticks.wait());
+    async move {
+        #[cfg(feature = "simulation")]
+        if let Some(tick) = simulated {
+            return tick.await;
+        }
+        Timer::at_multiple_of(Duration::from_millis(TICK_MS)).await;
+    }
 }
 
 /// The result of `future`, or `Elapsed` after `limit`; the future is dropped then.

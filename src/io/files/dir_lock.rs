@@ -30,9 +30,6 @@ const DIR_LOCK_RETRY_MS: u64 = 10;
 /// The file in the directory that is locked. It stays when the lock goes.
 const LOCK_FILE: &str = ".lock";
 
-/// `IORING_REGISTER_FILES` of io_uring_register(2).
-const REGISTER_FILES: libc::c_uint = 2;
-
 #[derive(Debug, thiserror::Error)]
 pub enum DirLockError {
     #[error("'{}' is in use by {}", directory.display(), describe(*owner_pid))]
@@ -127,49 +124,11 @@ impl DirLock {
         }
     }
 
-    /// Ties all locks of this process to every io_uring that it has: to be called once, when the executors stand and
+    /// Ties all locks of this process to the ring of every executor: to be called once, when the executors stand and
     /// before the first write. Returns the number of rings.
     pub fn tie_to_rings(locks: &[DirLock]) -> Result<usize, DirLockError> {
         let files: Vec<RawFd> = locks.iter().map(|lock| lock.file.as_raw_fd()).collect();
-        let rings = rings_of_this_process().map_err(DirLockError::Tie)?;
-        for ring in &rings {
-            register_files(*ring, &files).map_err(DirLockError::Tie)?;
-        }
-        Ok(rings.len())
-    }
-}
-
-/// glommio keeps its rings to itself; the kernel lists them.
-fn rings_of_this_process() -> io::Result<Vec<RawFd>> {
-    let mut rings = Vec::new();
-    for entry in fs::read_dir("/proc/self/fd")? {
-        let entry = entry?;
-        let is_ring = fs::read_link(entry.path())
-            .is_ok_and(|target| target == Path::new("anon_inode:[io_uring]"));
-        if let (true, Some(descriptor)) = (is_ring, entry.file_name().to_str()) {
-            rings.push(descriptor.parse().map_err(io::Error::other)?);
-        }
-    }
-    Ok(rings)
-}
-
-fn register_files(ring: RawFd, files: &[RawFd]) -> io::Result<()> {
-    let count = libc::c_uint::try_from(files.len()).map_err(io::Error::other)?;
-    // SAFETY: the kernel reads `count` descriptors from `files` during the call, and keeps its own references to the
-    // files.
-    let outcome = unsafe {
-        libc::syscall(
-            libc::SYS_io_uring_register,
-            ring,
-            REGISTER_FILES,
-            files.as_ptr(),
-            count,
-        )
-    };
-    if outcome < 0 {
-        Err(io::Error::last_os_error())
-    } else {
-        Ok(())
+        crate::ring::tied_files::tie_to_all_rings(&files).map_err(DirLockError::Tie)
     }
 }
 

@@ -9,45 +9,17 @@
 //! ```
 
 use std::fmt;
-use std::mem::{self, ManuallyDrop};
 use std::ops::{Deref, Range};
 use std::rc::Rc;
 use std::slice;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use glommio::allocate_dma_buffer_global;
-use glommio::io::DmaBuffer;
 
-use super::page_allocator;
+use super::page_memory::PageMemory;
 use super::pool::{Lease, Memory, Pool};
 use crate::net::{NetError, Reader};
 use corelog_base::model::limits::{CHUNK_BYTES_MAX, PAGE_BYTES};
-
-/// Page-aligned memory from the plain heap.
-struct PageMemory(DmaBuffer);
-
-// SAFETY: `allocate_dma_buffer_global` makes the variant of `DmaBuffer` that is a pointer and a layout from the
-// global allocator, without the reactor's reference count that the other variants carry; so it may be dropped on any
-// thread.
-unsafe impl Send for PageMemory {}
-// SAFETY: through `&PageMemory` only its address and length are read. Its bytes are written by the one `OpenChunk`, and only
-// above every byte that a `Chunk` or `ChunkSlice` can read.
-unsafe impl Sync for PageMemory {}
-
-impl Memory for PageMemory {
-    fn allocate(capacity_bytes: usize) -> Self {
-        Self(allocate_dma_buffer_global(capacity_bytes))
-    }
-
-    fn capacity_bytes(&self) -> usize {
-        self.0.len()
-    }
-
-    fn is_reusable(&self) -> bool {
-        !page_allocator::is_lent(self.0.as_ptr())
-    }
-}
 
 /// The chunks of one executor: free lists per size class. A clone is the same pool.
 #[derive(Clone)]
@@ -135,7 +107,7 @@ impl OpenChunk {
 
     /// The first byte that was not appended yet.
     fn end(&mut self) -> *mut u8 {
-        let start = self.lease.memory().0.as_ptr().cast_mut();
+        let start = self.lease.memory().start();
         start.wrapping_add(self.len_bytes)
     }
 
@@ -171,7 +143,7 @@ impl OpenChunk {
 
     pub fn bytes(&self) -> &[u8] {
         // SAFETY: the first `len_bytes` bytes were written by `append` or `receive`.
-        unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.len_bytes) }
+        unsafe { slice::from_raw_parts(self.lease.memory().start(), self.len_bytes) }
     }
 
     /// Ends the filling: pads with zeros to a whole page, since that is what O_DIRECT writes. `len` stays.
@@ -215,7 +187,7 @@ impl Chunk {
 
     pub fn bytes(&self) -> &[u8] {
         // SAFETY: `OpenChunk` initialised the first `len_bytes` bytes, and nobody writes a frozen chunk.
-        unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.len_bytes) }
+        unsafe { slice::from_raw_parts(self.lease.memory().start(), self.len_bytes) }
     }
 
     /// Panics if the range leaves `bytes`.
@@ -232,60 +204,15 @@ impl Chunk {
     }
 
     /// What a write takes: the bytes, and zeros up to the end of the page.
-    #[cfg(feature = "simulation")]
     pub(crate) fn padded_bytes(&self) -> &[u8] {
         // SAFETY: `freeze` has initialised all of the padded length.
-        unsafe { slice::from_raw_parts(self.lease.memory().0.as_ptr(), self.padded_len()) }
-    }
-
-    /// Lends the padded bytes to a write. The loan must be ended after the completion and by nothing else.
-    pub(crate) fn lend_to_kernel(&self) -> KernelLoan {
-        // SAFETY: a bitwise copy of a pointer, a layout and two lengths (see `PageMemory`). Its destructor never
-        // runs: `KernelLoan` keeps one reference that is either forgotten or unwrapped and forgotten. Original and
-        // copy only read.
-        let mut view = unsafe { std::ptr::read(&self.lease.memory().0) };
-        view.trim_to_size(self.padded_len());
-        KernelLoan {
-            chunk: ManuallyDrop::new(self.clone()),
-            view: ManuallyDrop::new(Rc::new(view)),
-        }
+        unsafe { slice::from_raw_parts(self.lease.memory().start(), self.padded_len()) }
     }
 }
 
 impl fmt::Debug for Chunk {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "Chunk({} of {} bytes)", self.len(), self.capacity())
-    }
-}
-
-/// What the kernel reads during one write: glommio's kind of buffer over a chunk's memory, trimmed to the bytes to
-/// write.
-///
-/// Dropping a loan leaks the chunk on purpose. It happens where a write's future is dropped before its completion:
-/// the kernel may then still be reading, and memory that went home would be filled anew under its eyes.
-pub(crate) struct KernelLoan {
-    chunk: ManuallyDrop<Chunk>,
-    view: ManuallyDrop<Rc<DmaBuffer>>,
-}
-
-impl KernelLoan {
-    pub fn buffer(&self) -> Rc<DmaBuffer> {
-        Rc::clone(&self.view)
-    }
-
-    /// The write has completed, well or not: the kernel has let go of the memory.
-    pub fn end(self) {
-        match Rc::try_unwrap(ManuallyDrop::into_inner(self.view)) {
-            Ok(view) => {
-                // The memory is the chunk's to free.
-                mem::forget(view);
-                drop(ManuallyDrop::into_inner(self.chunk));
-            }
-            Err(still_shared) => {
-                debug_assert!(false, "the reactor kept a buffer after its completion");
-                mem::forget(still_shared);
-            }
-        }
     }
 }
 
@@ -329,7 +256,7 @@ impl Deref for ChunkSlice {
     fn deref(&self) -> &[u8] {
         // SAFETY: the range was appended before this slice was made, and appended bytes never change.
         unsafe {
-            let start = self.lease.memory().0.as_ptr().add(self.range.start);
+            let start = self.lease.memory().start().add(self.range.start);
             slice::from_raw_parts(start, self.range.len())
         }
     }
@@ -396,16 +323,14 @@ mod tests {
             (chunk.len(), chunk.padded_len()),
             (PAGE_BYTES + 1, 2 * PAGE_BYTES)
         );
-        let loan = chunk.lend_to_kernel();
         assert_eq!(
-            &loan.buffer().as_bytes()[..PAGE_BYTES + 1],
+            &chunk.padded_bytes()[..PAGE_BYTES + 1],
             &[1; PAGE_BYTES + 1]
         );
         assert_eq!(
-            &loan.buffer().as_bytes()[PAGE_BYTES + 1..],
+            &chunk.padded_bytes()[PAGE_BYTES + 1..],
             &[0; PAGE_BYTES - 1]
         );
-        loan.end();
     }
 
     #[test]
@@ -436,17 +361,6 @@ mod tests {
             .join()
             .expect("the other thread");
         assert_eq!((pool.bytes_in_use(), pool.free_bytes()), (0, SMALL_BYTES));
-    }
-
-    #[test]
-    fn a_loan_that_never_ended_keeps_its_chunk_for_ever() {
-        let pool = ChunkPool::new(1 << 20);
-        let mut open = pool.take(SMALL_BYTES);
-        open.append(b"x");
-        let chunk = open.freeze();
-        let _never_ended = chunk.lend_to_kernel();
-        drop(chunk);
-        assert_eq!((pool.bytes_in_use(), pool.free_bytes()), (SMALL_BYTES, 0));
     }
 
     #[test]

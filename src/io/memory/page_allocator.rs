@@ -1,33 +1,27 @@
 //! The global allocator. It serves page-aligned blocks for disk I/O from regions of huge pages, and passes all other requests to the system
 //! allocator.
 //!
-//! glommio allocates its buffers from the global allocator with page alignment. No other code in this process requests that alignment, so
+//! Chunks and disk reads come from the global allocator with page alignment. No other code in this process requests that alignment, so
 //! the alignment identifies these buffers. With 4 KiB pages, first touching the cache's memory costs about as much CPU as receiving the
 //! bytes that fill it. Every 1 MB read would pay the same cost, because the system allocator maps and unmaps its buffer each time.
 //!
 //! Freed memory stays resident until [`return_spare`] gives it back to the kernel. `page_toucher` makes new memory resident in advance.
-//!
-//! Bytes can be **lent** to a socket, which then refers to their pages and copies nothing. The kernel does not say when it has let go of
-//! them: a consumer on the same machine holds them until it reads them. So lent memory is never written again. It is **renewed** before it
-//! is reused: the allocator unmaps the physical pages and takes new ones.
 
 use std::alloc::{GlobalAlloc, Layout, System};
 use std::ptr;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 
 use corelog_base::model::limits::{PAGE_BYTES, TOUCHED_AHEAD_BYTES_MIN};
 
 use blocks::{Block, Blocks, ORDER_MAX};
-use region::{HUGE_PAGE_BYTES, huge_page_of};
+use region::HUGE_PAGE_BYTES;
 
 mod blocks;
 mod region;
 
 #[global_allocator]
 static ALLOCATOR: PageAllocator = PageAllocator::new();
-
-static MAY_LEND: AtomicBool = AtomicBool::new(true);
 
 struct PageAllocator {
     blocks: Mutex<Blocks>,
@@ -60,42 +54,17 @@ pub fn limit_ahead(bytes_max: usize) {
     }
 }
 
-/// Limits the freed memory that waits for the rest of its huge page, to be renewed with it. Above the limit it is renewed in small pages.
-pub fn limit_parked(bytes_max: usize) {
-    ALLOCATOR.lock().parked_bytes_max = bytes_max;
-}
+#[deprecated(note = "has no effect: sockets copy what they send")]
+pub fn limit_parked(_bytes_max: usize) {}
+
+#[deprecated(note = "has no effect: sockets copy what they send")]
+pub fn allow_lending(_is_allowed: bool) {}
 
 /// Waits until too little memory is spare, and makes one more huge page resident. Returns false if no address space is left.
 pub(crate) fn touch_ahead() -> bool {
     let has_enough = |blocks: &mut Blocks| !ALLOCATOR.lacks_spare(blocks);
     drop(ALLOCATOR.is_short.wait_while(ALLOCATOR.lock(), has_enough));
     ALLOCATOR.add_resident_page()
-}
-
-/// Lent bytes keep their whole huge page in memory until the client reads them, so nothing should be lent while memory is short.
-pub fn allow_lending(is_allowed: bool) {
-    MAY_LEND.store(is_allowed, Ordering::Relaxed);
-}
-
-/// Whether [`lend`] takes these bytes.
-pub(crate) fn is_lendable(bytes: &[u8]) -> bool {
-    MAY_LEND.load(Ordering::Relaxed)
-        && huge_page_of(bytes.as_ptr() as usize).is_some()
-        && region::can_discard_blocks()
-}
-
-/// Notes that the kernel may refer to these bytes even after they are freed. Their owner must not change them, and must ask [`is_lent`]
-/// before it reuses their block.
-pub(crate) fn lend(bytes: &[u8]) {
-    // A block never spans two huge pages.
-    let page = huge_page_of(bytes.as_ptr() as usize).expect("the bytes are lendable");
-    // The release of the block orders this store before the load in `give_back`.
-    page.is_lent.store(true, Ordering::Relaxed);
-}
-
-/// Whether the kernel may refer to the block at `address`.
-pub(crate) fn is_lent(address: *const u8) -> bool {
-    huge_page_of(address as usize).is_some_and(|page| page.is_lent.load(Ordering::Relaxed))
 }
 
 /// The memory that a page-aligned buffer of this size takes.
@@ -168,26 +137,12 @@ impl PageAllocator {
         let Some(page) = page else { return false };
         // SAFETY: the page was taken above.
         unsafe { region::touch(page.address, page.size_bytes()) };
-        self.renew(self.change(|blocks| blocks.release(page)));
+        self.give_back(page);
         true
     }
 
     fn give_back(&self, block: Block) {
-        self.renew(self.change(|blocks| blocks.give_back(block)));
-    }
-
-    fn renew(&self, mut next: Option<Block>) {
-        while let Some(block) = next {
-            // SAFETY: the lists handed the block to this thread.
-            unsafe {
-                // Reusing the old pages would send other bytes to a consumer. The block stays taken instead.
-                if !region::discard(block.address, block.size_bytes()) {
-                    return;
-                }
-                region::touch(block.address, block.size_bytes());
-            }
-            next = self.change(|blocks| blocks.release(block));
-        }
+        self.change(|blocks| blocks.give_back(block));
     }
 
     fn return_spare(&self, bytes: usize) {
@@ -195,7 +150,7 @@ impl PageAllocator {
             let Some(page) = self.change(|blocks| blocks.take(ORDER_MAX)) else {
                 return;
             };
-            // SAFETY: the page was taken above. It is not lent, so a failure only leaves it resident.
+            // SAFETY: the page was taken above. A failure only leaves it resident.
             unsafe { region::discard(page.address, page.size_bytes()) };
             self.change(|blocks| blocks.put_absent(page));
         }

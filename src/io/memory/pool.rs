@@ -17,11 +17,6 @@ const POOL_RETURNS_MAX: usize = 1024;
 pub(crate) trait Memory: Send + 'static {
     fn allocate(capacity_bytes: usize) -> Self;
     fn capacity_bytes(&self) -> usize;
-
-    /// Whether the next user may write to it.
-    fn is_reusable(&self) -> bool {
-        true
-    }
 }
 
 /// The side of a pool that other cores may touch.
@@ -110,7 +105,6 @@ impl<M: Memory> Pool<M> {
         while let Some(memory) = self.home.returned.pop() {
             let capacity_bytes = memory.capacity_bytes();
             if self.free_bytes.get() + capacity_bytes <= self.free_bytes_max
-                && memory.is_reusable()
                 && let Some(class) = self.class_of(capacity_bytes)
             {
                 self.free.borrow_mut()[class].push(memory);

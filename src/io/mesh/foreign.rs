@@ -1,4 +1,4 @@
-//! A bounded queue into an executor for senders outside its mesh: other executors, and threads that run no executor (HTTP, signals).
+//! A bounded queue into an executor, from other executors or from threads that run none (HTTP, signals).
 
 use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};

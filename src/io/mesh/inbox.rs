@@ -2,15 +2,14 @@
 
 use std::sync::atomic::Ordering;
 
-use glommio::channels::shared_channel::ConnectedReceiver;
-
+use super::foreign::ForeignReceiver;
 use super::outbox::Outbox;
 use super::seat::Waiting;
 #[cfg(feature = "simulation")]
 use crate::simulation::SimulatedLane;
 
-pub(super) enum Receiving<T: Send + 'static> {
-    Real(ConnectedReceiver<Vec<T>>),
+pub(super) enum Receiving<T: Send> {
+    Real(ForeignReceiver<Vec<T>>),
     #[cfg(feature = "simulation")]
     Simulated(SimulatedLane<Vec<T>>),
 }
@@ -47,7 +46,7 @@ impl<T: Send + 'static> Inbox<T> {
     /// The next batch, in the order of the pushes and never empty; `None` once the other member is gone and its last
     /// batch was taken.
     pub async fn recv(&mut self) -> Option<Vec<T>> {
-        let batch = match &self.receiver {
+        let batch = match &mut self.receiver {
             Receiving::Real(receiver) => receiver.recv().await?,
             #[cfg(feature = "simulation")]
             Receiving::Simulated(lane) => lane.recv().await,

@@ -5,9 +5,8 @@ use std::rc::{Rc, Weak};
 use std::sync::atomic::Ordering;
 
 use futures_lite::future;
-use glommio::channels::shared_channel::ConnectedSender;
-use glommio::{GlommioError, ResourceType};
 
+use super::foreign::{ForeignSendError, ForeignSender};
 use super::seat::Waiting;
 use crate::executor::{Task, next_tick, spawn_local};
 #[cfg(feature = "simulation")]
@@ -37,8 +36,8 @@ struct Lanes<T: Send + 'static> {
     _flusher: Task<()>,
 }
 
-pub(super) enum Sending<T: Send + 'static> {
-    Real(ConnectedSender<Vec<T>>),
+pub(super) enum Sending<T: Send> {
+    Real(ForeignSender<Vec<T>>),
     #[cfg(feature = "simulation")]
     Simulated(SimulatedLane<Vec<T>>),
 }
@@ -75,9 +74,7 @@ impl<T: Send + 'static> Lane<T> {
         let sent = match &self.sender {
             Sending::Real(sender) => sender.try_send(batch),
             #[cfg(feature = "simulation")]
-            Sending::Simulated(lane) => lane
-                .try_send(batch)
-                .map_err(|batch| GlommioError::WouldBlock(ResourceType::Channel(batch))),
+            Sending::Simulated(lane) => lane.try_send(batch).map_err(ForeignSendError::Full),
         };
         match sent {
             Ok(()) => {
@@ -85,7 +82,7 @@ impl<T: Send + 'static> Lane<T> {
                 self.pending.borrow_mut().reserve(len);
                 true
             }
-            Err(GlommioError::WouldBlock(ResourceType::Channel(batch))) => {
+            Err(ForeignSendError::Full(batch)) => {
                 *self.pending.borrow_mut() = batch;
                 false
             }

@@ -3,11 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
 
-use glommio::channels::shared_channel::{self, SharedReceiver, SharedSender};
-
+use super::foreign::foreign_lane;
 use super::inbox::{Inbox, Receiving};
 use super::outbox::{Lane, Outbox, Sending};
-use crate::executor::{Task, spawn_local};
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, SimulatedLane};
 
@@ -21,54 +19,19 @@ pub(super) type Waiting = Arc<AtomicUsize>;
 pub struct MeshSeat<T: Send> {
     member: usize,
     /// By target; `None` at the member itself.
-    senders: Vec<Option<(SendingEnd<T>, Waiting)>>,
+    senders: Vec<Option<(Sending<T>, Waiting)>>,
     /// By source; `None` at the member itself.
-    receivers: Vec<Option<(ReceivingEnd<T>, Waiting)>>,
+    receivers: Vec<Option<(Receiving<T>, Waiting)>>,
 }
 
-enum SendingEnd<T: Send> {
-    Real(SharedSender<Vec<T>>),
-    #[cfg(feature = "simulation")]
-    Simulated(SimulatedLane<Vec<T>>),
-}
-
-enum ReceivingEnd<T: Send> {
-    Real(SharedReceiver<Vec<T>>),
-    #[cfg(feature = "simulation")]
-    Simulated(SimulatedLane<Vec<T>>),
-}
-
-fn lane<T: Send>() -> (SendingEnd<T>, ReceivingEnd<T>) {
+fn lane<T: Send>() -> (Sending<T>, Receiving<T>) {
     #[cfg(feature = "simulation")]
     if simulation::here().is_some() {
         let lane = SimulatedLane::new(MESH_LANE_BATCHES_MAX);
-        return (
-            SendingEnd::Simulated(lane.clone()),
-            ReceivingEnd::Simulated(lane),
-        );
+        return (Sending::Simulated(lane.clone()), Receiving::Simulated(lane));
     }
-    let (sender, receiver) = shared_channel::new_bounded(MESH_LANE_BATCHES_MAX);
-    (SendingEnd::Real(sender), ReceivingEnd::Real(receiver))
-}
-
-impl<T: Send + 'static> SendingEnd<T> {
-    async fn connect(self) -> Sending<T> {
-        match self {
-            Self::Real(sender) => Sending::Real(sender.connect().await),
-            #[cfg(feature = "simulation")]
-            Self::Simulated(lane) => Sending::Simulated(lane),
-        }
-    }
-}
-
-impl<T: Send + 'static> ReceivingEnd<T> {
-    async fn connect(self) -> Receiving<T> {
-        match self {
-            Self::Real(receiver) => Receiving::Real(receiver.connect().await),
-            #[cfg(feature = "simulation")]
-            Self::Simulated(lane) => Receiving::Simulated(lane),
-        }
-    }
+    let (sender, receiver) = foreign_lane(MESH_LANE_BATCHES_MAX);
+    (Sending::Real(sender), Receiving::Real(receiver))
 }
 
 /// The seats of a mesh of `member_count` executors, in order.
@@ -112,35 +75,21 @@ impl<T: Send + 'static> MeshSeat<T> {
         self.member
     }
 
-    /// Connects the lanes on the current executor. Returns once every other member has done the same, and until then
-    /// keeps its core busy.
+    /// Connects the queues on the current executor. Messages to a member that has not joined yet wait in its queue.
     pub async fn join(self) -> MeshEnd<T> {
-        // All at once: a lane is connected only when both of its ends try, and the others may try theirs in another
-        // order.
-        let senders: Vec<Option<(Task<_>, Waiting)>> = self
+        let lanes = self
             .senders
             .into_iter()
-            .map(|end| end.map(|(sender, waiting)| (spawn_local(sender.connect()), waiting)))
-            .collect();
-        let receivers: Vec<Option<(Task<_>, Waiting)>> = self
+            .map(|end| end.map(|(sender, waiting)| Lane::new(sender, waiting)));
+        let outbox = Outbox::new(lanes.collect());
+        let inboxes = self
             .receivers
             .into_iter()
-            .map(|end| end.map(|(receiver, waiting)| (spawn_local(receiver.connect()), waiting)))
-            .collect();
-        let mut lanes = Vec::with_capacity(senders.len());
-        for end in senders {
-            lanes.push(match end {
-                Some((connecting, waiting)) => Some(Lane::new(connecting.await, waiting)),
-                None => None,
+            .enumerate()
+            .filter_map(|(peer, end)| {
+                end.map(|(receiver, waiting)| Inbox::new(peer, receiver, waiting, outbox.clone()))
             });
-        }
-        let outbox = Outbox::new(lanes);
-        let mut inboxes = Vec::with_capacity(receivers.len());
-        for (peer, end) in receivers.into_iter().enumerate() {
-            if let Some((connecting, waiting)) = end {
-                inboxes.push(Inbox::new(peer, connecting.await, waiting, outbox.clone()));
-            }
-        }
+        let inboxes = inboxes.collect();
         MeshEnd {
             member: self.member,
             outbox,

@@ -5,18 +5,13 @@ use std::future::poll_fn;
 use std::io::{self, IoSlice};
 use std::mem::ManuallyDrop;
 use std::net::{Shutdown, SocketAddr};
-use std::os::fd::{AsRawFd, BorrowedFd, FromRawFd, IntoRawFd, OwnedFd, RawFd};
-use std::pin::Pin;
+use std::os::fd::AsRawFd;
 use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
 
-use futures_lite::io::{AsyncRead, AsyncWrite};
-use glommio::net::TcpStream;
-use socket2::SockRef;
-
 use super::Accepted;
-use super::error::{ConnectionOperation, NetError, io_error};
-use super::sender::Sender;
+use super::error::{ConnectionOperation, NetError};
+use super::tcp::TcpStream;
 use super::tls_session::{RECORD_BYTES, TlsSession};
 use crate::executor::yield_if_needed;
 #[cfg(test)]
@@ -37,11 +32,7 @@ struct Stream {
 }
 
 pub(super) enum Socket {
-    Real {
-        /// Borrowed only during a poll, never over an await; reading and writing keep their wakers apart.
-        tcp: RefCell<TcpStream>,
-        descriptor: RawFd,
-    },
+    Real(TcpStream),
     #[cfg(feature = "simulation")]
     Simulated(SimulatedStream),
 }
@@ -56,12 +47,7 @@ impl Drop for Stream {
 impl Socket {
     pub fn shutdown(&self, how: Shutdown) {
         match self {
-            Socket::Real { descriptor, .. } => {
-                // SAFETY: the descriptor is open as long as `tcp`, which drops after this.
-                let descriptor = unsafe { BorrowedFd::borrow_raw(*descriptor) };
-                // Fails only where the peer has done the same before.
-                let _not_connected = SockRef::from(&descriptor).shutdown(how);
-            }
+            Socket::Real(tcp) => tcp.shutdown(how),
             #[cfg(feature = "simulation")]
             Socket::Simulated(stream) => match how {
                 Shutdown::Write => stream.finish(),
@@ -72,7 +58,7 @@ impl Socket {
 
     pub fn poll_read(&self, cx: &mut Context<'_>, buffer: &mut [u8]) -> Poll<io::Result<usize>> {
         match self {
-            Self::Real { tcp, .. } => Pin::new(&mut *tcp.borrow_mut()).poll_read(cx, buffer),
+            Self::Real(tcp) => tcp.poll_read(cx, buffer),
             #[cfg(feature = "simulation")]
             Self::Simulated(stream) => stream.poll_read(cx, buffer),
         }
@@ -85,17 +71,7 @@ impl Socket {
         parts: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
         match self {
-            Self::Real { tcp, descriptor } => match Sender::Copying.send_now(*descriptor, parts) {
-                Err(error)
-                    if matches!(
-                        error.kind(),
-                        io::ErrorKind::WouldBlock | io::ErrorKind::Interrupted
-                    ) =>
-                {
-                    Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, &parts[0])
-                }
-                sent => Poll::Ready(sent),
-            },
+            Self::Real(tcp) => tcp.poll_write(cx, parts),
             #[cfg(feature = "simulation")]
             Self::Simulated(stream) => stream.poll_write(cx, parts),
         }
@@ -104,7 +80,7 @@ impl Socket {
     /// Copies what has arrived, without taking it, and returns how many bytes. `None`: the stream has ended.
     pub fn peek_now(&self, buffer: &mut [u8]) -> Option<usize> {
         let descriptor = match self {
-            Self::Real { descriptor, .. } => *descriptor,
+            Self::Real(tcp) => tcp.as_raw_fd(),
             #[cfg(feature = "simulation")]
             Self::Simulated(_) => return None,
         };
@@ -148,14 +124,8 @@ impl Stream {
 }
 
 impl Connection {
-    pub(super) fn new(socket: OwnedFd, peer: SocketAddr) -> Self {
-        let descriptor = socket.into_raw_fd();
-        // SAFETY: the descriptor is an open socket whose ownership moves to the stream.
-        let tcp = unsafe { TcpStream::from_raw_fd(descriptor) };
-        let socket = Socket::Real {
-            tcp: RefCell::new(tcp),
-            descriptor,
-        };
+    pub(super) fn new(socket: socket2::Socket, peer: SocketAddr) -> Self {
+        let socket = Socket::Real(TcpStream::new(socket));
         Self {
             stream: Stream::new(socket, peer),
         }
@@ -181,16 +151,7 @@ impl Connection {
             let stream = simulation::connect(peer).await.map_err(failed)?;
             return Ok(Self::simulated(stream, peer));
         }
-        let tcp = TcpStream::connect(peer)
-            .await
-            .map_err(|error| failed(io_error(error)))?;
-        tcp.set_nodelay(true)
-            .map_err(|error| failed(io_error(error)))?;
-        let descriptor = tcp.as_raw_fd();
-        let socket = Socket::Real {
-            tcp: RefCell::new(tcp),
-            descriptor,
-        };
+        let socket = Socket::Real(TcpStream::connect(peer).await.map_err(failed)?);
         Ok(Self {
             stream: Stream::new(socket, peer),
         })
@@ -212,7 +173,6 @@ impl Connection {
             },
             Writer {
                 stream: self.stream,
-                sender: Sender::Copying,
             },
         )
     }
@@ -249,14 +209,7 @@ impl Reader {
         let tls = stream.tls.take().map(|tls| Box::new(tls.into_inner()));
         // SAFETY: the stream is never dropped, and its socket is not used through it again.
         match unsafe { std::ptr::read(&raw const stream.socket) } {
-            Socket::Real {
-                tcp: _open,
-                descriptor,
-            } => {
-                // SAFETY: the descriptor is open as long as `_open`, which is beyond the clone.
-                let socket = unsafe { BorrowedFd::borrow_raw(descriptor) }.try_clone_to_owned()?;
-                Accepted::new(socket.into(), tls)
-            }
+            Socket::Real(tcp) => Accepted::new(tcp.into_socket().into(), tls),
             #[cfg(feature = "simulation")]
             Socket::Simulated(socket) => Ok(Accepted::simulated(SimulatedAccepted::new(
                 socket,
@@ -295,14 +248,11 @@ impl Reader {
 /// The half that sends.
 pub struct Writer {
     stream: Rc<Stream>,
-    sender: Sender,
 }
 
 impl Writer {
-    /// From now on, long runs of bytes in chunks and disk reads are lent to the socket instead of copied. TLS always copies.
-    pub fn lend_pages(&mut self) {
-        self.sender = Sender::lending();
-    }
+    #[deprecated(note = "has no effect: sockets copy what they send")]
+    pub fn lend_pages(&mut self) {}
 
     /// Sends all slices one after the other, without joining them first. `parts` is used up: where it stands after an
     /// error is where sending stopped. `progressed` is called whenever the peer has made room for some of it.
@@ -323,21 +273,9 @@ impl Writer {
     /// Waits until the socket has room, and sends the start of `parts`, whose first slice must not be empty. Returns how many bytes.
     pub async fn write_some(&mut self, parts: &[IoSlice<'_>]) -> Result<usize, NetError> {
         let stream = &*self.stream;
-        let sent = match (&stream.socket, stream.tls.get()) {
-            (_, Some(tls)) => stream.write_encrypted(tls, parts).await,
-            (Socket::Real { tcp, descriptor }, None) => {
-                match self.sender.send_now(*descriptor, parts) {
-                    Err(error) if error.kind() == io::ErrorKind::Interrupted => Ok(0),
-                    // glommio's own write of the first slice does nothing either until there is room, and waits for it.
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => {
-                        let first = self.sender.first_after_wait(&parts[0]);
-                        poll_fn(|cx| Pin::new(&mut *tcp.borrow_mut()).poll_write(cx, first)).await
-                    }
-                    sent => sent,
-                }
-            }
-            #[cfg(feature = "simulation")]
-            (Socket::Simulated(stream), None) => poll_fn(|cx| stream.poll_write(cx, parts)).await,
+        let sent = match stream.tls.get() {
+            Some(tls) => stream.write_encrypted(tls, parts).await,
+            None => poll_fn(|cx| stream.socket.poll_copy(cx, parts)).await,
         };
         let sent_bytes = sent.map_err(|source| stream.error(ConnectionOperation::Write, source))?;
         // A peer that reads as fast as this sends would otherwise keep the core.
@@ -386,7 +324,7 @@ impl LowWaterMark {
             return;
         };
         let descriptor = match &stream.socket {
-            Socket::Real { descriptor, .. } => *descriptor,
+            Socket::Real(tcp) => tcp.as_raw_fd(),
             #[cfg(feature = "simulation")]
             Socket::Simulated(stream) => {
                 stream.set_low_water(bytes);

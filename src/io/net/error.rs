@@ -4,8 +4,6 @@ use std::fmt;
 use std::io;
 use std::net::SocketAddr;
 
-use glommio::GlommioError;
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConnectionOperation {
     Connect,
@@ -75,13 +73,5 @@ impl NetError {
             io::ErrorKind::AddrInUse => Self::AddressInUse { address },
             _ => Self::Bind { address, source },
         }
-    }
-}
-
-/// The system's error inside what glommio made of it.
-pub(super) fn io_error(error: GlommioError<()>) -> io::Error {
-    match error {
-        GlommioError::IoError(source) | GlommioError::EnhancedIoError { source, .. } => source,
-        other => io::Error::other(other.to_string()),
     }
 }

@@ -2,14 +2,14 @@
 
 use std::io;
 use std::net::{SocketAddr, TcpStream};
-use std::os::fd::{AsFd, AsRawFd, BorrowedFd, FromRawFd, IntoRawFd};
+use std::os::fd::AsFd;
 use std::time::Duration;
 
-use glommio::net::TcpListener;
 use socket2::{Domain, Protocol, Socket, TcpKeepalive, Type};
 
 use super::Connection;
-use super::error::{NetError, io_error};
+use super::error::NetError;
+use super::tcp::TcpListener;
 use super::tls_session::TlsSession;
 #[cfg(feature = "simulation")]
 use crate::simulation::{self, SimulatedAccepted, SimulatedListener};
@@ -89,6 +89,7 @@ fn new_socket(address: SocketAddr) -> io::Result<Socket> {
     )?;
     // Connections of an earlier run that linger in TIME_WAIT do not keep a restart from its port.
     socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
     Ok(socket)
 }
 
@@ -107,10 +108,7 @@ impl BoundListener {
     /// Makes this the current executor's listener.
     pub fn open(self) -> Listener {
         let listener = match self.socket {
-            Bound::Real(socket) => {
-                // SAFETY: the descriptor is an open listening socket whose ownership moves to the listener.
-                Listening::Real(unsafe { TcpListener::from_raw_fd(socket.into_raw_fd()) })
-            }
+            Bound::Real(socket) => Listening::Real(TcpListener::new(socket)),
             #[cfg(feature = "simulation")]
             Bound::Simulated(listener) => Listening::Simulated(listener),
         };
@@ -158,16 +156,7 @@ impl Listener {
                 };
             }
         };
-        let accepted = listener
-            .shared_accept()
-            .await
-            .map_err(|error| failed(io_error(error)))?;
-        // glommio hides the descriptor until a stream is made of it; a second descriptor outlives that stream.
-        let stream = accepted.bind_to_executor();
-        // SAFETY: the descriptor is open as long as `stream` lives, which is beyond the clone.
-        let descriptor = unsafe { BorrowedFd::borrow_raw(stream.as_raw_fd()) };
-        let socket = descriptor.try_clone_to_owned().map_err(failed)?;
-        drop(stream);
+        let socket = listener.accept().await.map_err(failed)?;
         Accepted::new(TcpStream::from(socket), None).map_err(failed)
     }
 }

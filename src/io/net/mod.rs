@@ -8,7 +8,7 @@ mod connection;
 mod error;
 mod listener;
 mod name;
-mod sender;
+mod tcp;
 #[cfg(test)]
 mod tests;
 mod tls_handshake;
@@ -18,6 +18,4 @@ pub use connection::{Closer, Connection, LowWaterMark, Reader, Writer};
 pub use error::{ConnectionOperation, NetError};
 pub use listener::{Accepted, BoundListener, Listener, bind};
 pub use name::{host_name, resolve};
-#[cfg(test)]
-pub(super) use sender::lend_to_pipe;
 pub use tls_session::TLS_BYTES_PER_CONNECTION;

@@ -8,7 +8,6 @@ use std::time::Duration;
 use super::*;
 use crate::executor::{block_on, sleep, spawn_local, timeout};
 use crate::memory::chunk::ChunkPool;
-use crate::memory::page_allocator;
 use crate::memory::recv::RecvPool;
 
 fn listen() -> Listener {
@@ -75,7 +74,7 @@ fn slices_arrive_whole_and_in_order_however_slowly_the_peer_reads() {
 }
 
 #[test]
-fn lent_chunks_arrive_unchanged_although_their_memory_is_reused_before_the_peer_reads() {
+fn chunks_arrive_unchanged_although_their_memory_is_reused_before_the_peer_reads() {
     block_on(async {
         let (connection, mut peer) = pair().await;
         let sent = many_bytes();
@@ -87,7 +86,6 @@ fn lent_chunks_arrive_unchanged_although_their_memory_is_reused_before_the_peer_
             assert!(received == expected, "{} bytes", received.len());
         });
         let (_reader, mut writer) = connection.split();
-        writer.lend_pages();
         let pool = ChunkPool::new(64 << 20);
         for piece in sent.chunks(400_000) {
             // As in a fetch response, bytes from the heap lie between runs of chunks.
@@ -101,7 +99,6 @@ fn lent_chunks_arrive_unchanged_although_their_memory_is_reused_before_the_peer_
             let parts = std::iter::once(head).chain(chunks.iter().map(|chunk| chunk.bytes()));
             let mut parts: Vec<_> = parts.map(IoSlice::new).collect();
             writer.write_all(&mut parts, || ()).await.expect("all sent");
-            assert!(page_allocator::is_lent(chunks[0].bytes().as_ptr()));
         }
         writer.finish();
         reading.join().expect("the reader");

@@ -20,8 +20,7 @@ where
         return unwind_here(simulation::on_blocking_thread(work).await);
     }
     // Caught, because a panic would otherwise end the blocking thread and leave the caller waiting for ever.
-    let call =
-        glommio::executor().spawn_blocking(move || panic::catch_unwind(AssertUnwindSafe(work)));
+    let call = move || panic::catch_unwind(AssertUnwindSafe(work));
     unwind_here(executor::on_blocking_thread(call).await)
 }
 

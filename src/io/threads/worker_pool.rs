@@ -18,12 +18,20 @@ pub struct WorkerPool(Sender<Job>);
 impl WorkerPool {
     /// The threads inherit the caller's cores, so the caller must not be pinned.
     pub fn start(name: &str, thread_count: usize) -> io::Result<Self> {
+        Self::with_niceness(name, thread_count, NICENESS)
+    }
+
+    pub(crate) fn with_niceness(
+        name: &str,
+        thread_count: usize,
+        niceness: i32,
+    ) -> io::Result<Self> {
         let (sender, jobs) = channel::unbounded::<Job>();
         for _ in 0..thread_count {
             let jobs = jobs.clone();
             thread::Builder::new().name(name.into()).spawn(move || {
                 // If this fails, the thread keeps the normal priority.
-                let _ = rustix::process::nice(NICENESS);
+                let _ = rustix::process::nice(niceness);
                 jobs.iter().for_each(|job| job());
             })?;
         }

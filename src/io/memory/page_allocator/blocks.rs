@@ -4,11 +4,7 @@
 //! absent   a huge page that is not resident
 //! free     resident, and in the list of its order
 //! used     allocated, or taken by a thread that touches or discards it
-//! parked   freed in a lent huge page; it must be renewed before it is written to
 //! ```
-//!
-//! Renewing part of a huge page splits it into small pages, which are slow. So blocks stay parked until their whole huge page is unused.
-//! Above `parked_bytes_max`, the blocks that were parked first are renewed one by one.
 
 use std::ptr;
 use std::sync::atomic::AtomicU8;
@@ -19,10 +15,8 @@ use corelog_base::model::limits::PAGE_BYTES;
 
 pub const ORDER_MAX: usize = (HUGE_PAGE_BYTES / PAGE_BYTES).trailing_zeros() as usize;
 
-/// The mark of a block that is not used is one of these bits, plus the block's order.
+/// The mark of a free block is this bit, plus the block's order.
 const FREE: u8 = 0x40;
-const PARKED: u8 = 0x80;
-const ORDER_BITS: u8 = 0x3f;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Block {
@@ -44,11 +38,6 @@ pub struct Blocks {
     used_bytes: usize,
     /// The first absent huge page, or 0.
     absent: usize,
-    parked_bytes: usize,
-    pub parked_bytes_max: usize,
-    /// The ends of the list of huge pages with parked blocks, or 0.
-    first_parked: usize,
-    last_parked: usize,
 }
 
 // SAFETY: the pointers lead to free blocks, which have no other owner.
@@ -63,32 +52,14 @@ impl Block {
         page_at(self.address)
     }
 
-    fn whole_page(self) -> Self {
-        Self {
-            address: self.address - self.address % HUGE_PAGE_BYTES,
-            order: ORDER_MAX,
-        }
-    }
-
     fn mark(self) -> &'static AtomicU8 {
         &self.page().marks[self.address % HUGE_PAGE_BYTES / PAGE_BYTES]
     }
 }
 
 fn page_at(address: usize) -> &'static HugePage {
-    huge_page_of(address).expect("a block is in a region")
-}
-
-/// The blocks of the huge page at `address` that are in `state`.
-fn marked(address: usize, state: u8) -> impl Iterator<Item = Block> {
-    let marks = page_at(address).marks.iter().enumerate();
-    marks.filter_map(move |(index, mark)| {
-        let mark = mark.load(Relaxed);
-        (mark & state != 0).then(|| Block {
-            address: address + index * PAGE_BYTES,
-            order: usize::from(mark & ORDER_BITS),
-        })
-    })
+    // SAFETY: every address in this module comes from `add_region`.
+    unsafe { huge_page_of(address) }
 }
 
 impl Blocks {
@@ -97,10 +68,6 @@ impl Blocks {
         spare_bytes: 0,
         used_bytes: 0,
         absent: 0,
-        parked_bytes: 0,
-        parked_bytes_max: 0,
-        first_parked: 0,
-        last_parked: 0,
     };
 
     /// The resident huge pages that are entirely free.
@@ -139,7 +106,7 @@ impl Blocks {
         Some(self.count_used(Block { address, order }))
     }
 
-    /// A huge page to be touched and then released.
+    /// A huge page to be touched and then given back.
     pub fn take_absent(&mut self) -> Option<Block> {
         let address = Some(self.absent).filter(|&address| address != 0)?;
         self.absent = page_at(address).next.load(Relaxed);
@@ -157,28 +124,8 @@ impl Blocks {
         self.absent = block.address;
     }
 
-    /// Takes back a block that its user may have lent. Returns a block that the caller must renew and then release.
-    #[must_use]
-    pub fn give_back(&mut self, block: Block) -> Option<Block> {
-        let page = block.page();
-        if !page.is_lent.load(Relaxed) || page.used_bytes.load(Relaxed) == block.size_bytes() {
-            return self.release(block);
-        }
+    pub fn give_back(&mut self, mut block: Block) {
         self.count_unused(block);
-        block.mark().store(PARKED | block.order as u8, Relaxed);
-        self.parked_bytes += block.size_bytes();
-        self.list(block.whole_page().address);
-        self.take_excess_parked()
-    }
-
-    /// Takes back a block to which the kernel does not refer. Returns a block that the caller must renew and then release.
-    #[must_use]
-    pub fn release(&mut self, mut block: Block) -> Option<Block> {
-        self.count_unused(block);
-        let page = block.page();
-        if page.is_lent.load(Relaxed) && page.used_bytes.load(Relaxed) == 0 {
-            return Some(self.take_lent_page(block.whole_page()));
-        }
         while block.order < ORDER_MAX {
             let buddy = Block {
                 address: block.address ^ block.size_bytes(),
@@ -192,75 +139,14 @@ impl Blocks {
             block.order += 1;
         }
         self.link(block);
-        self.take_excess_parked()
-    }
-
-    /// No block of the page is used, so nothing can lend it again before it is renewed.
-    fn take_lent_page(&mut self, whole: Block) -> Block {
-        marked(whole.address, FREE).for_each(|block| self.unlink(block));
-        marked(whole.address, PARKED).for_each(|block| self.unpark(block));
-        self.unlist(whole.address);
-        whole.page().is_lent.store(false, Relaxed);
-        self.count_used(whole)
-    }
-
-    fn take_excess_parked(&mut self) -> Option<Block> {
-        while self.parked_bytes > self.parked_bytes_max {
-            let Some(block) = marked(self.first_parked, PARKED).next() else {
-                self.unlist(self.first_parked);
-                continue;
-            };
-            self.unpark(block);
-            return Some(self.count_used(block));
-        }
-        None
-    }
-
-    fn unpark(&mut self, block: Block) {
-        block.mark().store(0, Relaxed);
-        self.parked_bytes -= block.size_bytes();
-    }
-
-    fn list(&mut self, address: usize) {
-        let page = page_at(address);
-        if page.is_listed.swap(true, Relaxed) {
-            return;
-        }
-        page.before.store(self.last_parked, Relaxed);
-        page.next.store(0, Relaxed);
-        match self.last_parked {
-            0 => self.first_parked = address,
-            last => page_at(last).next.store(address, Relaxed),
-        }
-        self.last_parked = address;
-    }
-
-    fn unlist(&mut self, address: usize) {
-        let page = page_at(address);
-        if !page.is_listed.swap(false, Relaxed) {
-            return;
-        }
-        let (before, next) = (page.before.load(Relaxed), page.next.load(Relaxed));
-        match before {
-            0 => self.first_parked = next,
-            _ => page_at(before).next.store(next, Relaxed),
-        }
-        match next {
-            0 => self.last_parked = before,
-            _ => page_at(next).before.store(before, Relaxed),
-        }
     }
 
     fn count_used(&mut self, block: Block) -> Block {
-        let used = &block.page().used_bytes;
-        used.store(used.load(Relaxed) + block.size_bytes(), Relaxed);
         self.used_bytes += block.size_bytes();
         block
     }
 
     fn count_unused(&mut self, block: Block) {
-        let used = &block.page().used_bytes;
-        used.store(used.load(Relaxed) - block.size_bytes(), Relaxed);
         self.used_bytes -= block.size_bytes();
     }
 

@@ -6,7 +6,7 @@
 //! ```
 
 use std::ptr;
-use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU8, AtomicUsize};
 
 use corelog_base::model::limits::PAGE_BYTES;
 
@@ -16,25 +16,11 @@ pub const HUGE_PAGE_BYTES: usize = 2 << 20;
 /// A multiple of every architecture's page size.
 const HEADER_BYTES: usize = 64 << 10;
 
-/// Linux maps nothing above this address unless a process asks for it.
-const ADDRESS_LIMIT: usize = 1 << 48;
-
-/// One bit for each place where a region could be. Only the words in use are ever resident.
-static MAPPED: [AtomicU64; ADDRESS_LIMIT / REGION_BYTES / 64] =
-    [const { AtomicU64::new(0) }; ADDRESS_LIMIT / REGION_BYTES / 64];
-
-/// All zeros is its initial state. Except for `is_lent`, the allocator's lock guards the fields.
+/// All zeros is its initial state. The allocator's lock guards the fields.
 #[repr(C)]
 pub struct HugePage {
-    /// The kernel may still refer to some of its bytes.
-    pub is_lent: AtomicBool,
-    pub used_bytes: AtomicUsize,
-    /// The address of the next huge page in the list that this one is in, or 0.
+    /// The address of the next absent huge page, or 0.
     pub next: AtomicUsize,
-    /// Whether it is in the list of pages with parked blocks.
-    pub is_listed: AtomicBool,
-    /// The address of the page before it in that list, or 0.
-    pub before: AtomicUsize,
     /// For each 4 KiB: the state of the block that starts there.
     pub marks: [AtomicU8; HUGE_PAGE_BYTES / PAGE_BYTES],
 }
@@ -43,15 +29,15 @@ type Header = [HugePage; REGION_BYTES / HUGE_PAGE_BYTES];
 
 const _: () = assert!(size_of::<Header>() <= HEADER_BYTES);
 
-/// The bookkeeping of the huge page that holds `address`. `None`: the address is not in a region.
-pub fn huge_page_of(address: usize) -> Option<&'static HugePage> {
-    let number = address / REGION_BYTES;
-    let is_mapped = MAPPED.get(number / 64)?.load(Ordering::Acquire) >> (number % 64) & 1 == 1;
-    is_mapped.then(|| {
-        // SAFETY: `map` put a zeroed header in front of the region and never unmaps it. All its fields are atomics.
-        let header = unsafe { &*((number * REGION_BYTES - HEADER_BYTES) as *const Header) };
-        &header[address % REGION_BYTES / HUGE_PAGE_BYTES]
-    })
+/// The bookkeeping of the huge page that holds `address`.
+///
+/// # Safety
+/// The address must be in a region.
+pub unsafe fn huge_page_of(address: usize) -> &'static HugePage {
+    let within = address % REGION_BYTES;
+    // SAFETY: `map` put a zeroed header in front of the region and never unmaps it. All its fields are atomics.
+    let header = unsafe { &*((address - within - HEADER_BYTES) as *const Header) };
+    &header[within / HUGE_PAGE_BYTES]
 }
 
 /// Returns the address of a new region, which is not resident. `None`: no address space is left.
@@ -83,8 +69,6 @@ pub fn map() -> Option<usize> {
     }
     // SAFETY: the range is the region. A kernel without huge pages refuses, and uses small pages.
     unsafe { libc::madvise(start as *mut _, REGION_BYTES, libc::MADV_HUGEPAGE) };
-    let number = start / REGION_BYTES;
-    MAPPED[number / 64].fetch_or(1 << (number % 64), Ordering::Release);
     Some(start)
 }
 
@@ -99,16 +83,11 @@ pub unsafe fn touch(block: usize, size_bytes: usize) {
     }
 }
 
-/// Unmaps a block's physical pages. Whatever in the kernel still refers to them keeps their contents, and the next touch gets new pages.
+/// Returns a block's physical pages to the kernel.
 ///
 /// # Safety
 /// As for [`touch`].
-pub unsafe fn discard(block: usize, size_bytes: usize) -> bool {
+pub unsafe fn discard(block: usize, size_bytes: usize) {
     // SAFETY: the caller owns the block, and needs none of its contents.
-    unsafe { libc::madvise(block as *mut _, size_bytes, libc::MADV_DONTNEED) == 0 }
-}
-
-/// Whether [`discard`] works on the smallest block. It does not if the system's pages are larger.
-pub fn can_discard_blocks() -> bool {
-    rustix::param::page_size() == PAGE_BYTES
+    unsafe { libc::madvise(block as *mut _, size_bytes, libc::MADV_DONTNEED) };
 }

@@ -1,5 +1,3 @@
-use std::io::{IoSlice, Read};
-
 use rand::{RngExt, SeedableRng};
 
 use super::*;
@@ -22,17 +20,6 @@ fn is_resident(block: Block) -> bool {
     let result = unsafe { libc::mincore(block.address as *mut _, PAGE_BYTES, &raw mut flag) };
     assert_eq!(result, 0);
     flag & 1 == 1
-}
-
-/// Returns a pipe that refers to the first page of the block.
-fn lend_to_pipe(block: Block) -> std::io::PipeReader {
-    let (reader, writer) = std::io::pipe().unwrap();
-    let page = &bytes_of(block)[..PAGE_BYTES];
-    assert_eq!(
-        crate::net::lend_to_pipe(&writer, &[IoSlice::new(page)]).unwrap(),
-        PAGE_BYTES
-    );
-    reader
 }
 
 #[test]
@@ -60,57 +47,32 @@ fn freed_small_blocks_merge_into_huge_pages_that_go_back_to_the_kernel() {
 }
 
 #[test]
-fn blocks_do_not_overlap_and_lent_bytes_never_change_whatever_may_be_parked() {
+fn blocks_do_not_overlap() {
     let mut random = rand::rngs::StdRng::seed_from_u64(crate::random::test_seed());
-    for parked_bytes_max in [0, 1 << 20, usize::MAX] {
-        let allocator = PageAllocator::new();
-        allocator.lock().parked_bytes_max = parked_bytes_max;
-        let mut held: Vec<(Block, u8)> = Vec::new();
-        let mut pipes = Vec::new();
-        for _ in 0..3_000 {
-            if held.len() < 20 || held.len() < 100 && random.random_bool(0.5) {
-                let (block, byte) = (
-                    take(&allocator, random.random_range(0..=ORDER_MAX)),
-                    random.random(),
-                );
-                assert!(block.address.is_multiple_of(block.size_bytes()));
-                let end = |block: &Block| block.address + block.size_bytes();
-                let is_apart =
-                    |other: &Block| end(&block) <= other.address || end(other) <= block.address;
-                assert!(held.iter().all(|(other, _)| is_apart(other)));
-                bytes_of(block).fill(byte);
-                held.push((block, byte));
-                continue;
-            }
-            let (block, byte) = held.swap_remove(random.random_range(0..held.len()));
-            assert_eq!(bytes_of(block).last(), Some(&byte));
-            if pipes.len() < 60 && random.random_bool(0.05) {
-                pipes.push((lend_to_pipe(block), byte));
-            }
-            allocator.give_back(block);
-        }
-        held.into_iter()
-            .for_each(|(block, _)| allocator.give_back(block));
-        assert_eq!(allocator.lock().used_bytes(), 0);
-        for (mut pipe, byte) in pipes {
-            let mut page = [0; PAGE_BYTES];
-            pipe.read_exact(&mut page).unwrap();
-            assert!(page == [byte; PAGE_BYTES], "lent bytes were overwritten");
-        }
-    }
-}
-
-#[test]
-fn a_lent_huge_page_is_reused_only_after_its_last_block_is_freed() {
     let allocator = PageAllocator::new();
-    allocator.lock().parked_bytes_max = usize::MAX;
-    let [first, second] = [(); 2].map(|()| take(&allocator, ORDER_MAX - 1));
-    lend(bytes_of(first));
-    allocator.give_back(first);
-    assert_ne!(take(&allocator, ORDER_MAX - 1), first);
-    allocator.give_back(second);
-    assert_eq!(take(&allocator, ORDER_MAX).address, first.address);
-    assert!(!is_lent(first.address as *const u8));
+    let mut held: Vec<(Block, u8)> = Vec::new();
+    for _ in 0..3_000 {
+        if held.len() < 20 || held.len() < 100 && random.random_bool(0.5) {
+            let (block, byte) = (
+                take(&allocator, random.random_range(0..=ORDER_MAX)),
+                random.random(),
+            );
+            assert!(block.address.is_multiple_of(block.size_bytes()));
+            let end = |block: &Block| block.address + block.size_bytes();
+            let is_apart =
+                |other: &Block| end(&block) <= other.address || end(other) <= block.address;
+            assert!(held.iter().all(|(other, _)| is_apart(other)));
+            bytes_of(block).fill(byte);
+            held.push((block, byte));
+            continue;
+        }
+        let (block, byte) = held.swap_remove(random.random_range(0..held.len()));
+        assert_eq!(bytes_of(block).last(), Some(&byte));
+        allocator.give_back(block);
+    }
+    held.into_iter()
+        .for_each(|(block, _)| allocator.give_back(block));
+    assert_eq!(allocator.lock().used_bytes(), 0);
 }
 
 #[test]

@@ -1,0 +1,47 @@
+//! The task that drives the ring.
+//!
+//! It yields to the end of glommio's only queue. If no other task has run when it is polled again, no task is runnable: the queue had
+//! none before this task, and nothing ran that could have added one after it. Only then does the executor sleep.
+
+use std::future::poll_fn;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use super::pulse::Progress;
+use super::scheduler::Scheduler;
+use crate::ring::{Ring, Wait};
+
+/// While tasks are runnable, the ring is polled after the first pass through the queue that ends this long after the previous poll.
+const BUSY_POLL_INTERVAL: Duration = Duration::from_micros(100);
+
+/// Never completes.
+pub(super) async fn run(progress: Arc<Progress>) {
+    poll_fn(|cx| {
+        progress.set_waker(cx.waker().clone());
+        Poll::Ready(())
+    })
+    .await;
+    let (mut seen_run_count, mut polled_at, mut mailbox_poll) = (None, Instant::now(), None);
+    poll_fn(|cx| {
+        let scheduler = Scheduler::current().expect("the event loop runs inside its executor");
+        let run_count = scheduler.run_count();
+        let is_idle = seen_run_count.replace(run_count) == Some(run_count);
+        progress.on_iteration();
+        if is_idle || polled_at.elapsed() >= BUSY_POLL_INTERVAL {
+            let ring = Ring::current();
+            if is_idle && !scheduler.has_background_tasks() {
+                progress.asleep(|| scheduler.mailbox().sleep(&ring, &mut mailbox_poll));
+            } else {
+                ring.poll(Wait::No);
+            }
+            polled_at = Instant::now();
+            scheduler.admit_background_tasks(is_idle, polled_at);
+        }
+        scheduler.deliver_messages();
+        // glommio queues this task when the poll returns, after the tasks that were woken above.
+        cx.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await
+}

@@ -1,0 +1,286 @@
+//! Wraps every task, to provide what glommio provides only together with its reactor:
+//!
+//! - A count of the tasks that ran, from which the event loop knows that none is runnable.
+//! - Wakers that reach a sleeping executor from any thread.
+//! - Time slices, and a lower priority for background tasks.
+
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::{self, Rc};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Wake, Waker};
+use std::time::{Duration, Instant};
+use std::{io, mem, ptr};
+
+use super::mailbox::Mailbox;
+
+/// `yield_if_needed` yields when a task has run this long.
+const TIME_SLICE: Duration = Duration::from_micros(500);
+
+/// On a saturated executor, foreground tasks get this many times the CPU time of background tasks.
+const FOREGROUND_WEIGHT: u32 = 10;
+
+/// The longest wait that one background slice causes. A stall of the whole process would otherwise be paid for tenfold.
+const BACKGROUND_PAUSE_MAX: Duration = Duration::from_millis(50);
+
+/// The background tasks that become runnable at once. More wait for the next iteration of the event loop.
+const BACKGROUND_TASKS_PER_ITERATION_MAX: usize = 16;
+
+thread_local! {
+    static CURRENT: RefCell<rc::Weak<Scheduler>> = const { RefCell::new(rc::Weak::new()) };
+    /// The priority of the running task, and the start of its slice.
+    static RUNNING: Cell<Option<(Priority, Instant)>> = const { Cell::new(None) };
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Priority {
+    Foreground,
+    Background,
+}
+
+pub(super) fn current_priority() -> Priority {
+    RUNNING
+        .get()
+        .map_or(Priority::Foreground, |(priority, _)| priority)
+}
+
+pub(super) fn is_slice_over() -> bool {
+    RUNNING
+        .get()
+        .is_some_and(|(_, started)| started.elapsed() >= TIME_SLICE)
+}
+
+pub(super) enum Message {
+    Wake(Arc<TaskWaker>),
+    /// glommio's waker, which must be dropped on its own thread.
+    Drop(Waker),
+}
+
+pub(super) struct Scheduler {
+    mailbox: Arc<Mailbox<Message>>,
+    /// Polls and drops of tasks.
+    run_count: Cell<u64>,
+    /// Background tasks that were woken and are not in glommio's queue yet.
+    background: RefCell<VecDeque<Arc<TaskWaker>>>,
+    /// Until then, background tasks run only if no foreground task is runnable.
+    background_due: Cell<Instant>,
+    is_closed: Cell<bool>,
+}
+
+impl Scheduler {
+    pub fn new() -> io::Result<Self> {
+        Ok(Self {
+            mailbox: Arc::new(Mailbox::new()?),
+            run_count: Cell::new(0),
+            background: RefCell::default(),
+            background_due: Cell::new(Instant::now()),
+            is_closed: Cell::new(false),
+        })
+    }
+
+    pub fn make_current(self: &Rc<Self>) {
+        assert!(
+            Self::current().is_none(),
+            "a thread runs one executor at a time"
+        );
+        CURRENT.set(Rc::downgrade(self));
+    }
+
+    pub fn current() -> Option<Rc<Self>> {
+        CURRENT
+            .try_with(|current| current.borrow().upgrade())
+            .ok()?
+    }
+
+    pub fn mailbox(&self) -> &Mailbox<Message> {
+        &self.mailbox
+    }
+
+    pub fn run_count(&self) -> u64 {
+        self.run_count.get()
+    }
+
+    /// No task is polled after this, so glommio's queue runs empty.
+    pub fn close(&self) {
+        self.is_closed.set(true);
+    }
+
+    pub fn deliver_messages(&self) {
+        for message in self.mailbox.take() {
+            match message {
+                Message::Wake(task) => self.enqueue(task),
+                Message::Drop(waker) => drop(waker),
+            }
+        }
+    }
+
+    pub fn has_background_tasks(&self) -> bool {
+        !self.background.borrow().is_empty()
+    }
+
+    /// Makes background tasks runnable if the executor is idle, or if they have had less than their share.
+    pub fn admit_background_tasks(&self, is_idle: bool, now: Instant) {
+        if self.has_background_tasks() && (is_idle || now >= self.background_due.get()) {
+            self.background_due.set(now);
+            let mut waiting = self.background.borrow_mut();
+            let count = waiting.len().min(BACKGROUND_TASKS_PER_ITERATION_MAX);
+            waiting.drain(..count).for_each(|task| task.make_runnable());
+        }
+    }
+
+    fn enqueue(&self, task: Arc<TaskWaker>) {
+        match task.priority {
+            Priority::Foreground => task.make_runnable(),
+            Priority::Background => self.background.borrow_mut().push_back(task),
+        }
+    }
+}
+
+pub(super) struct TaskWaker {
+    /// glommio's waker. On another thread it would notify glommio's reactor, which does not run.
+    inner: Waker,
+    priority: Priority,
+    home: Weak<Mailbox<Message>>,
+    /// In the mailbox, or among the waiting background tasks.
+    is_queued: AtomicBool,
+}
+
+impl TaskWaker {
+    /// The task's scheduler, if this is its thread.
+    fn local_scheduler(&self) -> Option<Rc<Scheduler>> {
+        Scheduler::current().filter(|here| ptr::eq(&*here.mailbox, self.home.as_ptr()))
+    }
+
+    fn make_runnable(&self) {
+        // A swap, so that the task sees the writes of a thread that found the flag set.
+        self.is_queued.swap(false, Ordering::AcqRel);
+        self.inner.wake_by_ref();
+    }
+}
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        match self.local_scheduler() {
+            Some(_) if self.priority == Priority::Foreground => self.inner.wake_by_ref(),
+            _ if self.is_queued.swap(true, Ordering::AcqRel) => {}
+            Some(scheduler) => scheduler.enqueue(self),
+            None => {
+                if let Some(home) = self.home.upgrade() {
+                    home.send(Message::Wake(self));
+                }
+            }
+        }
+    }
+}
+
+impl Drop for TaskWaker {
+    fn drop(&mut self) {
+        if self.local_scheduler().is_none()
+            && let Some(home) = self.home.upgrade()
+        {
+            let inner = mem::replace(&mut self.inner, Waker::noop().clone());
+            home.send(Message::Drop(inner));
+        }
+    }
+}
+
+/// The future of a task, as glommio gets it.
+pub(super) struct Scheduled<F> {
+    future: F,
+    task: TaskState,
+}
+
+struct TaskState {
+    priority: Priority,
+    /// Weak, so that glommio can drop a detached task that nothing can wake.
+    waker: Weak<TaskWaker>,
+}
+
+impl<F> Scheduled<F> {
+    pub fn new(future: F, priority: Priority) -> Self {
+        let waker = Weak::new();
+        Self {
+            future,
+            task: TaskState { priority, waker },
+        }
+    }
+}
+
+impl<F: Future> Future for Scheduled<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        // SAFETY: `future` is never moved, and is only used pinned.
+        let (future, task) = unsafe {
+            let this = self.get_unchecked_mut();
+            (Pin::new_unchecked(&mut this.future), &mut this.task)
+        };
+        match task.start_slice(cx.waker()) {
+            Some(slice) => future.poll(&mut Context::from_waker(&slice.waker)),
+            None => Poll::Pending,
+        }
+    }
+}
+
+impl TaskState {
+    /// `None` if the executor is exiting.
+    fn start_slice(&mut self, inner: &Waker) -> Option<Slice> {
+        let scheduler = Scheduler::current().expect("a task runs inside its executor");
+        if scheduler.is_closed.get() {
+            // Leaks the task, like all tasks that are waiting at the exit.
+            mem::forget(inner.clone());
+            return None;
+        }
+        scheduler.run_count.update(|count| count + 1);
+        let waker = self.waker.upgrade().unwrap_or_else(|| {
+            let waker = Arc::new(TaskWaker {
+                inner: inner.clone(),
+                priority: self.priority,
+                home: Arc::downgrade(&scheduler.mailbox),
+                is_queued: AtomicBool::new(false),
+            });
+            self.waker = Arc::downgrade(&waker);
+            waker
+        });
+        let is_nested = RUNNING.get().is_some();
+        if !is_nested {
+            RUNNING.set(Some((self.priority, Instant::now())));
+        }
+        Some(Slice {
+            scheduler,
+            waker: waker.into(),
+            is_nested,
+        })
+    }
+}
+
+impl Drop for TaskState {
+    /// Dropping a cancelled task may wake other tasks.
+    fn drop(&mut self) {
+        if let Some(scheduler) = Scheduler::current() {
+            scheduler.run_count.update(|count| count + 1);
+        }
+    }
+}
+
+/// One poll of a task.
+struct Slice {
+    scheduler: Rc<Scheduler>,
+    waker: Waker,
+    /// The first poll of a task runs inside `spawn_local`, in the slice of the caller.
+    is_nested: bool,
+}
+
+impl Drop for Slice {
+    fn drop(&mut self) {
+        if !self.is_nested
+            && let Some((Priority::Background, started)) = RUNNING.take()
+        {
+            let pause = (started.elapsed() * (FOREGROUND_WEIGHT + 1)).min(BACKGROUND_PAUSE_MAX);
+            self.scheduler.background_due.update(|due| due + pause);
+        }
+    }
+}

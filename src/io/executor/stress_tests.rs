@@ -1,0 +1,341 @@
+//! Stress tests of the event loop and the ring, which the simulation replaces. Each runs with every fallback for older kernels.
+
+use std::cell::Cell;
+use std::future::{pending, poll_fn};
+use std::io::{IoSlice, Write};
+use std::net::{Ipv4Addr, Shutdown, TcpStream};
+use std::path::Path;
+use std::rc::Rc;
+use std::sync::mpsc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+use std::{fs, thread};
+
+use futures_lite::future::{self, poll_once};
+use rand::rngs::StdRng;
+use rand::{RngExt, SeedableRng};
+
+use super::runtime::Runtime;
+use super::scheduler::Scheduler;
+use super::*;
+use crate::chunk::{Chunk, ChunkPool};
+use crate::disk::{LogFile, OpenMode, test_directory};
+use crate::mesh::foreign_lane;
+use crate::net::{Connection, bind};
+use crate::oneshot::oneshot;
+use crate::random::test_seed;
+use crate::ring::readiness::Readiness;
+use crate::ring::{Features, Ring};
+use corelog_base::model::FilePosition;
+
+const PAGE: u64 = 4096;
+const MOMENT: Duration = Duration::from_millis(1);
+
+/// Runs `test` with the features of Linux 5.8, 5.11, 5.15, 5.19 and 6.15. A lost wake-up makes it hang, which fails it.
+fn for_each_kernel(test: fn(Runtime)) {
+    for age in 0..5 {
+        let features = Features {
+            timeout_argument: age > 0,
+            worker_limit: age > 1,
+            cooperative: age > 2,
+            no_iowait: age > 3,
+        };
+        let (done, is_done) = mpsc::channel();
+        thread::spawn(move || {
+            test(Runtime::new("stress", features).unwrap());
+            done.send(())
+        });
+        assert_eq!(
+            is_done.recv_timeout(Duration::from_secs(300)),
+            Ok(()),
+            "{features:?}"
+        );
+    }
+}
+
+/// Completes when only the poll of the mailbox is left.
+async fn until_ring_is_empty() {
+    sleep(MOMENT).await;
+    while Ring::current().entry_count() > 1 {
+        sleep(MOMENT).await;
+    }
+}
+
+async fn socket_pair() -> (Connection, TcpStream) {
+    let listener = bind((Ipv4Addr::LOCALHOST, 0).into(), 1)
+        .unwrap()
+        .remove(0)
+        .open();
+    let peer = TcpStream::connect(listener.local_addr()).unwrap();
+    peer.set_nodelay(true).unwrap();
+    (listener.accept().await.unwrap().into_connection(), peer)
+}
+
+fn page_of(pool: &ChunkPool, byte: u8) -> Chunk {
+    let mut chunk = pool.take(PAGE as usize);
+    chunk.append(&[byte; PAGE as usize]);
+    chunk.freeze()
+}
+
+fn descriptor_count(path: &Path) -> usize {
+    let path = path.canonicalize().unwrap();
+    let descriptors = fs::read_dir("/proc/self/fd").unwrap().flatten();
+    descriptors
+        .filter(|entry| fs::read_link(entry.path()).is_ok_and(|target| target == path))
+        .count()
+}
+
+#[test]
+fn no_wake_up_is_lost_while_an_executor_falls_asleep() {
+    for_each_kernel(|runtime| {
+        let ((to_echo, mut requests), (to_main, mut echoes)) = (foreign_lane(1), foreign_lane(1));
+        let echo = spawn("echo", Core::Unpinned, || {
+            spawn_background(async move {
+                while let Some(number) = requests.recv().await {
+                    to_main.try_send(number).unwrap();
+                }
+            })
+        });
+        runtime.run(async move {
+            let mut random = StdRng::seed_from_u64(test_seed());
+            for number in 0..5_000 {
+                to_echo.try_send(number).unwrap();
+                (0..random.random_range(0..1_000)).for_each(|_| std::hint::spin_loop());
+                assert_eq!(echoes.recv().await, Some(number));
+            }
+        });
+        echo.unwrap().join();
+    });
+}
+
+#[test]
+fn a_task_survives_more_wakers_and_wake_ups_than_fit_into_16_bits() {
+    for_each_kernel(|runtime| {
+        let mut is_woken = false;
+        runtime.run(poll_fn(|cx| {
+            if std::mem::replace(&mut is_woken, true) {
+                return Poll::Ready(());
+            }
+            let wakers = vec![cx.waker().clone(); 100_000];
+            thread::spawn(|| wakers.into_iter().for_each(|waker| waker.wake()))
+                .join()
+                .unwrap();
+            Poll::Pending
+        }));
+    });
+}
+
+#[test]
+fn the_executor_does_not_sleep_while_cancelled_tasks_wake_others() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let (sender, dropped) = oneshot::<()>();
+            let mut chain = spawn_local(async {
+                let _held = sender;
+                pending::<()>().await;
+            });
+            for _ in 0..100 {
+                chain = spawn_local(chain);
+            }
+            drop(chain);
+            assert!(dropped.await.is_err());
+        });
+    });
+}
+
+#[test]
+fn a_detached_task_is_dropped_when_another_thread_drops_its_last_waker() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let (sender, dropped) = oneshot::<()>();
+            let task = spawn_local(poll_fn(move |cx| {
+                let (_held, waker) = (&sender, cx.waker().clone());
+                thread::spawn(move || {
+                    thread::sleep(MOMENT);
+                    drop(waker);
+                });
+                Poll::<()>::Pending
+            }));
+            task.detach();
+            assert!(dropped.await.is_err());
+        });
+    });
+}
+
+#[test]
+fn busy_tasks_of_either_priority_starve_nothing_and_do_not_prevent_the_exit() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let spin = async || loop {
+                yield_if_needed().await;
+            };
+            spawn_local(spin()).detach();
+            spawn_background(spin()).detach();
+            let work = async || {
+                sleep(MOMENT).await;
+                let directory = crate::blocking::run(test_directory).await;
+                LogFile::open(&directory.path().join("log"), OpenMode::CreateNew)
+                    .await
+                    .is_ok()
+            };
+            assert_eq!(
+                future::zip(work(), spawn_background(work())).await,
+                (true, true)
+            );
+        });
+    });
+}
+
+#[test]
+fn timers_never_fire_early_and_dropped_timers_leave_nothing() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let mut random = StdRng::seed_from_u64(test_seed());
+            let start = |_| {
+                let duration = Duration::from_micros(random.random_range(0..20_000));
+                spawn_local(timeout(Duration::MAX, async move {
+                    let started = Instant::now();
+                    sleep(duration).await;
+                    started.elapsed() >= duration
+                }))
+            };
+            for task in (0..2_000).map(start).collect::<Vec<_>>() {
+                assert_eq!(task.await, Ok(true));
+            }
+            until_ring_is_empty().await;
+        });
+    });
+}
+
+#[test]
+fn more_operations_than_both_queues_hold_all_complete_or_are_cancelled() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let (reader, mut writer) = std::io::pipe().unwrap();
+            let mut polls: Vec<_> = (0..6_000).map(|_| Readiness::to_read(&reader)).collect();
+            sleep(MOMENT).await;
+            polls.truncate(3_000);
+            while Ring::current().entry_count() > 3_001 {
+                sleep(MOMENT).await;
+            }
+            for poll in &mut polls {
+                assert!(poll_once(poll).await.is_none());
+            }
+            writer.write_all(b"x").unwrap();
+            for poll in polls {
+                poll.await;
+            }
+            until_ring_is_empty().await;
+        });
+    });
+}
+
+#[test]
+fn abandoned_file_operations_finish_and_leak_nothing() {
+    for_each_kernel(|runtime| {
+        let (directory, pool) = (test_directory(), ChunkPool::new(1 << 20));
+        let path = directory.path().join("log");
+        runtime.run(async {
+            let file = LogFile::open(&path, OpenMode::CreateNew).await.unwrap();
+            file.allocate(600 * PAGE).await.unwrap();
+            for page in 0..600 {
+                let position = FilePosition(page * PAGE);
+                assert!(poll_once(file.read(position, 100)).await.is_none());
+                assert!(
+                    poll_once(file.write(&page_of(&pool, page as u8), position))
+                        .await
+                        .is_none()
+                );
+                if page % 50 == 0 {
+                    let mut open = Box::pin(LogFile::open(&path, OpenMode::ReadOnly));
+                    assert!(poll_once(&mut open).await.is_none());
+                    // The last ones are dropped after their completion.
+                    sleep(MOMENT * u32::from(page > 400)).await;
+                }
+            }
+            drop(file);
+            until_ring_is_empty().await;
+        });
+        assert_eq!((pool.bytes_in_use(), descriptor_count(&path)), (0, 0));
+        let expected = (0..600).flat_map(|page| [page as u8; PAGE as usize]);
+        assert!(fs::read(path).unwrap().into_iter().eq(expected));
+    });
+}
+
+#[test]
+fn an_executor_exits_although_a_write_hangs_and_never_reuses_its_buffer() {
+    for_each_kernel(|runtime| {
+        let (pool, (_reader, writer)) = (ChunkPool::new(1 << 20), std::io::pipe().unwrap());
+        let pipe = std::sync::Arc::new(writer.into());
+        runtime.run(async {
+            for _ in 0..300 {
+                poll_once(crate::ring::file::write(&pipe, &page_of(&pool, 1), 0)).await;
+            }
+        });
+        assert!(pool.bytes_in_use() > 0);
+    });
+}
+
+#[test]
+fn reads_that_time_out_lose_no_byte() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let (connection, mut peer) = socket_pair().await;
+            let sent: Vec<u8> = (0..50_000_u32).map(|index| (index % 251) as u8).collect();
+            let expected = sent.clone();
+            thread::spawn(move || {
+                for piece in sent.chunks(100) {
+                    peer.write_all(piece).unwrap();
+                    thread::sleep(Duration::from_micros(20));
+                }
+            });
+            let ((mut reader, _writer), mut received) = (connection.split(), Vec::new());
+            let (mut random, mut buffer) = (StdRng::seed_from_u64(test_seed()), [0; 150]);
+            loop {
+                let limit = Duration::from_micros(random.random_range(0..100));
+                match timeout(limit, reader.read(&mut buffer))
+                    .await
+                    .map(Result::unwrap)
+                {
+                    Ok(0) => break,
+                    Ok(bytes) => received.extend_from_slice(&buffer[..bytes]),
+                    Err(Elapsed) => {}
+                }
+            }
+            assert!(received == expected);
+        });
+    });
+}
+
+#[test]
+fn a_full_socket_whose_peer_has_finished_sending_does_not_spin() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let (connection, peer) = socket_pair().await;
+            peer.shutdown(Shutdown::Write).unwrap();
+            let ((_reader, mut writer), sends) = (connection.split(), Rc::new(Cell::new(0)));
+            let bytes = vec![0; 64 << 20];
+            let parts = &mut [IoSlice::new(&bytes)];
+            let writing = writer.write_all(parts, || sends.update(|count| count + 1));
+            assert!(timeout(100 * MOMENT, writing).await.is_err());
+            // Each pause of 2 ms polls the task twice.
+            assert!(Scheduler::current().unwrap().run_count() < 2 * sends.get() + 200);
+        });
+    });
+}
+
+#[test]
+fn a_dropped_listener_frees_its_port_at_once() {
+    for_each_kernel(|runtime| {
+        runtime.run(async {
+            let listener = bind((Ipv4Addr::LOCALHOST, 0).into(), 1)
+                .unwrap()
+                .remove(0)
+                .open();
+            let address = listener.local_addr();
+            assert!(timeout(MOMENT, listener.accept()).await.is_err());
+            drop(listener);
+            bind(address, 1).unwrap();
+        });
+    });
+}

@@ -1,0 +1,112 @@
+//! Timers. Setting or dropping one costs no system call: the first deadline becomes the timeout of the executor's sleep.
+
+use std::collections::BTreeMap;
+use std::future::Future;
+use std::pin::Pin;
+use std::rc::{Rc, Weak};
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use super::Ring;
+
+/// The longest sleep of an executor. It sleeps again after that.
+const SLEEP_MAX: Duration = Duration::from_secs(3600);
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct Key {
+    /// Since the ring was created.
+    due_ns: u64,
+    sequence: u64,
+}
+
+pub(super) struct Timers {
+    started: Instant,
+    set_count: u64,
+    /// A timer leaves when it is due or dropped.
+    waiting: BTreeMap<Key, Waker>,
+}
+
+fn saturating_ns(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}
+
+impl Timers {
+    pub fn new() -> Self {
+        Self {
+            started: Instant::now(),
+            set_count: 0,
+            waiting: BTreeMap::new(),
+        }
+    }
+
+    pub fn until_first(&self) -> Duration {
+        self.waiting.keys().next().map_or(SLEEP_MAX, |first| {
+            let due = Duration::from_nanos(first.due_ns);
+            due.saturating_sub(self.started.elapsed()).min(SLEEP_MAX)
+        })
+    }
+
+    pub fn take_due(&mut self, now: Instant) -> Option<Waker> {
+        let first = self.waiting.first_entry()?;
+        (first.key().due_ns <= saturating_ns(now - self.started)).then(|| first.remove())
+    }
+
+    #[cfg(test)]
+    pub fn count(&self) -> usize {
+        self.waiting.len()
+    }
+}
+
+/// Completes in the first poll of the ring after its deadline.
+#[derive(Debug)]
+pub struct Timer {
+    ring: Weak<Ring>,
+    key: Key,
+}
+
+impl Timer {
+    pub fn after(duration: Duration) -> Self {
+        Self::new(|now_ns| now_ns.saturating_add(saturating_ns(duration)))
+    }
+
+    pub fn at_multiple_of(period: Duration) -> Self {
+        Self::new(|now_ns| (now_ns + 1).next_multiple_of(saturating_ns(period)))
+    }
+
+    fn new(due_ns: impl FnOnce(u64) -> u64) -> Self {
+        let ring = Ring::current();
+        let mut timers = ring.timers.borrow_mut();
+        timers.set_count += 1;
+        let key = Key {
+            due_ns: due_ns(saturating_ns(timers.started.elapsed())),
+            sequence: timers.set_count,
+        };
+        timers.waiting.insert(key, Waker::noop().clone());
+        Self {
+            ring: Rc::downgrade(&ring),
+            key,
+        }
+    }
+}
+
+impl Future for Timer {
+    type Output = ();
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
+        let ring = self.ring.upgrade().expect("the timer's executor runs");
+        let mut timers = ring.timers.borrow_mut();
+        let Some(waker) = timers.waiting.get_mut(&self.key) else {
+            return Poll::Ready(());
+        };
+        waker.clone_from(cx.waker());
+        Poll::Pending
+    }
+}
+
+impl Drop for Timer {
+    fn drop(&mut self) {
+        if let Some(ring) = self.ring.upgrade() {
+            let _waker = ring.timers.borrow_mut().waiting.remove(&self.key);
+        }
+    }
+}

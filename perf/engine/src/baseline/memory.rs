@@ -22,7 +22,7 @@ pub fn measure(each: Duration) -> MemoryBaseline {
             black_box(&mut target[..]).copy_from_slice(black_box(&source))
         }),
         crc32c_gb_per_s: gb_per_s(each, CRC_BYTES, || {
-            black_box(crc_fast::crc32_iscsi(black_box(&source[..CRC_BYTES])));
+            black_box(crc32c::crc32c(black_box(&source[..CRC_BYTES])));
         }),
     }
 }

@@ -86,7 +86,7 @@ impl<'a> Batch<'a> {
                 base_offset: *base_offset,
                 magic: *magic,
             }),
-            _ if crc_fast::crc32_iscsi(&self.bytes[CRC_COVERS_FROM..]) != self.crc => {
+            _ if crc32c::crc32c(&self.bytes[CRC_COVERS_FROM..]) != self.crc => {
                 Err(BatchError::Crc {
                     base_offset: self.base_offset,
                 })

@@ -75,7 +75,7 @@ impl BatchEncoder {
         let length = (slot.len() - LENGTH_COUNTS_FROM) as i32;
         slot[LENGTH_AT..LENGTH_AT + 4].copy_from_slice(&length.to_be_bytes());
         slot[ATTRIBUTES_AT + 1] |= self.compressor.codec().in_attributes() as u8;
-        let crc = crc_fast::crc32_iscsi(&slot[CRC_COVERS_FROM..]);
+        let crc = crc32c::crc32c(&slot[CRC_COVERS_FROM..]);
         slot[CRC_AT..CRC_AT + 4].copy_from_slice(&crc.to_be_bytes());
         slot.len()
     }

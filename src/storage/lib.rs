@@ -25,6 +25,7 @@ pub mod producers;
 pub mod reading;
 pub mod recovery;
 pub mod retention;
+mod search;
 pub mod segment;
 pub mod snapshot;
 pub mod transactions;

@@ -4,7 +4,7 @@
 pub const I32_BYTES_MAX: usize = 5;
 
 /// Reads an `i32` of 1 to 5 bytes at the front of `rest` and moves past it. `None`: cut short, or longer than an `i32` can be.
-#[inline]
+#[inline(always)]
 pub fn read_i32(rest: &mut &[u8]) -> Option<i32> {
     match **rest {
         [first, ..] if first < 0x80 => {
@@ -25,7 +25,7 @@ pub fn read_i32(rest: &mut &[u8]) -> Option<i32> {
 pub const I64_BYTES_MAX: usize = 10;
 
 /// Reads an `i64` of 1 to 10 bytes at the front of `rest` and moves past it. `None`: cut short, or longer than an `i64` can be.
-#[inline]
+#[inline(always)]
 pub fn read_i64(rest: &mut &[u8]) -> Option<i64> {
     match **rest {
         [first, ..] if first < 0x80 => {

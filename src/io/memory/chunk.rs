@@ -253,6 +253,7 @@ impl ChunkSlice {
 impl Deref for ChunkSlice {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
         // SAFETY: the range was appended before this slice was made, and appended bytes never change.
         unsafe {

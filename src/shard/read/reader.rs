@@ -439,6 +439,7 @@ impl Reader {
     }
 
     fn count_tail_read(&self, run: &ByteRun) {
+        self.context.cache().on_tail_read(run.len());
         let metrics = self.context.metrics();
         metrics.count(Counter::TailReadBytes, run.len() as u64);
         metrics.count(Counter::CacheTailHits, u64::from(!run.is_empty()));

@@ -106,8 +106,12 @@ impl CacheShare {
         self.own_bytes.max(assured_bytes)
     }
 
+    pub(super) fn grows_unconditionally(&self) -> bool {
+        self.own_bytes < UNCONDITIONAL_BYTES_PER_SHARD
+    }
+
     pub fn may_grow(&self) -> bool {
-        self.own_bytes < UNCONDITIONAL_BYTES_PER_SHARD || (self.budget.0.has_resident_memory)()
+        self.grows_unconditionally() || (self.budget.0.has_resident_memory)()
     }
 
     pub fn add(&mut self, bytes: usize) {

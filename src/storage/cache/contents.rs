@@ -30,6 +30,16 @@ use corelog_io::reached::Reached;
 /// Entries that one call evicts. A larger excess is left to the next call.
 const EVICTIONS_PER_STEP_MAX: usize = 256;
 
+/// While consumers keep up, a large cache grows by only this part of what is written. New memory can cost as much CPU as all other work
+/// on its bytes, and it would hold records that were already read.
+const CONSUMED_GROWTH_PART: usize = 8;
+
+/// Reads beyond this do not slow the growth, so that it resumes soon after the consumers stop.
+const CONSUMED_BYTES_MAX: usize = 64 * 1024 * 1024;
+
+/// More than the largest entry.
+const HEADROOM_BYTES_MAX: usize = 4 * 1024 * 1024;
+
 /// The heap memory that describes a block.
 const BLOCK_OVERHEAD_BYTES: usize = 1024;
 
@@ -55,6 +65,10 @@ struct Contents {
     /// Every log that has chunks here, by the stamp of its oldest chunk.
     tails: BTreeMap<Stamp, TailCache>,
     tail_bytes: usize,
+    /// Recent writes that consumers have read, less what was admitted since.
+    consumed_bytes: usize,
+    /// What the last eviction freed beyond its need. Without it, entries of mixed sizes would shrink a cache that only stops growing.
+    headroom_bytes: usize,
     packer: Packer,
     blocks: BTreeMap<BlockKey, Entry>,
     /// Indexed by [`Kind`].
@@ -100,6 +114,8 @@ impl Cache {
             last_stamp: Stamp::default(),
             tails: BTreeMap::new(),
             tail_bytes: 0,
+            consumed_bytes: 0,
+            headroom_bytes: 0,
             packer: Packer::new(pool),
             blocks: BTreeMap::new(),
             queues: Default::default(),
@@ -120,7 +136,19 @@ impl Cache {
             contents.tails.insert(stamp, tail.clone());
         }
         contents.tail_bytes += bytes;
-        contents.grow(bytes);
+        let consumed_bytes = contents.consumed_bytes.min(bytes);
+        contents.consumed_bytes -= consumed_bytes;
+        contents.grow(
+            bytes,
+            bytes - consumed_bytes + consumed_bytes / CONSUMED_GROWTH_PART,
+        );
+    }
+
+    /// A consumer has read this much of the recent writes.
+    #[doc(hidden)]
+    pub fn on_tail_read(&self, bytes: usize) {
+        let consumed_bytes = &mut self.0.borrow_mut().consumed_bytes;
+        *consumed_bytes = (*consumed_bytes + bytes).min(CONSUMED_BYTES_MAX);
     }
 
     /// Replaces any block with the same key.
@@ -129,7 +157,7 @@ impl Cache {
         contents.remove_block(block.key());
         let bytes = cost_bytes(&block);
         contents.enqueue(block, Kind::Ahead);
-        contents.grow(bytes);
+        contents.grow(bytes, bytes);
     }
 
     pub fn block(&self, key: BlockKey) -> Option<Rc<Block>> {
@@ -249,15 +277,21 @@ impl Contents {
         entry.filter(|entry| Rc::ptr_eq(&entry.block, block))
     }
 
-    /// Counts `bytes` that were just added, and makes room for them.
-    fn grow(&mut self, bytes: usize) {
-        let ceiling_bytes = if self.share.may_grow() {
-            usize::MAX
+    /// Counts `bytes` that were just added, and makes room for them. A large cache grows by at most `wanted_bytes`.
+    fn grow(&mut self, bytes: usize, wanted_bytes: usize) {
+        let growth_bytes = if self.share.grows_unconditionally() {
+            bytes
+        } else if self.share.may_grow() {
+            wanted_bytes
         } else {
-            self.share.own_bytes()
+            0
         };
+        let ceiling_bytes = self.share.own_bytes() + self.headroom_bytes + growth_bytes;
         self.share.add(bytes);
         self.evict_down_to(ceiling_bytes);
+        self.headroom_bytes = ceiling_bytes
+            .saturating_sub(self.share.own_bytes())
+            .min(HEADROOM_BYTES_MAX);
         self.share.recall_loans();
     }
 

@@ -14,6 +14,7 @@ use super::contents::Stamp;
 use super::packer::{Charge, Packer};
 use crate::appender::{FrozenChunk, SegmentBytes};
 use crate::reading::byte_run::ByteRun;
+use crate::search::partition_point_from_end;
 use corelog_base::model::{FilePosition, Offset};
 
 /// The heap memory that describes a piece.
@@ -53,8 +54,9 @@ impl TailCache {
         read: impl FnOnce(&mut dyn Iterator<Item = SegmentBytes>) -> T,
     ) -> T {
         let pieces = &self.0.borrow().pieces;
-        let first =
-            pieces.partition_point(|piece| (piece.segment, piece.end()) <= (segment, position));
+        let first = partition_point_from_end(pieces.len(), |at| {
+            (pieces[at].segment, pieces[at].end()) <= (segment, position)
+        });
         read(&mut pieces.range(first..).cloned())
     }
 

@@ -178,6 +178,28 @@ fn a_large_cache_does_not_grow_without_resident_memory() {
 }
 
 #[test]
+fn a_large_cache_grows_slowly_while_consumers_keep_up_and_still_fills() {
+    let (cache, tail) = (
+        cache_of(&CacheBudget::new(600 * MIB, 1)),
+        TailCache::default(),
+    );
+    let write_and_consume = |mib: Range<usize>| {
+        for at in mib {
+            cache.on_tail_read(2 * MIB);
+            write(&cache, &tail, 0, at..at + 1);
+        }
+        cached_mib(&tail)
+    };
+    assert!((355..=357).contains(&write_and_consume(0..1_056)));
+    write(&cache, &tail, 0, 1_056..1_220);
+    assert!(
+        (463..=466).contains(&cached_mib(&tail)),
+        "a backlog is kept"
+    );
+    assert_eq!(write_and_consume(1_220..3_000), 599);
+}
+
+#[test]
 fn deleted_segments_and_logs_leave_the_cache() {
     let (cache, tail) = (
         cache_of(&CacheBudget::new(100 * MIB, 1)),

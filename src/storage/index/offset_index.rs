@@ -1,3 +1,4 @@
+use crate::search::partition_point_from_end;
 use corelog_base::model::{FilePosition, Offset};
 
 /// Bytes of one entry of an `.index` file.
@@ -118,9 +119,9 @@ impl OffsetIndex {
     ///
     /// The reader checks that the batch there really ends at the entry's offset: an index is not covered by a checksum.
     pub fn lookup(&self, offset: Offset) -> OffsetIndexEntry {
-        let below = self
-            .entries
-            .partition_point(|entry| i64::from(entry.0) <= offset.since(self.base_offset));
+        let below = partition_point_from_end(self.entries.len(), |at| {
+            i64::from(self.entries[at].0) <= offset.since(self.base_offset)
+        });
         let start = OffsetIndexEntry {
             offset: self.base_offset,
             position: FilePosition::ZERO,

@@ -11,14 +11,15 @@
 //! ```
 //!
 //! The excess waits here and not in the device, where a journal write would queue after it. Appends earn extra compaction and deletion,
-//! so that both speed up with the producers. Nothing here measures the disk's speed.
+//! so that both speed up with the producers. No rate depends on the disk's speed; only the interval of early syncs does.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use crate::log_dir::LogDir;
 use crate::paid_until::Background;
 use crate::slots::{Slot, Slots};
+use crate::sync_interval::SyncInterval;
 use corelog_base::config::{DiskRates, ThrottleSide};
 use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::executor;
@@ -64,6 +65,7 @@ pub struct DiskScheduler {
     catch_up_writes: Slots,
     earned_compaction_bytes: Cell<u64>,
     earned_deletion_bytes: Cell<u64>,
+    sync_interval: RefCell<SyncInterval>,
     served_count: Cell<u64>,
     /// The last `served_count` that `is_busy` saw, and when it first saw it.
     last_served: Cell<Option<(u64, Monotonic)>>,
@@ -79,6 +81,7 @@ impl DiskScheduler {
             catch_up_writes: Slots::new(CATCH_UP_WRITES_MAX),
             earned_compaction_bytes: Cell::new(0),
             earned_deletion_bytes: Cell::new(0),
+            sync_interval: RefCell::new(SyncInterval::new()),
             served_count: Cell::new(0),
             last_served: Cell::new(None),
         }
@@ -106,6 +109,19 @@ impl DiskScheduler {
             let bytes = COMPACTION_BYTES_PER_APPENDED_BYTE * size_bytes as u64;
             earn(&self.earned_compaction_bytes, bytes);
         }
+    }
+
+    /// The bytes between two early syncs that suit the disk now.
+    pub(crate) fn sync_interval_bytes(&self) -> u64 {
+        self.sync_interval.borrow().bytes()
+    }
+
+    pub(crate) fn on_write_completed(&self, took: Duration, now: Monotonic) {
+        self.sync_interval.borrow_mut().on_write(took, now);
+    }
+
+    pub(crate) fn on_early_sync_completed(&self, took: Duration) {
+        self.sync_interval.borrow_mut().on_early_sync(took);
     }
 
     pub fn admits_write_back(&self) -> bool {

@@ -181,6 +181,7 @@ fn publish_gauges(parts: &Parts) {
         (Gauge::FilesOpen, context.files().len()),
         (Gauge::LogDirectoriesOffline, is_offline.into()),
         (Gauge::MeshQueueMessages, context.router().untaken_count()),
+        (Gauge::FlushAheadBytes, parts.syncer.ahead_bytes() as usize),
         (Gauge::WriteBackBytes, parts.write_back.held_bytes()),
         (Gauge::Partitions, parts.table.open_count()),
         (Gauge::PartitionsNotOpen, parts.table.pending_count()),

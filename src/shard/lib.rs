@@ -43,6 +43,7 @@ pub mod send_turns;
 pub mod session_watch;
 pub mod shared_high_watermarks;
 mod slots;
+mod sync_interval;
 #[cfg(test)]
 mod test_shard;
 #[cfg(test)]

@@ -115,6 +115,17 @@ pub struct BrokerConfig {
 }
 
 impl BrokerConfig {
+    /// `None` if the shards choose the interval.
+    #[doc(hidden)]
+    pub fn explicit_flush_ahead_bytes(&self) -> Option<u64> {
+        const NAME: &str = "log.flush.ahead.bytes";
+        // A program may also have assigned the field.
+        let is_assigned =
+            Values::new(&self.layers).number(NAME).ok() != Some(self.flush_ahead_bytes);
+        (is_assigned || self.layers.explicit(NAME).next().is_some())
+            .then_some(self.flush_ahead_bytes)
+    }
+
     /// From the properties file and `--set` alone. They were checked one by one (`load`); what two settings must agree on is
     /// checked here.
     pub fn from_file_settings(file: Overrides) -> Result<Self, ConfigError> {

@@ -236,8 +236,8 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
          commits. A value below log.dirs.high.watermark is raised to it. Kafka has no such config.",
     ),
     Setting::long("log.flush.ahead.bytes", "33554432").at_least(65536).bytes().doc(
-        "After this many written bytes, a shard starts a background sync before flush.ms is over. Lower it to 262144 if the disk stalls \
-         writes while it flushes its cache. Low values cost IOPS and so raise the latency on cloud volumes. Kafka has no such config.",
+        "After this many written bytes, a shard starts a background sync before flush.ms is over. Unless this config is set, each shard \
+         chooses a value between 1 MiB and this default from the latencies of its writes and syncs. Kafka has no such config.",
     ),
     Setting::long("log.flush.interval.messages", "9223372036854775807")
         .high()

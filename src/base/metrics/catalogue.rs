@@ -138,6 +138,7 @@ catalogue! {
         CacheBlockBytes => ("cache_block_bytes", "Cache memory that holds blocks read from disk"),
         CacheLimitBytes => ("cache_limit_bytes", "This shard's share of the cache's limit, which falls under memory pressure; a shard may \
              borrow what others leave unused"),
+        FlushAheadBytes => ("flush_ahead_bytes", "Bytes between two background syncs: log.flush.ahead.bytes, or the value chosen for the disk"),
         WriteBackBytes => ("write_back_bytes", "Memory that holds records which are not in their segments yet"),
         JournalSizeBytes => ("journal_size_bytes", "Size of this shard's journal; 0 if the shard runs without one"),
         JournalUsedBytes => ("journal_used_bytes", "Part of this shard's journal that is not free for reuse"),

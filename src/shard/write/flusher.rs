@@ -126,9 +126,12 @@ impl Flusher {
     fn visit(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if uncovered_bytes(partition) > 0 {
             if !self.covers_without_journal(partition) {
-                let bypass_bytes = self.bypass_bytes(partition);
-                let mut replica = partition.replica.borrow_mut();
-                replica.log_mut().bypass_full_chunks(bypass_bytes);
+                // A caching partition waits only for memory. After a bypass, its acks would wait until its whole backlog is written.
+                if !self.caching.applies_to(partition) {
+                    let bypass_bytes = self.bypass_bytes(partition);
+                    let mut replica = partition.replica.borrow_mut();
+                    replica.log_mut().bypass_full_chunks(bypass_bytes);
+                }
                 self.unjournaled.add(partition);
             }
             partition.streams.call();

@@ -239,7 +239,9 @@ impl Journal {
             }
         }
         let (metrics, size_bytes) = (self.context.metrics(), chunk.padded_len());
-        let took = self.context.clock().monotonic().since(started);
+        let now = self.context.clock().monotonic();
+        let took = now.since(started);
+        self.context.disk().on_write_completed(took, now);
         metrics.record_disk_write(size_bytes, took.as_nanos() as u64);
         metrics.count(Counter::JournalWrites, 1);
         metrics.count(Counter::JournalWriteBytes, size_bytes as u64);

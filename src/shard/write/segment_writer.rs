@@ -70,6 +70,9 @@ impl SegmentWriter {
         self.context
             .metrics()
             .record_disk_write(size_bytes, now.since(started).as_nanos() as u64);
+        self.context
+            .disk()
+            .on_write_completed(now.since(started), now);
         if partition.is_gone() {
             return;
         }

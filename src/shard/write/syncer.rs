@@ -81,8 +81,10 @@ pub struct Syncer {
     unsynced_bytes: Cell<u64>,
     /// When the last sync ahead of its time was asked for.
     last_ahead: Cell<Option<Monotonic>>,
-    /// `log.flush.ahead.bytes`
-    ahead_bytes: u64,
+    /// `log.flush.ahead.bytes`, if it is set.
+    configured_ahead_bytes: Option<u64>,
+    /// The next round is an early sync after a whole interval.
+    is_early_round: Cell<bool>,
     is_running: Cell<bool>,
 }
 
@@ -102,7 +104,8 @@ impl Syncer {
             unsynced: Schedule::new(Deadline::Sync),
             unsynced_bytes: Cell::new(0),
             last_ahead: Cell::new(None),
-            ahead_bytes: context.config().flush_ahead_bytes,
+            configured_ahead_bytes: context.config().explicit_flush_ahead_bytes(),
+            is_early_round: Cell::new(false),
             is_running: Cell::new(false),
         })
     }
@@ -182,14 +185,19 @@ impl Syncer {
         round.iter().for_each(|it| self.request(it));
     }
 
-    /// Requests a sync of the partition that is due next, once `log.flush.ahead.bytes` are written. Some devices stall all writes while
+    pub(crate) fn ahead_bytes(&self) -> u64 {
+        self.configured_ahead_bytes
+            .unwrap_or_else(|| self.context.disk().sync_interval_bytes())
+    }
+
+    /// Requests a sync of the partition that is due next, once `ahead_bytes` are written. Some devices stall all writes while
     /// they flush their cache, for longer the more it holds. But each sync also commits the file system's journal, which costs many writes.
     pub fn sync_ahead(self: &Rc<Self>, now: Monotonic, makes_way: bool) {
         let has_passed = |last| makes_way || now.since(last).as_millis() >= SYNC_AHEAD_INTERVAL_MS;
         let ahead_bytes = if makes_way {
-            self.ahead_bytes.min(CATCH_UP_SYNC_AHEAD_BYTES)
+            self.ahead_bytes().min(CATCH_UP_SYNC_AHEAD_BYTES)
         } else {
-            self.ahead_bytes
+            self.ahead_bytes()
         };
         if self.unsynced_bytes.get() < ahead_bytes
             || self.is_running.get()
@@ -199,6 +207,7 @@ impl Syncer {
         }
         if let Some((_, next)) = self.unsynced.first() {
             self.last_ahead.set(Some(now));
+            self.is_early_round.set(!makes_way);
             self.request(&next);
         }
     }
@@ -210,6 +219,8 @@ impl Syncer {
                 return self.is_running.set(false);
             }
             self.unsynced_bytes.set(0);
+            let clock = self.context.clock();
+            let early_since = self.is_early_round.take().then(|| clock.monotonic());
             let journal = self.journal.as_ref();
             let journal_end = journal.map(|it| it.ring().progress().written_below);
             let journal_end = journal_end.unwrap_or_default();
@@ -244,6 +255,10 @@ impl Syncer {
                 }
             }
             journal_sync.await;
+            if let Some(started) = early_since {
+                let took = clock.monotonic().since(started);
+                self.context.disk().on_early_sync_completed(took);
+            }
         }
     }
 

@@ -214,11 +214,37 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
         }
         let limit_bytes = shard.parts.context.memory().write_back_bytes;
         assert!((1..=limit_bytes / 1_000_000 + 1).contains(&acknowledged));
+        let next_write = partition.replica.borrow().log().next_urgency();
+        assert_eq!(
+            next_write,
+            Some(Urgency::Background),
+            "acks wait for memory, not for the whole backlog"
+        );
         shard.disk.set_faults(DiskFaults::default());
         assert_eq!(
             shard.produce(&partition, 10).await.unwrap(),
             Offset(count + 18)
         );
+    });
+}
+
+#[test]
+fn a_shard_syncs_rarely_only_while_its_writes_stall() {
+    TestShard::run(async |shard| {
+        let partition = shard.create("t", &[]).await;
+        for (stalls, interval_bytes) in [(0.0, 1 << 20), (1.0, 32 << 20), (0.0, 1 << 20)] {
+            let stall = Duration::from_millis(200);
+            shard.disk.set_faults(DiskFaults {
+                stalls,
+                stall,
+                ..DiskFaults::default()
+            });
+            for _ in 0..if stalls > 0.0 { 30 } else { 300 } {
+                shard.produce(&partition, 10).await.unwrap();
+                executor::sleep(Duration::from_millis(10)).await;
+            }
+            assert_eq!(shard.parts.syncer.ahead_bytes(), interval_bytes);
+        }
     });
 }
 

@@ -1,0 +1,228 @@
+//! Chooses how many bytes a shard writes between two early syncs, from the latencies of its writes and syncs.
+//!
+//! ```text
+//! observed in one window               the disk                                     the interval
+//! a sync takes far longer than writes  flushes a cache, and may stall writes        halves, so that each flush is short
+//! a sync takes as long as a few writes has nothing to flush                         doubles, which saves IOPS
+//! writes are stalled most of the time  is at its limit, and syncs use up its IOPS   is the longest for a while
+//! ```
+//!
+//! Long flushes also look like the last row. So the longest interval is held only for a limited time, which doubles while the stalls last.
+
+use std::time::Duration;
+
+use corelog_io::clock::Monotonic;
+
+/// A shorter interval costs more CPU than it saves latency.
+const INTERVAL_BYTES_MIN: u64 = 1 << 20;
+const INTERVAL_BYTES_MAX: u64 = 32 << 20;
+
+const WINDOW: Duration = Duration::from_millis(400);
+
+/// Committing the file system's journal takes about as long as this many writes. The rest of a sync is the flush.
+const WRITES_PER_SYNC: u32 = 4;
+const SHORT_FLUSH: Duration = Duration::from_micros(1_500);
+const LONG_FLUSH: Duration = Duration::from_millis(4);
+
+const STALLED_WRITE: Duration = Duration::from_millis(25);
+
+/// One stalled window may be a single hiccup.
+const STALLED_WINDOWS_UNTIL_HOLD: u32 = 2;
+const HOLD_MIN: Duration = Duration::from_secs(16);
+const HOLD_MAX: Duration = Duration::from_secs(128);
+
+/// A hold ends early after this many windows in a row without such stalls.
+const CALM_WINDOWS_UNTIL_RELEASE: u32 = 3;
+
+#[derive(Default)]
+struct Window {
+    started: Monotonic,
+    fastest_write: Option<Duration>,
+    /// The time during which at least one stalled write was in flight, and the end of the last such write.
+    stalled: Duration,
+    stalled_until: Monotonic,
+    sync_time: Duration,
+    sync_count: u32,
+}
+
+pub struct SyncInterval {
+    bytes: u64,
+    window: Window,
+    stalled_windows: u32,
+    calm_windows: u32,
+    held_until: Option<Monotonic>,
+    next_hold: Duration,
+}
+
+impl SyncInterval {
+    pub fn new() -> Self {
+        Self {
+            bytes: INTERVAL_BYTES_MIN,
+            window: Window::default(),
+            stalled_windows: 0,
+            calm_windows: 0,
+            held_until: None,
+            next_hold: HOLD_MIN,
+        }
+    }
+
+    pub fn bytes(&self) -> u64 {
+        self.held_until.map_or(self.bytes, |_| INTERVAL_BYTES_MAX)
+    }
+
+    pub fn on_early_sync(&mut self, took: Duration) {
+        self.window.sync_time += took;
+        self.window.sync_count += 1;
+    }
+
+    pub fn on_write(&mut self, took: Duration, now: Monotonic) {
+        let window = &mut self.window;
+        window.fastest_write = Some(
+            window
+                .fastest_write
+                .map_or(took, |fastest| fastest.min(took)),
+        );
+        if took >= STALLED_WRITE {
+            window.stalled += took.min(now.since(window.stalled_until));
+            window.stalled_until = now;
+        }
+        let length = now.since(window.started);
+        if length >= WINDOW {
+            let next = Window {
+                started: now,
+                stalled_until: now,
+                ..Window::default()
+            };
+            let window = std::mem::replace(window, next);
+            if self.held_until.is_none() {
+                self.follow_flushes(&window);
+            }
+            self.follow_stalls(window.stalled > length / 2, now);
+            assert!((INTERVAL_BYTES_MIN..=INTERVAL_BYTES_MAX).contains(&self.bytes));
+        }
+    }
+
+    fn follow_flushes(&mut self, window: &Window) {
+        let Some(sync) = window.sync_time.checked_div(window.sync_count) else {
+            return;
+        };
+        let flush = sync.saturating_sub(window.fastest_write.unwrap_or_default() * WRITES_PER_SYNC);
+        if flush > LONG_FLUSH {
+            self.bytes = (self.bytes / 2).max(INTERVAL_BYTES_MIN);
+        } else if flush < SHORT_FLUSH {
+            self.bytes = (self.bytes * 2).min(INTERVAL_BYTES_MAX);
+        }
+    }
+
+    fn follow_stalls(&mut self, is_stalled: bool, now: Monotonic) {
+        (self.stalled_windows, self.calm_windows) = if is_stalled {
+            (self.stalled_windows.saturating_add(1), 0)
+        } else {
+            (0, self.calm_windows.saturating_add(1))
+        };
+        if self.calm_windows >= CALM_WINDOWS_UNTIL_RELEASE {
+            (self.held_until, self.next_hold) = (None, HOLD_MIN);
+        } else if self.held_until.take_if(|until| now >= *until).is_some() {
+            (self.bytes, self.stalled_windows) = (INTERVAL_BYTES_MIN, 0);
+        } else if self.held_until.is_none() && self.stalled_windows >= STALLED_WINDOWS_UNTIL_HOLD {
+            self.held_until = Some(now + self.next_hold);
+            self.next_hold = (self.next_hold * 2).min(HOLD_MAX);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    /// A disk that performs one operation at a time.
+    #[derive(Clone, Copy)]
+    struct Disk {
+        write_us: u64,
+        flush_us_per_mib: u64,
+        /// Every 50th write waits this long.
+        throttle_us: u64,
+    }
+
+    const CACHING: Disk = Disk {
+        write_us: 100,
+        flush_us_per_mib: 2_000,
+        throttle_us: 0,
+    };
+    const THROTTLED: Disk = Disk {
+        throttle_us: 80_000,
+        ..CACHING
+    };
+    const NETWORK: Disk = Disk {
+        write_us: 900,
+        flush_us_per_mib: 0,
+        throttle_us: 0,
+    };
+
+    /// Writes 128 KiB at a time, for a minute on each disk. Returns the mean interval on the last disk, after its first 20 s.
+    fn mean_mib(disks: &[Disk]) -> u64 {
+        let (mut interval, mut now, mut intervals) =
+            (SyncInterval::new(), Monotonic::ZERO, Vec::new());
+        for disk in disks {
+            let (started, mut unsynced_bytes) = (now, 0);
+            for number in 0.. {
+                let mut took_us = disk.write_us + disk.throttle_us * u64::from(number % 50 == 0);
+                unsynced_bytes += MIB / 8;
+                if unsynced_bytes >= interval.bytes() {
+                    let flush_us =
+                        disk.flush_us_per_mib * std::mem::take(&mut unsynced_bytes) / MIB;
+                    interval.on_early_sync(Duration::from_micros(3 * disk.write_us + flush_us));
+                    took_us += flush_us;
+                }
+                now = now + Duration::from_micros(took_us);
+                interval.on_write(Duration::from_micros(took_us), now);
+                match now.since(started).as_secs() {
+                    ..20 => intervals.clear(),
+                    20..60 => intervals.push(interval.bytes()),
+                    _ => break,
+                }
+            }
+        }
+        intervals.iter().sum::<u64>() / intervals.len() as u64 / MIB
+    }
+
+    #[test]
+    fn a_disk_that_flushes_a_cache_is_synced_often() {
+        assert_eq!(mean_mib(&[CACHING]), 1);
+        assert_eq!(
+            mean_mib(&[Disk {
+                flush_us_per_mib: 250,
+                ..CACHING
+            }]),
+            8
+        );
+    }
+
+    #[test]
+    fn a_disk_with_nothing_to_flush_is_synced_rarely() {
+        assert_eq!(mean_mib(&[NETWORK]), 32);
+    }
+
+    #[test]
+    fn a_disk_at_its_limit_is_synced_rarely() {
+        assert!(mean_mib(&[THROTTLED]) >= 30);
+    }
+
+    #[test]
+    fn stalls_that_the_longest_interval_causes_do_not_keep_it() {
+        assert!(mean_mib(&[NETWORK, CACHING]) <= 2);
+        assert_eq!(mean_mib(&[THROTTLED, CACHING, CACHING]), 1);
+    }
+
+    #[test]
+    fn one_long_stall_changes_nothing() {
+        let (mut interval, stall) = (SyncInterval::new(), Duration::from_secs(5));
+        for _ in 0..100 {
+            interval.on_write(stall, Monotonic::ZERO + stall);
+        }
+        interval.on_write(Duration::ZERO, Monotonic::ZERO + stall + WINDOW);
+        assert_eq!(interval.bytes(), MIB);
+    }
+}

@@ -86,7 +86,10 @@ impl Parts {
 
         let queue = WriteQueue::new();
         let journal = ring.map(|ring| Journal::new(&context, &replies, &queue, ring));
-        let write_back = WriteBack::new(context.memory().write_back_bytes);
+        let write_back = WriteBack::new(
+            context.memory().write_back_bytes,
+            context.router().shard_count(),
+        );
         let caching = Caching::new(&context, &queue);
         let syncer = Syncer::new(&context, &replies, &queue, journal.as_ref());
         let reclaimer = journal

@@ -13,16 +13,16 @@ use std::time::Duration;
 
 use corelog_io::clock::Monotonic;
 
-/// A shorter interval costs more CPU than it saves latency.
-const INTERVAL_BYTES_MIN: u64 = 1 << 20;
+/// A shorter interval costs CPU and throughput, and saves little latency.
+const INTERVAL_BYTES_MIN: u64 = 2 << 20;
 const INTERVAL_BYTES_MAX: u64 = 32 << 20;
 
 const WINDOW: Duration = Duration::from_millis(400);
 
 /// Committing the file system's journal takes about as long as this many writes. The rest of a sync is the flush.
 const WRITES_PER_SYNC: u32 = 4;
-const SHORT_FLUSH: Duration = Duration::from_micros(1_500);
-const LONG_FLUSH: Duration = Duration::from_millis(4);
+const SHORT_FLUSH: Duration = Duration::from_millis(2);
+const LONG_FLUSH: Duration = Duration::from_millis(6);
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
@@ -190,10 +190,10 @@ mod tests {
 
     #[test]
     fn a_disk_that_flushes_a_cache_is_synced_often() {
-        assert_eq!(mean_mib(&[CACHING]), 1);
+        assert_eq!(mean_mib(&[CACHING]), 2);
         assert_eq!(
             mean_mib(&[Disk {
-                flush_us_per_mib: 250,
+                flush_us_per_mib: 300,
                 ..CACHING
             }]),
             8
@@ -213,7 +213,7 @@ mod tests {
     #[test]
     fn stalls_that_the_longest_interval_causes_do_not_keep_it() {
         assert!(mean_mib(&[NETWORK, CACHING]) <= 2);
-        assert_eq!(mean_mib(&[THROTTLED, CACHING, CACHING]), 1);
+        assert_eq!(mean_mib(&[THROTTLED, CACHING, CACHING]), 2);
     }
 
     #[test]
@@ -223,6 +223,6 @@ mod tests {
             interval.on_write(stall, Monotonic::ZERO + stall);
         }
         interval.on_write(Duration::ZERO, Monotonic::ZERO + stall + WINDOW);
-        assert_eq!(interval.bytes(), MIB);
+        assert_eq!(interval.bytes(), 2 * MIB);
     }
 }

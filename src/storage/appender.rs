@@ -484,6 +484,11 @@ impl Appender {
         self.unwritten_capacity + self.open.as_ref().map_or(0, |open| open.chunk.capacity())
     }
 
+    /// The bytes in frozen chunks that are not written yet.
+    pub(crate) fn backlog_bytes(&self) -> usize {
+        self.frozen_bytes.saturating_sub(self.in_segment_bytes) as usize
+    }
+
     /// For a log that has gone idle: its next chunk starts small.
     pub fn forget_chunk_size(&mut self) {
         self.last_chunk_len = 0;

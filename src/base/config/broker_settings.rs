@@ -237,7 +237,7 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
     ),
     Setting::long("log.flush.ahead.bytes", "33554432").at_least(65536).bytes().doc(
         "After this many written bytes, a shard starts a background sync before flush.ms is over. Unless this config is set, each shard \
-         chooses a value between 1 MiB and this default from the latencies of its writes and syncs. Kafka has no such config.",
+         chooses a value between 2 MiB and this default from the latencies of its writes and syncs. Kafka has no such config.",
     ),
     Setting::long("log.flush.interval.messages", "9223372036854775807")
         .high()

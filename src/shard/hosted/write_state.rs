@@ -14,6 +14,7 @@ use corelog_storage::journal::ring::BlockSequence;
 pub struct WriteState {
     last_block: Cell<Option<BlockSequence>>,
     held_bytes: Cell<usize>,
+    cached_backlog_bytes: Cell<usize>,
     caching_mark: Cell<CachingMark>,
     syncs: Turns,
 }
@@ -41,6 +42,10 @@ impl WriteState {
     /// Records the log's share of the shard's write-back memory, and returns the share that was counted before.
     pub fn replace_held_bytes(&self, held_bytes: usize) -> usize {
         self.held_bytes.replace(held_bytes)
+    }
+
+    pub fn replace_cached_backlog_bytes(&self, bytes: usize) -> usize {
+        self.cached_backlog_bytes.replace(bytes)
     }
 
     pub fn caching_mark(&self) -> CachingMark {

@@ -8,9 +8,16 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::places::ListKind;
 use corelog_io::reached::Reached;
 
+/// With write caching: the broker's full chunks that wait for the disk. At the limit, acks continue at the disk's speed. A segment roll or a
+/// sync waits for this backlog, which takes half a second at 125 MB/s.
+const CACHED_BACKLOG_BYTES_MAX: usize = 64 * 1024 * 1024;
+const CACHED_BACKLOG_BYTES_PER_SHARD_MIN: usize = 4 * 1024 * 1024;
+
 pub struct WriteBack {
     held_bytes_max: usize,
     held_bytes: Cell<usize>,
+    cached_backlog_bytes_max: usize,
+    cached_backlog_bytes: Cell<usize>,
     /// In the order in which they began to hold memory.
     gathering: PartitionList,
     backlog: PartitionList,
@@ -28,10 +35,13 @@ pub enum Next {
 }
 
 impl WriteBack {
-    pub fn new(held_bytes_max: usize) -> Rc<Self> {
+    pub fn new(held_bytes_max: usize, shard_count: u16) -> Rc<Self> {
         Rc::new(Self {
             held_bytes_max,
             held_bytes: Cell::new(0),
+            cached_backlog_bytes_max: (CACHED_BACKLOG_BYTES_MAX / usize::from(shard_count))
+                .max(CACHED_BACKLOG_BYTES_PER_SHARD_MIN),
+            cached_backlog_bytes: Cell::new(0),
             gathering: PartitionList::new(ListKind::Gathering),
             backlog: PartitionList::new(ListKind::Backlogged),
             journaled: PartitionList::new(ListKind::Journaled),
@@ -45,21 +55,27 @@ impl WriteBack {
 
     /// Whether more bytes may be acknowledged before they are in their segments.
     pub fn has_memory(&self) -> bool {
-        let has_memory = self.held_bytes() < self.held_bytes_max;
+        let has_memory = self.held_bytes() < self.held_bytes_max
+            && self.cached_backlog_bytes.get() < self.cached_backlog_bytes_max;
         Reached::WriteBackMemoryFull.count_if(!has_memory);
         has_memory
     }
 
     /// Counts the partition's memory after a change of its log.
     pub fn recount(&self, partition: &Rc<HostedPartition>) {
-        let held_bytes = partition.replica.borrow().log().held_bytes();
-        self.set_held(partition, held_bytes);
+        let replica = partition.replica.borrow();
+        let log = replica.log();
+        let held_bytes = log.held_bytes();
+        self.set_held(partition, held_bytes, log.cached_backlog_bytes());
         if held_bytes > 0 {
             self.gathering.add(partition);
         }
     }
 
-    fn set_held(&self, partition: &HostedPartition, held_bytes: usize) {
+    fn set_held(&self, partition: &HostedPartition, held_bytes: usize, backlog_bytes: usize) {
+        let before_bytes = partition.writes.replace_cached_backlog_bytes(backlog_bytes);
+        self.cached_backlog_bytes
+            .update(|all_bytes| all_bytes - before_bytes + backlog_bytes);
         let before_bytes = partition.writes.replace_held_bytes(held_bytes);
         self.held_bytes
             .update(|all_bytes| all_bytes - before_bytes + held_bytes);
@@ -95,7 +111,7 @@ impl WriteBack {
 
     /// The partition is closed.
     pub fn forget(&self, partition: &HostedPartition) {
-        self.set_held(partition, 0);
+        self.set_held(partition, 0, 0);
         self.has_gone.set(true);
     }
 

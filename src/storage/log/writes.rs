@@ -29,6 +29,16 @@ impl Log {
         self.appender.held_bytes()
     }
 
+    /// What waits only for the disk, while the log has bytes that were acknowledged from memory.
+    #[doc(hidden)]
+    pub fn cached_backlog_bytes(&self) -> usize {
+        if self.marks().has_cached_writes() {
+            self.appender.backlog_bytes()
+        } else {
+            0
+        }
+    }
+
     pub fn bypass_full_chunks(&mut self, threshold_bytes: u64) {
         self.appender.bypass_full_chunks(threshold_bytes);
     }

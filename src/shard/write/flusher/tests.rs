@@ -5,6 +5,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::test_shard::TestShard;
 use crate::write::caching::Caching;
 use crate::write::queue::WriteQueue;
+use crate::write::write_back::WriteBack;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{Offset, TimestampMs};
@@ -220,11 +221,17 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
             Some(Urgency::Background),
             "acks wait for memory, not for the whole backlog"
         );
+        // With memory to spare, the backlog alone stops the acks.
+        let roomy = WriteBack::new(usize::MAX, 8);
+        roomy.recount(&partition);
+        assert!(!roomy.has_memory());
         shard.disk.set_faults(DiskFaults::default());
         assert_eq!(
             shard.produce(&partition, 10).await.unwrap(),
             Offset(count + 18)
         );
+        roomy.recount(&partition);
+        assert!(roomy.has_memory());
     });
 }
 
@@ -232,7 +239,7 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
 fn a_shard_syncs_rarely_only_while_its_writes_stall() {
     TestShard::run(async |shard| {
         let partition = shard.create("t", &[]).await;
-        for (stalls, interval_bytes) in [(0.0, 1 << 20), (1.0, 32 << 20), (0.0, 1 << 20)] {
+        for (stalls, interval_bytes) in [(0.0, 2 << 20), (1.0, 32 << 20), (0.0, 2 << 20)] {
             let stall = Duration::from_millis(200);
             shard.disk.set_faults(DiskFaults {
                 stalls,

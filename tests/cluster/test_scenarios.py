@@ -19,5 +19,6 @@ def checks():
 
 
 @pytest.mark.parametrize("check", list(checks()))
-def test_scenario(check, binary, folder):
-    check(binary, folder)
+def test_scenario(check, optimized_binary, folder):
+    # Debug builds of several brokers would take most of the CPU time of the default tier.
+    check(optimized_binary, folder)

@@ -23,11 +23,11 @@ const TIME_SLICE: Duration = Duration::from_micros(500);
 /// On a saturated executor, foreground tasks get this many times the CPU time of background tasks.
 const FOREGROUND_WEIGHT: u32 = 10;
 
-/// The longest wait that one background slice causes. A stall of the whole process would otherwise be paid for tenfold.
+/// The longest wait between two admissions of background tasks. A stall of the whole process would otherwise be paid for tenfold.
 const BACKGROUND_PAUSE_MAX: Duration = Duration::from_millis(50);
 
 /// The background tasks that become runnable at once. More wait for the next iteration of the event loop.
-const BACKGROUND_TASKS_PER_ITERATION_MAX: usize = 16;
+const BACKGROUND_TASKS_PER_ITERATION_MAX: usize = 4;
 
 thread_local! {
     static CURRENT: RefCell<rc::Weak<Scheduler>> = const { RefCell::new(rc::Weak::new()) };
@@ -234,7 +234,6 @@ impl TaskState {
             mem::forget(inner.clone());
             return None;
         }
-        scheduler.run_count.update(|count| count + 1);
         let waker = self.waker.upgrade().unwrap_or_else(|| {
             let waker = Arc::new(TaskWaker {
                 inner: inner.clone(),
@@ -276,11 +275,16 @@ struct Slice {
 
 impl Drop for Slice {
     fn drop(&mut self) {
+        // At the end, because the event loop's own first poll runs inside a slice of the main task.
+        self.scheduler.run_count.update(|count| count + 1);
         if !self.is_nested
             && let Some((Priority::Background, started)) = RUNNING.take()
         {
-            let pause = (started.elapsed() * (FOREGROUND_WEIGHT + 1)).min(BACKGROUND_PAUSE_MAX);
-            self.scheduler.background_due.update(|due| due + pause);
+            let now = Instant::now();
+            let pause = (now - started) * (FOREGROUND_WEIGHT + 1);
+            self.scheduler
+                .background_due
+                .update(|due| (due + pause).min(now + BACKGROUND_PAUSE_MAX));
         }
     }
 }

@@ -318,8 +318,8 @@ fn a_full_socket_whose_peer_has_finished_sending_does_not_spin() {
             let parts = &mut [IoSlice::new(&bytes)];
             let writing = writer.write_all(parts, || sends.update(|count| count + 1));
             assert!(timeout(100 * MOMENT, writing).await.is_err());
-            // Each pause of 2 ms polls the task twice.
-            assert!(Scheduler::current().unwrap().run_count() < 2 * sends.get() + 200);
+            // Each pause polls the task twice.
+            assert!(Scheduler::current().unwrap().run_count() < 2 * sends.get() + 20);
         });
     });
 }

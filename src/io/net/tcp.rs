@@ -20,7 +20,7 @@ pub(super) struct TcpStream {
     socket: Socket,
     readable: RefCell<Option<Readiness>>,
     writable: RefCell<Option<Readiness>>,
-    /// The last read emptied the socket, so the next one waits before it tries.
+    /// The socket is new or the last read emptied it, so the next read waits before it tries.
     is_drained: Cell<bool>,
 }
 
@@ -30,7 +30,7 @@ impl TcpStream {
             socket,
             readable: RefCell::default(),
             writable: RefCell::default(),
-            is_drained: Cell::new(false),
+            is_drained: Cell::new(true),
         }
     }
 

@@ -16,9 +16,9 @@ const SUBMISSION_ENTRIES: u32 = 256;
 /// At the limit, the kernel keeps further completions in a list until there is room.
 const COMPLETION_ENTRIES: u32 = 1024;
 
-/// Kernel threads of one ring for file operations that block. Further operations queue. The default of four per CPU would let a round of
-/// syncs take all threads, and many writes need one too.
-const FILE_WORKERS_MAX: u32 = 128;
+/// A ring may start four kernel threads per CPU for file operations that block, and further operations queue. On a small machine the limit
+/// is raised to this, so that writes and preallocations less often wait for a round of syncs.
+const FILE_WORKER_LIMIT_MIN: u32 = 32;
 
 /// The pause before a retry when the kernel has no memory for a submission.
 const SHORTAGE_PAUSE: Duration = Duration::from_millis(1);
@@ -74,9 +74,14 @@ impl Queues {
         };
         let ring: IoUring = build(allowed.cooperative).or_else(|_unknown_flag| build(false))?;
         if allowed.worker_limit {
-            let _unsupported = ring
-                .submitter()
-                .register_iowq_max_workers(&mut [FILE_WORKERS_MAX, 0]);
+            // Zeros change nothing, and the kernel returns the current limits.
+            let (submitter, mut limits) = (ring.submitter(), [0; 2]);
+            if submitter.register_iowq_max_workers(&mut limits).is_ok()
+                && limits[0] < FILE_WORKER_LIMIT_MIN
+            {
+                let _keeps_default =
+                    submitter.register_iowq_max_workers(&mut [FILE_WORKER_LIMIT_MIN, 0]);
+            }
         }
         let mut wait_flags = EnterFlags::empty();
         wait_flags.set(

@@ -17,7 +17,7 @@ use super::timer::Timer;
 
 /// The wait after a poll that failed, or that reported only other events. io_uring always reports that the peer has finished sending, so
 /// a writer with a full socket would otherwise spin.
-const RETRY_PAUSE: Duration = Duration::from_millis(2);
+const RETRY_PAUSE: Duration = Duration::from_millis(50);
 
 /// Completes when the next attempt is worthwhile. That attempt may still find that it would block.
 #[derive(Debug)]

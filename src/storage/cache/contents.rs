@@ -67,6 +67,8 @@ struct Contents {
     tail_bytes: usize,
     /// Recent writes that consumers have read, less what was admitted since.
     consumed_bytes: usize,
+    /// A consumer has read from disk, so not all of them keep up. This many more written bytes count as not consumed.
+    lagging_bytes: usize,
     /// What the last eviction freed beyond its need. Without it, entries of mixed sizes would shrink a cache that only stops growing.
     headroom_bytes: usize,
     packer: Packer,
@@ -115,6 +117,7 @@ impl Cache {
             tails: BTreeMap::new(),
             tail_bytes: 0,
             consumed_bytes: 0,
+            lagging_bytes: 0,
             headroom_bytes: 0,
             packer: Packer::new(pool),
             blocks: BTreeMap::new(),
@@ -136,6 +139,10 @@ impl Cache {
             contents.tails.insert(stamp, tail.clone());
         }
         contents.tail_bytes += bytes;
+        if contents.lagging_bytes > 0 {
+            contents.lagging_bytes = contents.lagging_bytes.saturating_sub(bytes);
+            contents.consumed_bytes = 0;
+        }
         let consumed_bytes = contents.consumed_bytes.min(bytes);
         contents.consumed_bytes -= consumed_bytes;
         contents.grow(
@@ -156,6 +163,9 @@ impl Cache {
         let contents = &mut *self.0.borrow_mut();
         contents.remove_block(block.key());
         let bytes = cost_bytes(&block);
+        if block.retention() != Retention::Transient {
+            contents.lagging_bytes = contents.share.fair_bytes();
+        }
         contents.enqueue(block, Kind::Ahead);
         contents.grow(bytes, bytes);
     }

@@ -196,7 +196,12 @@ fn a_large_cache_grows_slowly_while_consumers_keep_up_and_still_fills() {
         (463..=466).contains(&cached_mib(&tail)),
         "a backlog is kept"
     );
-    assert_eq!(write_and_consume(1_220..3_000), 599);
+    scan(&cache, 1, 0..1);
+    assert!(
+        write_and_consume(1_220..1_320) >= 563,
+        "another consumer lags"
+    );
+    assert_eq!(write_and_consume(1_320..3_000), 599);
 }
 
 #[test]

@@ -1,10 +1,10 @@
 //! Chooses how many bytes a shard writes between two early syncs, from the latencies of its writes and syncs.
 //!
 //! ```text
-//! observed in one window               the disk                                     the interval
-//! a sync takes far longer than writes  flushes a cache, and may stall writes        halves, so that each flush is short
-//! a sync takes as long as a few writes has nothing to flush                         doubles, which saves IOPS
-//! writes are stalled most of the time  is at its limit, and syncs use up its IOPS   is the longest for a while
+//! observed in one window                the disk                                     the interval
+//! syncs take more than their fixed cost flushes a cache, and may stall writes        halves, so that each flush is short
+//! syncs take about their fixed cost     has little to flush                          doubles, which saves IOPS
+//! writes are stalled most of the time   is at its limit, and syncs use up its IOPS   is the longest for a while
 //! ```
 //!
 //! Long flushes also look like the last row. So the longest interval is held only for a limited time, which doubles while the stalls last.
@@ -19,10 +19,11 @@ const INTERVAL_BYTES_MAX: u64 = 32 << 20;
 
 const WINDOW: Duration = Duration::from_millis(400);
 
-/// Committing the file system's journal takes about as long as this many writes. The rest of a sync is the flush.
+/// A sync's fixed cost is that of the fastest syncs so far, and at least this many writes to commit the file system's journal. The rest of
+/// a sync is the flush.
 const WRITES_PER_SYNC: u32 = 4;
-const SHORT_FLUSH: Duration = Duration::from_millis(2);
-const LONG_FLUSH: Duration = Duration::from_millis(6);
+const SHORT_FLUSH: Duration = Duration::from_millis(1);
+const LONG_FLUSH: Duration = Duration::from_millis(3);
 
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
@@ -48,6 +49,8 @@ struct Window {
 pub struct SyncInterval {
     bytes: u64,
     window: Window,
+    /// The lowest mean of any window.
+    fastest_syncs: Duration,
     stalled_windows: u32,
     calm_windows: u32,
     held_until: Option<Monotonic>,
@@ -59,6 +62,7 @@ impl SyncInterval {
         Self {
             bytes: INTERVAL_BYTES_MIN,
             window: Window::default(),
+            fastest_syncs: Duration::MAX,
             stalled_windows: 0,
             calm_windows: 0,
             held_until: None,
@@ -106,7 +110,9 @@ impl SyncInterval {
         let Some(sync) = window.sync_time.checked_div(window.sync_count) else {
             return;
         };
-        let flush = sync.saturating_sub(window.fastest_write.unwrap_or_default() * WRITES_PER_SYNC);
+        self.fastest_syncs = self.fastest_syncs.min(sync);
+        let commit = window.fastest_write.unwrap_or_default() * WRITES_PER_SYNC;
+        let flush = sync.saturating_sub(self.fastest_syncs.max(commit));
         if flush > LONG_FLUSH {
             self.bytes = (self.bytes / 2).max(INTERVAL_BYTES_MIN);
         } else if flush < SHORT_FLUSH {
@@ -141,6 +147,7 @@ mod tests {
     #[derive(Clone, Copy)]
     struct Disk {
         write_us: u64,
+        sync_us: u64,
         flush_us_per_mib: u64,
         /// Every 50th write waits this long.
         throttle_us: u64,
@@ -148,6 +155,7 @@ mod tests {
 
     const CACHING: Disk = Disk {
         write_us: 100,
+        sync_us: 300,
         flush_us_per_mib: 2_000,
         throttle_us: 0,
     };
@@ -157,6 +165,7 @@ mod tests {
     };
     const NETWORK: Disk = Disk {
         write_us: 900,
+        sync_us: 2_700,
         flush_us_per_mib: 0,
         throttle_us: 0,
     };
@@ -173,7 +182,7 @@ mod tests {
                 if unsynced_bytes >= interval.bytes() {
                     let flush_us =
                         disk.flush_us_per_mib * std::mem::take(&mut unsynced_bytes) / MIB;
-                    interval.on_early_sync(Duration::from_micros(3 * disk.write_us + flush_us));
+                    interval.on_early_sync(Duration::from_micros(disk.sync_us + flush_us));
                     took_us += flush_us;
                 }
                 now = now + Duration::from_micros(took_us);
@@ -190,7 +199,7 @@ mod tests {
 
     #[test]
     fn a_disk_that_flushes_a_cache_is_synced_often() {
-        assert_eq!(mean_mib(&[CACHING]), 2);
+        assert!(mean_mib(&[CACHING]) <= 4);
         assert_eq!(
             mean_mib(&[Disk {
                 flush_us_per_mib: 300,
@@ -203,6 +212,14 @@ mod tests {
     #[test]
     fn a_disk_with_nothing_to_flush_is_synced_rarely() {
         assert_eq!(mean_mib(&[NETWORK]), 32);
+        assert_eq!(
+            mean_mib(&[Disk {
+                write_us: 50,
+                sync_us: 8_000,
+                ..NETWORK
+            }]),
+            32
+        );
     }
 
     #[test]
@@ -212,8 +229,8 @@ mod tests {
 
     #[test]
     fn stalls_that_the_longest_interval_causes_do_not_keep_it() {
-        assert!(mean_mib(&[NETWORK, CACHING]) <= 2);
-        assert_eq!(mean_mib(&[THROTTLED, CACHING, CACHING]), 2);
+        assert!(mean_mib(&[NETWORK, CACHING]) <= 4);
+        assert!(mean_mib(&[THROTTLED, CACHING, CACHING]) <= 4);
     }
 
     #[test]

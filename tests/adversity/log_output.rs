@@ -116,7 +116,8 @@ fn a_line_for_each_of_many_partitions_is_rate_limited_and_the_rest_is_counted() 
 #[test]
 fn rust_log_and_json_logs_name_modules_by_their_public_paths() {
     let directory = new_directory();
-    let filter = "export RUST_LOG=off,corelog::broker=info";
+    // With plenty of memory, that module logs nothing at the level info.
+    let filter = "export RUST_LOG=off,corelog::broker=debug";
     let broker = Broker::try_start_limited(filter, directory.path(), &["log.format=json"]).unwrap();
     broker.await_log(r#""target":"corelog::broker"#);
     for line in broker.log().lines().filter(|line| line.ends_with('}')) {

@@ -161,6 +161,8 @@ mod tests {
             }
             shard.disk.set_free_bytes(24 * MIB);
             check_space(&shard.parts.context).await;
+            // A release can follow the allocation that trips the guard, so the highest usage counts.
+            let mut used_ratio = 0.0;
             for partition in partitions.iter().cycle() {
                 if let Err(why) = shard.produce(partition, 100_000).await {
                     assert!(
@@ -169,9 +171,10 @@ mod tests {
                     );
                     break;
                 }
+                used_ratio = space(&shard).used_ratio().max(used_ratio);
                 shard.parts.preallocation.release_excess().await;
             }
-            let used_ratio = space(&shard).used_ratio();
+            let used_ratio = space(&shard).used_ratio().max(used_ratio);
             assert!((0.95..0.98).contains(&used_ratio), "{used_ratio}");
             let unused_bytes: u64 = partitions.iter().map(|it| unused_bytes(it)).sum();
             assert!(unused_bytes < MIB / 2, "{unused_bytes}");

@@ -223,15 +223,17 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
         );
         // With memory to spare, the backlog alone stops the acks.
         let roomy = WriteBack::new(usize::MAX, 8);
+        shard.parts.write_back.forget(&partition);
         roomy.recount(&partition);
         assert!(!roomy.has_memory());
+        roomy.forget(&partition);
+        assert!(roomy.has_memory());
+        shard.parts.write_back.recount(&partition);
         shard.disk.set_faults(DiskFaults::default());
         assert_eq!(
             shard.produce(&partition, 10).await.unwrap(),
             Offset(count + 18)
         );
-        roomy.recount(&partition);
-        assert!(roomy.has_memory());
     });
 }
 

@@ -1,4 +1,4 @@
-//! Whether a step measured a broker as it runs for hours: with consumers that keep up, a full cache and segments that roll.
+//! Whether a step measured a broker as it runs for hours: with consumers that keep up, a cache that evicts and segments that roll.
 //!
 //! The last two checks follow from the acknowledged bytes and the broker's configs. They assume that the run began with an empty
 //! cache and empty partitions, as a run on a temporary topic does.
@@ -16,7 +16,7 @@ const CONSUMED_SHARE_MIN: f64 = 0.95;
 pub enum Check {
     ConsumersKeptUp,
     /// The average broker had received more than its cache holds when the window opened.
-    CacheFull,
+    CacheReused,
     /// The busiest partition passed a multiple of `segment.bytes` within the window.
     SegmentsRolled,
 }
@@ -45,7 +45,7 @@ impl StepChecks {
         let words = self.tallies.iter().map(|(check, tally)| {
             let (passed, failed) = match check {
                 Check::ConsumersKeptUp => ("consumers kept up", "CONSUMERS FELL BEHIND"),
-                Check::CacheFull => ("cache full", "cache not full"),
+                Check::CacheReused => ("cache memory reused", "cache not full"),
                 Check::SegmentsRolled => ("segments rolled", "no segment rolled"),
             };
             match tally.runs - tally.passed {
@@ -85,7 +85,10 @@ pub fn of_steps(report: &Value) -> Vec<BTreeMap<Check, bool>> {
         // The trials of a search write bytes that no step accounts for.
         if report["search"].is_null() {
             if let Some(cache_bytes) = cache_bytes {
-                checks.insert(Check::CacheFull, opened_bytes * broker_share >= cache_bytes);
+                checks.insert(
+                    Check::CacheReused,
+                    opened_bytes * broker_share >= cache_bytes,
+                );
             }
             if let Some((size, share)) = segment_bytes.zip(step["busiest_partition_share"].as_f64())
             {
@@ -167,8 +170,8 @@ mod tests {
     }
 
     #[test]
-    fn the_cache_is_full_only_if_each_broker_got_its_size_before_the_window() {
-        let with = |pointer, value| results(Check::CacheFull, pointer, value);
+    fn the_cache_counts_as_reused_only_if_each_broker_got_its_size_before_the_window() {
+        let with = |pointer, value| results(Check::CacheReused, pointer, value);
         assert_eq!(with("/workload/warmupSeconds", json!(1.6)), [true, true]);
         assert_eq!(with("/workload/warmupSeconds", json!(1.4)), [false, true]);
         assert_eq!(

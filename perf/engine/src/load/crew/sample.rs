@@ -31,7 +31,7 @@ impl Sample {
             elapsed_ns,
             stage: live.stage(),
             totals,
-            latency: interval.latencies.unwrap_or_else(LatencyHistogram::new),
+            latency: interval.latencies.unwrap_or_default(),
             failures: interval.failures,
             first_ack_ns: interval.first_ack_ns.map(since_start),
             last_ack_ns: interval.last_ack_ns.map(since_start),

@@ -115,7 +115,7 @@ def keys_come_only_from_a_trusted_https_server_and_outlast_its_outage(binary, fo
     with TokenIssuer(folder, authority.issue("issuer").keystore) as issuer:
         with sasl_broker(binary, folder, *settings(other)) as broker:
             assert not accepts(broker) and broker.accepts(PLAIN, "bob")
-            logged(broker, "UnknownIssuer")
+            logged(broker, "the certificate is not signed by a CA in the trust store")
         issuer.is_down = True
         with sasl_broker(binary, folder, *settings(authority)) as broker:
             assert not accepts(broker)

@@ -14,13 +14,20 @@ pub enum ClusterLevel {
     Reassignment = 2,
     /// Adds ACLs, SCRAM credentials, client quotas and transactions.
     Security = 3,
+    /// Adds what protects a partition from one faulty disk: verified elections, disk health and the compaction progress of all replicas.
+    DiskFaults = 4,
 }
 
 impl ClusterLevel {
     /// The name in ApiVersions and UpdateFeatures. Kafka has no feature of this name, so clients draw no conclusions from the number.
     pub const FEATURE_NAME: &str = "corelog.level";
 
-    pub const ALL: [Self; 3] = [Self::Replication, Self::Reassignment, Self::Security];
+    pub const ALL: [Self; 4] = [
+        Self::Replication,
+        Self::Reassignment,
+        Self::Security,
+        Self::DiskFaults,
+    ];
     pub const OLDEST: Self = Self::ALL[0];
     pub const NEWEST: Self = Self::ALL[Self::ALL.len() - 1];
 
@@ -44,6 +51,7 @@ impl ClusterLevel {
             Self::Replication => 3,
             Self::Reassignment => 4,
             Self::Security => 5,
+            Self::DiskFaults => 6,
         }
     }
 }

@@ -86,7 +86,7 @@ def the_level_waits_for_a_controller_of_e9d3564(binary: str, folder: pathlib.Pat
         cluster.script("restart", 1, "--binary", binary)
         has(features(cluster, "upgrade", "--feature", "corelog.level=2", code=1), "node 2 supports only level 1")
         cluster.script("restart", 2, "--binary", binary)
-        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == 3)
+        until("the level rises by itself", lambda: cluster.metric(1, "feature_level") == 4)
 
 
 CHECKS = [

@@ -25,6 +25,9 @@ const WRITES_PER_SYNC: u32 = 4;
 const SHORT_FLUSH: Duration = Duration::from_millis(1);
 const LONG_FLUSH: Duration = Duration::from_millis(3);
 
+/// After this many windows at the shortest interval, their fastest syncs count as the fixed cost, which may have risen.
+const SHORTEST_WINDOWS_UNTIL_RELEARNING: u32 = 25;
+
 const STALLED_WRITE: Duration = Duration::from_millis(25);
 
 /// One stalled window may be a single hiccup.
@@ -49,8 +52,10 @@ struct Window {
 pub struct SyncInterval {
     bytes: u64,
     window: Window,
-    /// The lowest mean of any window.
+    /// The lowest mean of any window since the fixed cost was last relearned.
     fastest_syncs: Duration,
+    /// The latest windows in a row that had the shortest interval: their number and their lowest mean.
+    at_shortest: (u32, Duration),
     stalled_windows: u32,
     calm_windows: u32,
     held_until: Option<Monotonic>,
@@ -63,6 +68,7 @@ impl SyncInterval {
             bytes: INTERVAL_BYTES_MIN,
             window: Window::default(),
             fastest_syncs: Duration::MAX,
+            at_shortest: (0, Duration::MAX),
             stalled_windows: 0,
             calm_windows: 0,
             held_until: None,
@@ -111,6 +117,12 @@ impl SyncInterval {
             return;
         };
         self.fastest_syncs = self.fastest_syncs.min(sync);
+        let (count, fastest) = std::mem::replace(&mut self.at_shortest, (0, Duration::MAX));
+        if count == SHORTEST_WINDOWS_UNTIL_RELEARNING {
+            self.fastest_syncs = fastest.min(sync);
+        } else if self.bytes == INTERVAL_BYTES_MIN {
+            self.at_shortest = (count + 1, fastest.min(sync));
+        }
         let commit = window.fastest_write.unwrap_or_default() * WRITES_PER_SYNC;
         let flush = sync.saturating_sub(self.fastest_syncs.max(commit));
         if flush > LONG_FLUSH {
@@ -220,6 +232,15 @@ mod tests {
             }]),
             32
         );
+    }
+
+    #[test]
+    fn the_interval_grows_again_after_the_fixed_cost_of_a_sync_has_risen() {
+        let slower = Disk {
+            sync_us: 8_000,
+            ..NETWORK
+        };
+        assert_eq!(mean_mib(&[NETWORK, slower]), 32);
     }
 
     #[test]

@@ -11,6 +11,8 @@ pub enum ListKind {
     Dirty,
     /// Its newest bytes wait for a journal block or for write-back memory.
     Unjournaled,
+    /// Its newest bytes wait to be acknowledged from memory.
+    Uncached,
     /// It has entries in the part of the journal that is not being freed yet.
     Journaled,
     /// It holds write-back memory.

@@ -44,6 +44,8 @@ pub struct Flusher {
     activity: Rc<Activity>,
     /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
     unjournaled: PartitionList,
+    /// Partitions with write caching whose newest bytes wait for memory or for a shorter backlog, oldest first.
+    uncached: PartitionList,
     /// Any smaller entry fits into a block.
     entry_bytes_max: u64,
 }
@@ -73,6 +75,7 @@ impl Flusher {
             syncer: parts.syncer,
             activity: parts.activity,
             unjournaled: PartitionList::new(ListKind::Unjournaled),
+            uncached: PartitionList::new(ListKind::Uncached),
             entry_bytes_max,
         })
     }
@@ -101,6 +104,7 @@ impl Flusher {
                 self.visit(partition);
             }
             self.journal_waiting();
+            self.cache_waiting();
             self.start_background_writes();
         }
     }
@@ -125,13 +129,10 @@ impl Flusher {
 
     fn visit(self: &Rc<Self>, partition: &Rc<HostedPartition>) {
         if uncovered_bytes(partition) > 0 {
-            if !self.covers_without_journal(partition) {
-                // A caching partition waits only for memory. After a bypass, its acks would wait until its whole backlog is written.
-                if !self.caching.applies_to(partition) {
-                    let bypass_bytes = self.bypass_bytes(partition);
-                    let mut replica = partition.replica.borrow_mut();
-                    replica.log_mut().bypass_full_chunks(bypass_bytes);
-                }
+            if !self.avoids_journal(partition) {
+                let bypass_bytes = self.bypass_bytes(partition);
+                let mut replica = partition.replica.borrow_mut();
+                replica.log_mut().bypass_full_chunks(bypass_bytes);
                 self.unjournaled.add(partition);
             }
             partition.streams.call();
@@ -156,16 +157,18 @@ impl Flusher {
             .min(self.entry_bytes_max)
     }
 
-    /// False if the partition's new bytes must wait for the journal or for memory.
-    fn covers_without_journal(&self, partition: &Rc<HostedPartition>) -> bool {
-        let is_stopping = self.context.is_stopping();
-        if !is_stopping && self.caching.applies_to(partition) {
-            if !self.write_back.has_memory() {
-                return false;
-            }
-            self.caching.cache(partition);
-            self.syncer.advance(partition);
-        } else if is_stopping || self.journal.is_none() || transaction_follows_cached(partition) {
+    fn is_cached(&self, partition: &Rc<HostedPartition>) -> bool {
+        !self.context.is_stopping() && self.caching.applies_to(partition)
+    }
+
+    /// Leaves the partition's new bytes to write caching or to their segment. False if they need the journal.
+    fn avoids_journal(&self, partition: &Rc<HostedPartition>) -> bool {
+        if self.is_cached(partition) {
+            self.uncached.add(partition);
+        } else if self.context.is_stopping()
+            || self.journal.is_none()
+            || transaction_follows_cached(partition)
+        {
             let mut replica = partition.replica.borrow_mut();
             replica.log_mut().write_back(Urgency::Awaited);
         } else {
@@ -174,13 +177,31 @@ impl Flusher {
         true
     }
 
+    /// Acknowledges the waiting partitions' bytes from memory, as far as the memory and the backlog allow.
+    fn cache_waiting(self: &Rc<Self>) {
+        while let Some(partition) = self.uncached.first() {
+            if partition.check_usable().is_ok() && uncovered_bytes(&partition) > 0 {
+                if !self.is_cached(&partition) {
+                    self.queue.add(&partition);
+                } else if self.write_back.may_cache() {
+                    self.caching.cache(&partition);
+                    self.syncer.advance(&partition);
+                    self.start_awaited_writes(&partition);
+                } else {
+                    break;
+                }
+            }
+            self.uncached.pop();
+        }
+    }
+
     /// Fills blocks with the waiting partitions' bytes, as far as the journal and the memory allow.
     fn journal_waiting(self: &Rc<Self>) {
         let (mut block, mut ranges) = (BlockBuilder::default(), Vec::new());
         while let Some(partition) = self.unjournaled.first() {
             let new_bytes = uncovered_bytes(&partition);
             let is_usable = partition.check_usable().is_ok();
-            if is_usable && new_bytes > 0 && !self.covers_without_journal(&partition) {
+            if is_usable && new_bytes > 0 && !self.avoids_journal(&partition) {
                 let journal = self.journal.as_ref();
                 let Some(journal) =
                     journal.filter(|it| it.is_ready() && self.write_back.has_memory())

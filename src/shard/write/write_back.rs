@@ -22,6 +22,7 @@ pub struct WriteBack {
     gathering: PartitionList,
     backlog: PartitionList,
     journaled: PartitionList,
+    was_oldest_last: Cell<bool>,
     /// The lists may contain a closed partition.
     has_gone: Cell<bool>,
 }
@@ -39,12 +40,15 @@ impl WriteBack {
         Rc::new(Self {
             held_bytes_max,
             held_bytes: Cell::new(0),
+            // The other half is for the topics that use the journal.
             cached_backlog_bytes_max: (CACHED_BACKLOG_BYTES_MAX / usize::from(shard_count))
-                .max(CACHED_BACKLOG_BYTES_PER_SHARD_MIN),
+                .max(CACHED_BACKLOG_BYTES_PER_SHARD_MIN)
+                .min(held_bytes_max / 2),
             cached_backlog_bytes: Cell::new(0),
             gathering: PartitionList::new(ListKind::Gathering),
             backlog: PartitionList::new(ListKind::Backlogged),
             journaled: PartitionList::new(ListKind::Journaled),
+            was_oldest_last: Cell::new(false),
             has_gone: Cell::new(false),
         })
     }
@@ -55,10 +59,14 @@ impl WriteBack {
 
     /// Whether more bytes may be acknowledged before they are in their segments.
     pub fn has_memory(&self) -> bool {
-        let has_memory = self.held_bytes() < self.held_bytes_max
-            && self.cached_backlog_bytes.get() < self.cached_backlog_bytes_max;
+        let has_memory = self.held_bytes() < self.held_bytes_max;
         Reached::WriteBackMemoryFull.count_if(!has_memory);
         has_memory
+    }
+
+    /// Whether more bytes may be acknowledged before they are on disk at all.
+    pub fn may_cache(&self) -> bool {
+        self.has_memory() && self.cached_backlog_bytes.get() < self.cached_backlog_bytes_max
     }
 
     /// Counts the partition's memory after a change of its log.
@@ -86,8 +94,17 @@ impl WriteBack {
         self.backlog.add(partition);
     }
 
-    /// `None` if nothing needs to be written yet.
+    /// `None` if nothing needs to be written yet. A busy partition always has a write ready, and is acknowledged by its segment writes. So
+    /// while the memory is full, every second write frees the memory that the other partitions' acks wait for.
     pub fn next(&self) -> Option<Next> {
+        let is_full = self.held_bytes() >= self.held_bytes_max;
+        if is_full
+            && !self.was_oldest_last.replace(true)
+            && let Some(partition) = self.gathering.pop()
+        {
+            return Some(Next::Oldest(partition));
+        }
+        self.was_oldest_last.set(false);
         if let Some(partition) = self.backlog.pop() {
             return Some(Next::Ready(partition));
         }

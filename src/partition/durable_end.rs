@@ -9,9 +9,13 @@ use corelog_base::model::Offset;
 /// flush.messages = n    the ack that brings the unsynced records to n waits for an fdatasync, and so do later acks
 /// unset                 an ack waits for the completed O_DIRECT write only, to the journal or the segment
 /// ```
+///
+/// While the log has an unsynced transactional batch or marker, every ack waits for an fdatasync, whatever `flush.messages` is.
 #[derive(Debug)]
 pub struct DurableEnd {
     flush_messages: u64,
+    /// The records below this offset count only when they are synced.
+    sync_required_end: Offset,
     confirmed: Offset,
 }
 
@@ -28,6 +32,7 @@ impl DurableEnd {
         assert!(flush_messages > 0, "flush.messages is at least 1");
         Self {
             flush_messages,
+            sync_required_end: Offset::ZERO,
             confirmed,
         }
     }
@@ -35,6 +40,15 @@ impl DurableEnd {
     pub fn set_flush_messages(&mut self, flush_messages: u64) {
         assert!(flush_messages > 0, "flush.messages is at least 1");
         self.flush_messages = flush_messages;
+    }
+
+    pub(crate) fn require_sync_up_to(&mut self, end: Offset) {
+        self.sync_required_end = end;
+    }
+
+    /// Whether the next ack waits for an fdatasync in any case, given that the log is synced up to `synced`.
+    pub(crate) fn syncs_next_ack(&self, synced: Offset) -> bool {
+        self.flush_messages == 1 || self.sync_required_end > synced
     }
 
     pub fn confirmed(&self) -> Offset {
@@ -45,7 +59,8 @@ impl DurableEnd {
     pub fn advance(&mut self, written: Offset, synced: Offset) -> Confirmed {
         let unsynced_count =
             u64::try_from(written.since(synced)).expect("synced records have been written");
-        let needs_sync = unsynced_count >= self.flush_messages;
+        let needs_sync = unsynced_count >= self.flush_messages
+            || unsynced_count > 0 && self.syncs_next_ack(synced);
         let candidate = if needs_sync { synced } else { written };
         self.confirmed = self.confirmed.max(candidate);
         Confirmed {

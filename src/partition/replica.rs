@@ -38,6 +38,8 @@ pub struct Replica<A, W> {
     counted_stable_end: LogMark,
     /// The end of the last transactional batch or marker that was appended since the log was opened.
     transactional_end: Offset,
+    /// `transaction.flush.enable`
+    syncs_transactions: bool,
 }
 
 /// The replica's current role. Pending acks belong to the role, not to the log.
@@ -132,6 +134,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             stable_waiters: FetchWaiters::default(),
             counted_stable_end: high_watermark,
             transactional_end: Offset::ZERO,
+            syncs_transactions: false,
             durable: DurableEnd::new(flush_messages, log.end().offset),
             confirmed_end,
             log,

@@ -140,6 +140,12 @@ const ELIGIBLE_AFTER_LOSS: &[&str] = &[
 ];
 const ABORTED_READ: &[&str] = &["an aborted record is read"];
 const HANG: &[&str] = &["a transaction hangs", "every producer commits again"];
+const SPLIT: &[&str] = &[
+    "a transaction is visible in part",
+    "an acknowledged commit is lost",
+    "input offsets and output disagree",
+    "a transaction hangs",
+];
 const REFUSED_START: &[&str] = &["a start is refused"];
 
 const DISAGREEMENT: &[&str] = &["images differ", "a confirmed change is lost"];
@@ -192,6 +198,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::ClassicMarkerIgnored
         | Planted::MarkersNotResent
         | Planted::TransactionTimeoutIgnored => Kind::Transactions,
+        Planted::TransactionUnsynced => Kind::SingleBrokerTransactions,
         _ => Kind::Single,
     }
 }
@@ -264,6 +271,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::AbortedOffsetsApplied => (1, &["input offsets and output disagree"]),
         Planted::VerificationIgnored => (4, HANG),
         Planted::ClassicMarkerIgnored => (12, HANG),
+        Planted::TransactionUnsynced => (0, SPLIT),
         Planted::MarkersNotResent => (1, HANG),
         Planted::TransactionTimeoutIgnored => (1, HANG),
     }

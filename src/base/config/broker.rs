@@ -126,6 +126,14 @@ impl BrokerConfig {
             .then_some(self.flush_ahead_bytes)
     }
 
+    /// `transaction.flush.enable`
+    #[doc(hidden)]
+    pub fn syncs_transactions(&self) -> bool {
+        let name = super::transaction_settings::FLUSH_ENABLE;
+        let is_enabled = Values::new(&self.layers).parsed(name, parse_boolean);
+        is_enabled.unwrap_or(true)
+    }
+
     /// From the properties file and `--set` alone. They were checked one by one (`load`); what two settings must agree on is
     /// checked here.
     pub fn from_file_settings(file: Overrides) -> Result<Self, ConfigError> {

@@ -9,6 +9,8 @@ use super::setting::Setting;
 use super::values::Values;
 use crate::model::limits::{MEMBERS_MAX, PARTITIONS_PER_CLUSTER_MAX, PARTITIONS_PER_TOPIC_MAX};
 
+pub(super) const FLUSH_ENABLE: &str = "transaction.flush.enable";
+
 pub(super) const TRANSACTION_SETTINGS: &[Setting] = &[
     Setting::int(
         "transaction.abort.timed.out.transaction.cleanup.interval.ms",
@@ -18,6 +20,10 @@ pub(super) const TRANSACTION_SETTINGS: &[Setting] = &[
     .at_least(1)
     .ms()
     .doc("Interval at which transactions that have exceeded their timeout are aborted."),
+    Setting::boolean(FLUSH_ENABLE, "true").doc(
+        "Whether transactional batches, markers and __transaction_state are synced before they are \
+         acknowledged. If false, a power loss can split a transaction or leave it open, as in Kafka.",
+    ),
     Setting::int("transaction.max.open.per.coordinator", "10000")
         .low()
         .at_least(1)

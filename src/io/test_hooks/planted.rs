@@ -138,10 +138,12 @@ pub enum Planted {
     VerificationIgnored,
     /// A classic marker does not void a verification of `transaction.version` 2.
     ClassicMarkerIgnored,
+    /// Transactional batches and markers are acknowledged before they are synced.
+    TransactionUnsynced,
 }
 
 impl Planted {
-    pub const ALL: [Self; 67] = [
+    pub const ALL: [Self; 68] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -209,6 +211,7 @@ impl Planted {
         Self::MarkerNotRetried,
         Self::VerificationIgnored,
         Self::ClassicMarkerIgnored,
+        Self::TransactionUnsynced,
     ];
 
     /// Whether it is planted in the world that asks.

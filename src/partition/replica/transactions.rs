@@ -43,6 +43,19 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         self.transactional_end > self.log.durable().offset
     }
 
+    /// Sets whether later transactional batches and markers count as durable only when they are synced.
+    #[doc(hidden)]
+    pub fn set_syncs_transactions(&mut self, syncs_transactions: bool) {
+        self.syncs_transactions = syncs_transactions;
+    }
+
+    /// Whether the next ack waits for an fdatasync, because of `flush.messages=1` or a transaction.
+    #[doc(hidden)]
+    pub fn syncs_next_ack(&self) -> bool {
+        let synced = self.log.marks().durable_synced().offset;
+        self.durable.syncs_next_ack(synced)
+    }
+
     /// Call this after segments have left the start of the log. Returns whether one of them had abort markers.
     pub fn forget_deleted_transactions(&mut self) -> bool {
         let aborted = self.producers.transactions_mut().aborted_mut();
@@ -116,6 +129,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         now: TimestampMs,
     ) {
         self.transactional_end = end.offset;
+        if self.syncs_transactions && !Planted::TransactionUnsynced.is_here() {
+            self.durable.require_sync_up_to(end.offset);
+        }
         let start = LogMark {
             segment: end.segment,
             position: FilePosition(end.position.0 - header.size_bytes() as u64),

@@ -17,6 +17,7 @@ use crate::hosted::table::Occasion;
 use crate::lifecycle::created_replicas::{CreatedReplicas, TopicList};
 use crate::log_dir::LogDir;
 use corelog_base::config::{ConfigError, TopicConfig};
+use corelog_base::model::internal_topic::TRANSACTION_STATE_TOPIC;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{
     AssignmentEpoch, LogMark, NodeId, Offset, ShardId, TopicName, TopicPartition,
@@ -352,12 +353,13 @@ impl RecoveredPartition {
             at: context.clock().monotonic(),
             size_bytes: log.size_bytes(),
         };
-        let replica = Replica::new(
+        let mut replica = Replica::new(
             log,
             recovered.producers,
             self.high_watermark,
-            config.flush_message_count,
+            flush_message_count(context, &self.topic, &config),
         );
+        replica.set_syncs_transactions(context.config().syncs_transactions());
         HostedPartition::new(
             self.partition,
             self.topic,
@@ -366,6 +368,20 @@ impl RecoveredPartition {
             checkpointed,
             context,
         )
+    }
+}
+
+/// Each step of a transaction is synced before the next one begins, so that a power loss leaves no step without the ones before it. The
+/// steps in `__transaction_state` are not transactional batches, so that topic syncs every record.
+pub(super) fn flush_message_count(
+    context: &ShardContext,
+    topic: &TopicName,
+    config: &TopicConfig,
+) -> u64 {
+    if topic.as_str() == TRANSACTION_STATE_TOPIC && context.config().syncs_transactions() {
+        1
+    } else {
+        config.flush_message_count
     }
 }
 

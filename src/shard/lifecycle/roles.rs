@@ -9,7 +9,7 @@ use crate::context::ShardContext;
 use crate::groups::host::GroupHost;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
-use crate::lifecycle::opening::log_settings;
+use crate::lifecycle::opening::{flush_message_count, log_settings};
 use crate::transactions::host::TransactionHost;
 use crate::upkeep::retention::Retention;
 use crate::write::activity::Activity;
@@ -185,7 +185,11 @@ impl Roles {
         partition
             .replica
             .borrow_mut()
-            .set_flush_messages(config.flush_message_count);
+            .set_flush_messages(flush_message_count(
+                &self.context,
+                &partition.topic,
+                &config,
+            ));
         self.syncer.on_reconfigured(partition);
         self.follow_image(partition);
     }

@@ -178,6 +178,25 @@ fn write_caching_never_applies_to_transactional_batches_or_markers() {
 }
 
 #[test]
+fn only_transactional_batches_and_markers_are_synced_before_their_acks() {
+    TestShard::run(async |shard| {
+        let log = Fixture::new(shard, Classic, &[("flush.ms", "60000")]).await;
+        let synced = || {
+            let replica = log.partition.replica.borrow();
+            replica.log().marks().durable_synced().offset.0
+        };
+        log.shard.produce(&log.partition, 10).await.unwrap();
+        assert_eq!(synced(), 0);
+        log.send((1, 0), 0).await.unwrap();
+        assert_eq!(synced(), 2);
+        log.end((1, 0), Commit).await.unwrap();
+        assert_eq!(synced(), 3);
+        log.shard.produce(&log.partition, 10).await.unwrap();
+        assert_eq!(synced(), 3);
+    });
+}
+
+#[test]
 fn a_transaction_creates_no_file_until_a_checkpoint() {
     TestShard::run(async |shard| {
         let log = Fixture::new(shard, Classic, &[]).await;

@@ -30,7 +30,7 @@ use corelog_storage::journal::block::{BlockBuilder, ENTRY_HEAD_BYTES};
 #[cfg(test)]
 mod tests;
 
-/// With `flush.messages=1`, a write that bypasses the journal also needs an fdatasync of its own, so the journal pays for larger writes.
+/// If its ack waits for a sync, a write that bypasses the journal also needs an fdatasync of its own, so the journal pays for larger writes.
 const SYNCED_BYPASS_FACTOR: u64 = 8;
 
 pub struct Flusher {
@@ -145,8 +145,7 @@ impl Flusher {
 
     /// From this many new bytes on, the partition bypasses the journal.
     fn bypass_bytes(&self, partition: &HostedPartition) -> u64 {
-        let syncs_every_ack = partition.config.get().flush_message_count == 1;
-        let factor = if syncs_every_ack {
+        let factor = if partition.replica.borrow().syncs_next_ack() {
             SYNCED_BYPASS_FACTOR
         } else {
             1

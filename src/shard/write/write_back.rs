@@ -141,3 +141,24 @@ impl WriteBack {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_shard::TestShard;
+
+    #[test]
+    fn a_partition_that_always_has_a_write_ready_does_not_keep_the_memory_full() {
+        TestShard::run(async |shard| {
+            let (small, busy) = (shard.create("a", &[]).await, shard.create("b", &[]).await);
+            shard.produce(&small, 10).await.unwrap();
+            let write_back = &shard.parts.write_back;
+            write_back.set_held(&busy, write_back.held_bytes_max, 0);
+            let is_small_next = || {
+                write_back.enqueue(&busy);
+                matches!(write_back.next(), Some(Next::Oldest(next)) if Rc::ptr_eq(&next, &small))
+            };
+            assert_eq!([is_small_next(), is_small_next()], [true, false]);
+        });
+    }
+}

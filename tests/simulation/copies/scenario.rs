@@ -352,10 +352,6 @@ impl Scenario {
             24 => self.answer_late(at)?,
             25 => self.without_moves(Self::restart_in_turn)?,
             26 if self.is_synced => self.lose_all_power()?,
-            // Logs that lose different records cannot keep a transaction whole.
-            26 if self.load.uses_transactions.get() => {
-                (0..stage.machines.len()).for_each(|at| stage.kill(at));
-            }
             26 => self.without_moves(Self::lose_all_power)?,
             27 if self.is_synced && self.broken.is_none() => stage.lose_power(at),
             28 => self.without_moves(Self::damage_all_but_one)?,

@@ -1,4 +1,3 @@
-use std::rc::Rc;
 use std::time::Duration;
 
 use crate::command::PartitionError;
@@ -6,7 +5,7 @@ use crate::hosted::partition::HostedPartition;
 use crate::test_shard::TestShard;
 use crate::write::caching::Caching;
 use crate::write::queue::WriteQueue;
-use crate::write::write_back::{Next, WriteBack};
+use crate::write::write_back::WriteBack;
 use corelog_base::metrics::Counter;
 use corelog_base::model::limits::PAGE_BYTES;
 use corelog_base::model::{Offset, TimestampMs};
@@ -236,22 +235,6 @@ fn write_caching_stops_acknowledging_at_the_memory_limit() {
             shard.produce(&partition, 10).await.unwrap(),
             Offset(count + 18)
         );
-    });
-}
-
-#[test]
-fn a_partition_that_always_has_a_write_ready_does_not_keep_the_memory_full() {
-    TestShard::run(async |shard| {
-        let (small, busy) = (shard.create("a", &[]).await, shard.create("b", &[]).await);
-        // The shard's flusher does not run before this test ends.
-        let _ack = shard.produce(&small, 10);
-        let full = WriteBack::new(1, 1);
-        full.recount(&small);
-        let is_small_next = || {
-            full.enqueue(&busy);
-            matches!(full.next(), Some(Next::Oldest(next)) if Rc::ptr_eq(&next, &small))
-        };
-        assert!(is_small_next() || is_small_next());
     });
 }
 

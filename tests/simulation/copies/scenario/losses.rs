@@ -125,6 +125,7 @@ impl Scenario {
         if !self.is_synced {
             self.settle()?;
             self.stage.run_for(SYNCED_AFTER.as_millis() as u64)?;
+            self.aim_at_commit()?;
             self.harmed
                 .borrow_mut()
                 .extend(0..self.stage.machines.len());

@@ -14,13 +14,24 @@ use crate::copies::load::{Topic, Work};
 const LEASE_END_MS: u64 = 2_500;
 
 impl Scenario {
+    /// The transactional workload has one plain producer, and none of the other plain clients.
+    fn expect_acks_beside_transactions(&mut self, lost: &[usize]) -> Option<()> {
+        let (load, image) = (self.load.clone(), self.load.image());
+        let since = load.now();
+        let deleting = image.topic(Topic::Deleting.name());
+        if deleting.is_some_and(|topic| self.has_isr_up(topic, lost)) {
+            let what = "acks=all beside transactions without a controller majority";
+            self.stage.expect(what, RECOVERS_WITHIN_MS, |_| {
+                load.done_at(Topic::Deleting, Work::AcksAll) > since
+            })?;
+        }
+        self.stage.pause(2_500)
+    }
+
     pub(super) fn lose_majority(&mut self) -> Option<()> {
         self.settle()?;
         let lost = self.take_voters_away()?;
         self.stage.run_for(LEASE_END_MS)?;
-        if self.load.uses_transactions.get() {
-            return self.stage.pause(2_500);
-        }
 
         let (load, image) = (self.load.clone(), self.load.image());
         let is_available = |name| {
@@ -28,6 +39,9 @@ impl Scenario {
                 .topic(name)
                 .is_some_and(|topic| self.has_isr_up(topic, &lost))
         };
+        if load.uses_transactions.get() {
+            return self.expect_acks_beside_transactions(&lost);
+        }
         let topics: Vec<_> = Topic::ALL
             .into_iter()
             .filter(|topic| is_available(topic.name()))

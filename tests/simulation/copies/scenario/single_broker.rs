@@ -29,7 +29,7 @@ impl Scenario {
 
     fn strike_single_broker(&mut self) -> Option<()> {
         let host = self.stage.machines[BROKER].host;
-        match self.stage.rng.random_range(0..12) {
+        match self.stage.rng.random_range(0..14) {
             0 => {
                 self.await_end_acknowledgement(BROKER)?;
                 self.crash();
@@ -60,6 +60,7 @@ impl Scenario {
             }
             6 => self.stall_segment_writes(BROKER),
             7 => self.restart_without_opening(BROKER)?,
+            8..10 => self.lose_all_power()?,
             _ => {
                 self.strike_among(HARMLESS_STRIKE_COUNT)?;
                 self.stage.pause(1_000)?;

@@ -46,6 +46,10 @@ impl Scenario {
             self.vary_moves(30)?;
             self.strike_and_restart()?;
         }
+        if self.stage.rng.random_bool(0.25) {
+            self.without_moves(Self::lose_all_power)?;
+            self.heal()?;
+        }
         self.load.moves.pause_count.set(1);
         if uses_self_healing && self.stage.rng.random_bool(0.3) {
             self.lose_broker_with_self_healing()?;

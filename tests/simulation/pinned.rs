@@ -271,7 +271,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::AbortedOffsetsApplied => (1, &["input offsets and output disagree"]),
         Planted::VerificationIgnored => (4, HANG),
         Planted::ClassicMarkerIgnored => (12, HANG),
-        Planted::TransactionUnsynced => (0, SPLIT),
+        Planted::TransactionUnsynced => (53, SPLIT),
         Planted::MarkersNotResent => (1, HANG),
         Planted::TransactionTimeoutIgnored => (1, HANG),
     }

@@ -52,6 +52,7 @@ pub(super) fn topic_state(
         replicas: partition.original_replicas().to_vec(),
         isr: partition.isr.clone(),
         min_isr: topic_config.min_in_sync_count(partition.replication_factor()),
+        awaited: partition.awaited_replicas(),
     });
     Ok(TopicState {
         name: topic.name.to_string(),

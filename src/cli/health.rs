@@ -27,7 +27,7 @@ pub(super) const HEALTH_HELP: &str = "\
 Verdicts:
   healthy      all brokers and voters are up, and all replicas are in sync
   degraded     all requests can succeed, but a node is down or a partition is under-replicated
-  unavailable  a partition has no leader or is below min.insync.replicas, or there is no active controller
+  unavailable  a partition has no leader, is read-only or is below min.insync.replicas, or there is no active controller
 
 The exit code is 0 if the cluster is healthy (with --can-stop: if the node can be stopped), 3 if not, and 1 if no broker answers.";
 

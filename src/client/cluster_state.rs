@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use kafka_protocol::messages::DescribeQuorumResponse;
+use kafka_protocol::messages::{DescribeQuorumResponse, MetadataRequest};
 
 use super::cluster::{Cluster, Topics};
 use super::configs::{ConfigSource, Resource};
@@ -14,6 +14,7 @@ use super::nodes::{DescribedCluster, HEARD_AT_JITTER_MS_MAX};
 use super::reassignments::Reassignment;
 use corelog_base::config::TopicConfig;
 use corelog_base::model::NodeId;
+use corelog_base::protocol::own_tags::AWAITED_REPLICAS;
 use corelog_metadata::health::{ClusterState, PartitionState, TopicState};
 
 /// A voter is down if the controller heard from it this much earlier than from the most recent node. Comparing two timestamps of one
@@ -57,6 +58,7 @@ impl Cluster {
         for topic in &mut topics {
             self.correct_default_min_isr(topic)?;
         }
+        self.add_awaited_replicas(&mut topics)?;
         Ok(ClusterState {
             controller,
             brokers: brokers
@@ -95,6 +97,42 @@ impl Cluster {
             sleep(VOTER_POLL_INTERVAL);
             quorum = self.quorum()?;
         }
+    }
+
+    /// An unverified leader is alone in its ISR, so a healthy cluster gets no further request.
+    fn add_awaited_replicas(&mut self, topics: &mut [TopicState]) -> Result<(), ClientError> {
+        let is_alone =
+            |partition: &PartitionState| partition.isr.len() == 1 && partition.replicas.len() > 1;
+        if !topics
+            .iter()
+            .flat_map(|topic| &topic.partitions)
+            .any(is_alone)
+        {
+            return Ok(());
+        }
+        let request = MetadataRequest::default()
+            .with_topics(None)
+            .with_allow_auto_topic_creation(false)
+            .with_unknown_tagged_field(AWAITED_REPLICAS, Default::default());
+        let response = self.ask(&self.contact(), |broker| broker.call(&request))?;
+        let mut awaited = BTreeMap::new();
+        for topic in &response.topics {
+            let name = topic.name.as_ref().map_or("", |name| name.as_str());
+            for partition in &topic.partitions {
+                if let Some(value) = partition.unknown_tagged_fields.get(&AWAITED_REPLICAS) {
+                    let ids = value.as_chunks().0.iter();
+                    let nodes = ids.map(|id| NodeId(i32::from_be_bytes(*id))).collect();
+                    awaited.insert(TopicPartition::new(name, partition.partition_index), nodes);
+                }
+            }
+        }
+        for topic in topics {
+            for partition in &mut topic.partitions {
+                let name = TopicPartition::new(&topic.name, partition.index);
+                partition.awaited = awaited.remove(&name).unwrap_or_default();
+            }
+        }
+        Ok(())
     }
 
     /// The default `min.insync.replicas` depends on each partition's replication factor, but DescribeConfigs has only that of partition 0.
@@ -140,6 +178,7 @@ fn topic_state(
             min_isr: min_isr.min(replicas.len()),
             replicas,
             isr: partition.in_sync,
+            awaited: Vec::new(),
         }
     });
     TopicState {

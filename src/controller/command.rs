@@ -180,7 +180,8 @@ impl ControllerCommand {
 pub enum Election {
     /// Asks the leader to transfer leadership to the preferred leader.
     Preferred,
-    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR.
+    /// If the partition has no leader, elects an unfenced replica even if that replica is not in the ISR. If it has an unverified
+    /// leader, ends that leader's wait for a second replica.
     Unclean,
     /// Makes the next replica in the ISR the leader immediately, in a new leader epoch.
     Next,

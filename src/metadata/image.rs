@@ -323,6 +323,14 @@ impl MetadataImage {
                 } = assignment.as_ref().clone();
                 Ok(())
             }
+            MetadataRecord::VerificationSet {
+                topic_id,
+                index,
+                verification,
+            } => {
+                self.partition_mut(*topic_id, *index)?.verification = verification.as_ref().clone();
+                Ok(())
+            }
             MetadataRecord::Node(record) => {
                 if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
                     self.follow_fencing(broker, loss);

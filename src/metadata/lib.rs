@@ -31,6 +31,7 @@ mod security;
 mod topic;
 mod topic_table;
 mod update;
+mod verification;
 
 pub use acl::{Acl, AclFilter, Operation, PatternFilter, PatternType, Permission, ResourceType};
 pub use acls::{Acls, PatternAcls};
@@ -55,3 +56,4 @@ pub use scram_credentials::ScramCredentials;
 pub use security::SecurityRecord;
 pub use topic::Topic;
 pub use update::{MetadataUpdate, MetadataVersion};
+pub use verification::Verification;

@@ -10,11 +10,13 @@
 //!
 //! The high watermark waits for every replica that is not out, and only the leader moves a replica to out. In-sync and eligible replicas
 //! therefore have all committed records, last-known replicas once had them, and no election rule depends on a config (KIP-966). As an
-//! exception, a replica that has lost its log moves itself to out.
+//! exception, a replica that has lost its log moves itself to out. A disk can also lose records unnoticed: `verification.rs` has the
+//! rules for that.
 
 use super::nodes::Nodes;
 use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
+use super::verification::Verification;
 use corelog_base::model::{LeaderEpoch, NodeId, Offset};
 use corelog_io::planted::Planted;
 
@@ -34,8 +36,9 @@ pub struct Partition {
     /// Replicas that had all committed records, but may have lost some. If no in-sync or eligible replica is left, the controller waits
     /// until all of these have reported their log ends, and elects the one with the longest log.
     pub last_known: Vec<NodeId>,
-    /// The replicas that have reported their log ends while the partition has no leader.
+    /// The replicas that have reported their log ends while the partition has no leader, or an unverified leader.
     pub candidates: Vec<Candidate>,
+    pub verification: Verification,
     /// `None` while no replica can lead.
     pub leader: Option<NodeId>,
     /// The replica to which the leader is asked to transfer leadership.
@@ -95,6 +98,7 @@ impl Partition {
             elr: Vec::new(),
             last_known: Vec::new(),
             candidates: Vec::new(),
+            verification: Verification::default(),
             leader: replicas.first().copied(),
             successor: None,
             replicas,
@@ -140,6 +144,7 @@ impl Partition {
         let mut next = self.clone();
         change(&mut next);
         next.successor.take_if(|it| !next.isr.contains(it));
+        next.prune_verification();
         next.partition_epoch = self.partition_epoch.saturating_add(1);
         next
     }
@@ -160,6 +165,7 @@ impl Partition {
         Some(self.changed(|it| {
             (it.isr, it.elr, it.last_known) = Default::default();
             it.lead_with_what_is_left(leader);
+            it.note_unclean_election(nodes);
         }))
     }
 
@@ -195,32 +201,44 @@ impl Partition {
         }
     }
 
-    /// Elects a leader for a leaderless partition, if that loses no committed record that any replica still has. Among equally suitable
-    /// replicas, one that is not being removed wins, and then the one with the lowest `burden`.
+    /// Elects a leader for a partition that has none or an unverified one, if that loses no committed record that any replica still has.
+    /// Among equally suitable replicas, one that is not being removed wins, and then the one with the lowest `burden`.
     pub(super) fn elect(&mut self, nodes: &Nodes, burden: impl Fn(NodeId) -> usize) {
-        if self.leader.is_some() {
+        if self.leader.is_some() && !self.has_unverified_leader() {
             return;
         }
-        let best_of = |copies: &[NodeId]| {
-            copies
-                .iter()
-                .copied()
-                .filter(|it| nodes.serves(*it))
-                .min_by_key(|it| (self.removing.contains(it), burden(*it)))
+        let rank = |node: &NodeId| {
+            let state = (self.is_unverified(*node), !self.isr.contains(node));
+            (state, self.removing.contains(node), burden(*node))
         };
-        let electable = best_of(&self.isr).or_else(|| best_of(&self.elr));
-        if let Some(leader) = electable
-            .or_else(|| best_of(&self.replicas).filter(|_| Planted::ElectedOutsideIsr.is_here()))
-        {
-            return self.set_leader(Some(leader));
+        let best_of = |nodes_in_state: [&[NodeId]; 2]| {
+            let all = nodes_in_state.into_iter().flatten().copied();
+            all.filter(|node| nodes.serves(*node)).min_by_key(rank)
+        };
+        let best = best_of([&self.isr, &self.elr]).or_else(|| {
+            best_of([&self.replicas, &[]]).filter(|_| Planted::ElectedOutsideIsr.is_here())
+        });
+        let epoch = self.leader_epoch;
+        match best {
+            Some(leader) if self.leader == Some(leader) => {}
+            Some(leader) => self.replace_leader(leader),
+            None => self.elect_last_known(nodes),
         }
+        self.compare_logs(self.leader_epoch != epoch);
+    }
+
+    fn elect_last_known(&mut self, nodes: &Nodes) {
         let is_time = self.isr.is_empty()
             && self.elr.is_empty()
             && self
                 .last_known
                 .iter()
                 .all(|it| self.told_end(*it).is_some());
-        if is_time && let Some(leader) = self.greatest(|it| self.last_known.contains(&it)) {
+        if is_time && self.needs_witness() {
+            let leader = self.last_known[0];
+            self.set_verified(leader, false);
+            self.set_leader(Some(leader));
+        } else if is_time && let Some(leader) = self.greatest(|it| self.last_known.contains(&it)) {
             self.lead_with_what_is_left(leader);
         } else if is_time && self.was_never_written(nodes) {
             self.lead_with_what_is_left(self.replicas[0]);
@@ -248,6 +266,7 @@ impl Partition {
     fn lead_with_what_is_left(&mut self, leader: NodeId) {
         let end = self.told_end(leader).map_or(Offset::ZERO, |it| it.offset);
         self.log_start = self.log_start.min(end);
+        self.set_verified(leader, true);
         self.set_leader(Some(leader));
     }
 
@@ -265,6 +284,7 @@ impl Partition {
         let mut next = self.clone();
         if !nodes.serves(broker) {
             next.drop_out(broker, loss);
+            next.note_restart(broker, nodes);
         }
         next.elect(nodes, burden);
         if self.leader.is_some() && next.leader.is_none() {

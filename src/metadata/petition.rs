@@ -32,9 +32,10 @@ pub enum Wish {
         /// `min.insync.replicas` for the target replicas.
         min_in_sync_count: usize,
     },
-    /// From any replica of a leaderless partition: reports the replica's log end for the election.
+    /// From any replica of a partition that has no leader or an unverified one: reports the replica's log end for the election.
     Stand(LogEnd),
-    /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows.
+    /// From any replica of a leaderless partition: run an unclean election, as `unclean.leader.election.enable` allows. From an
+    /// unverified leader: stop waiting for a second replica.
     ElectUnclean,
     /// From a replica that is corrupt or cannot be written. Starts a new leader epoch, so that the leader forgets what the replica has
     /// acknowledged.
@@ -74,7 +75,8 @@ impl Petition {
         if self.leader_epoch != before.leader_epoch {
             return None;
         }
-        let (leads, is_vacant) = (before.leader == Some(from), before.leader.is_none());
+        let (is_vacant, is_waiting) = (before.leader.is_none(), before.has_unverified_leader());
+        let leads = before.leader == Some(from) && !is_waiting;
         Some(match self.wish {
             Wish::ChangeIsr(ref change)
                 if leads && change.partition_epoch == before.partition_epoch =>
@@ -98,7 +100,7 @@ impl Petition {
             {
                 before.changed(|it| it.complete_reassignment(nodes))
             }
-            Wish::Stand(end) if is_vacant => before.changed(|it| {
+            Wish::Stand(end) if is_vacant || is_waiting => before.changed(|it| {
                 it.candidates.retain(|it| it.node != from);
                 it.candidates.push(Candidate { node: from, end });
                 it.elect(nodes, |_| 0);
@@ -114,6 +116,7 @@ impl Petition {
                 let after = before.after_unclean_election(nodes);
                 after.filter(|after| !after.leader.is_some_and(is_new_and_empty))?
             }
+            Wish::ElectUnclean if before.leader == Some(from) => before.after_ending_wait(nodes)?,
             Wish::Withdraw(loss) if before.can_do_without(from, nodes) => {
                 before.after_withdrawal(from, loss, nodes)
             }
@@ -133,10 +136,11 @@ impl IsrChange {
         for &(node, epoch) in &self.joining {
             if nodes.serving_epoch(node) == Some(epoch) {
                 partition.admit(node);
+                partition.set_verified(node, true);
             }
         }
         if partition.isr.len() >= self.min_in_sync_count {
-            (partition.elr, partition.last_known) = Default::default();
+            partition.release_replicas_outside_isr(nodes);
         }
     }
 }

@@ -101,6 +101,8 @@ impl Partition {
         {
             next.complete_reassignment(nodes);
         }
+        // The new target may have dropped the last replica that an unverified leader was waiting for.
+        next.compare_logs(next.leader_epoch != self.leader_epoch);
         next.check_assignment();
         (next != *self).then(|| self.changed(|state| *state = next))
     }
@@ -132,7 +134,9 @@ impl Partition {
             return self.is_reassigning() && self.leader.is_some();
         }
         let keeps_leader = |leader| !self.removing.contains(&leader);
-        self.leader.is_some_and(keeps_leader) && self.is_target_in_sync(min_in_sync_count)
+        self.leader.is_some_and(keeps_leader)
+            && !self.has_unverified_leader()
+            && self.is_target_in_sync(min_in_sync_count)
     }
 
     /// Adds an out replica at the end of `replicas`, outside a reassignment. A partition that never lost a replica needs no new record type

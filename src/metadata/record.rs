@@ -8,6 +8,7 @@ use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
 use super::security::SecurityRecord;
+use super::verification::Verification;
 use corelog_base::model::{NodeId, Offset, TopicPartition};
 use corelog_io::archive;
 
@@ -72,6 +73,12 @@ pub enum MetadataRecord {
     },
     /// Since layout version 5.
     Security(Box<SecurityRecord>),
+    /// Sets which replicas of a partition are unverified. `PartitionChanged` resets this. Since layout version 6.
+    VerificationSet {
+        topic_id: u128,
+        index: i32,
+        verification: Box<Verification>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -120,6 +127,7 @@ impl MetadataRecord {
             Self::CopiesSet { .. } | Self::Node(_) => 3,
             Self::AssignmentSet { .. } => 4,
             Self::Security(_) => 5,
+            Self::VerificationSet { .. } => 6,
         }
     }
 
@@ -152,6 +160,7 @@ impl MetadataRecord {
         let records = [
             Self::of_copies(id, partition),
             Self::of_assignment(id, partition),
+            Self::of_verification(id, partition),
         ];
         records.into_iter().flatten()
     }
@@ -166,6 +175,14 @@ impl MetadataRecord {
             topic_id: id.topic.0.as_u128(),
             index: id.partition.0,
             assignment: Box::new(assignment),
+        })
+    }
+
+    fn of_verification(id: TopicPartition, partition: &Partition) -> Option<Self> {
+        (partition.verification != Verification::default()).then(|| Self::VerificationSet {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            verification: Box::new(partition.verification.clone()),
         })
     }
 

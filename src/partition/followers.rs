@@ -90,6 +90,10 @@ impl Followers {
         }
         (self.partition_epoch, self.min_in_sync_count) =
             (state.partition_epoch, leadership.min_in_sync_count);
+        if state.has_unverified_leader() {
+            // Nothing is committed until a second replica is back.
+            self.min_in_sync_count = self.min_in_sync_count.max(2);
+        }
         let members = || state.replicas.iter().chain(&state.isr);
         self.all
             .retain(|follower| members().any(|node| *node == follower.node));

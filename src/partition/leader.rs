@@ -63,6 +63,9 @@ impl<A, W> Default for Progress<A, W> {
     }
 }
 
+/// The inherited end of an unverified leader, whose log may lack any number of committed records.
+pub(super) const UNKNOWN_END: Offset = Offset(i64::MAX);
+
 impl<A> Leader<A> {
     pub(super) fn new(epoch: LeaderEpoch, inherited_end: Offset, now: Monotonic) -> Self {
         Self {
@@ -87,6 +90,11 @@ impl<A> Leader<A> {
 
     pub fn inherited_end(&self) -> Offset {
         self.inherited_end
+    }
+
+    /// Whether this leader only serves reads below its high watermark. See [`Partition::has_unverified_leader`].
+    pub fn is_unverified(&self) -> bool {
+        self.inherited_end == UNKNOWN_END
     }
 
     pub fn followers(&self) -> &Followers {

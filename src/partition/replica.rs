@@ -7,7 +7,7 @@ use crate::durable_end::DurableEnd;
 use crate::fetch_waiters::{FetchWaiters, WaitsForBytes};
 use crate::follower::Follower;
 use crate::high_watermark::HighWatermark;
-use crate::leader::{Acks, Leader, Leadership, Progress};
+use crate::leader::{Acks, Leader, Leadership, Progress, UNKNOWN_END};
 use crate::transaction_guard::TransactionalAppend;
 use corelog_base::model::{
     CoordinatorEpoch, IsolationLevel, LeaderEpoch, LogMark, Offset, TimestampMs, TransactionFlow,
@@ -151,7 +151,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     pub fn lead(&mut self, leadership: Leadership<'_>) {
         let (state, own) = (leadership.state, self.durable_end());
         if self.leader().is_err() {
-            let inherited_end = if state.is_replicated() {
+            let inherited_end = if state.has_unverified_leader() {
+                UNKNOWN_END
+            } else if state.is_replicated() {
                 self.log.end().offset
             } else {
                 self.high_watermark()
@@ -413,6 +415,9 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
         let Role::Leader(leader) = &self.role else {
             return Outcome::NotLeader;
         };
+        if leader.is_unverified() {
+            return Outcome::NotLeader;
+        }
         if leader.holds_batches() {
             return Outcome::HandingOver;
         }

@@ -221,6 +221,11 @@ impl ShardContext {
             .grant_until(self.clock.monotonic() + std::time::Duration::from_secs(3_600));
     }
 
+    #[cfg(test)]
+    pub(super) fn end_lease(&self) {
+        self.lease.grant_until(self.clock.monotonic());
+    }
+
     pub(super) fn renew_lease(&self) {
         self.lease.renew(
             &self.cluster,

@@ -116,10 +116,16 @@ pub const ONCE_FAILED_WITH_TRANSACTIONS: &[(u64, &str)] = &[
 ];
 
 /// The same of `--transactions --single-broker`.
-pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[(
-    84_000_541,
-    "recovery truncated a compacted log whose active segment had no file",
-)];
+pub const ONCE_FAILED_WITH_SINGLE_BROKER_TRANSACTIONS: &[(u64, &str)] = &[
+    (
+        84_000_541,
+        "recovery truncated a compacted log whose active segment had no file",
+    ),
+    (
+        122_910_147,
+        "the checker expected a lone broker to lose its lease when its links are cut",
+    ),
+];
 
 /// Records that were confirmed are gone, or do not read.
 const LOSS: &[&str] = &["lost: value", "answers nothing but 56", "content changed"];
@@ -182,6 +188,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::CancellationLosesIsr
         | Planted::StaleReplicaReused
         | Planted::RemovedReplicaNotRevoked
+        | Planted::RestartedReplicaTrusted
         | Planted::PowerLostStaysElectable => Kind::Copies,
         Planted::AbortedRecordRead
         | Planted::ReadBeyondLastStableOffset
@@ -257,6 +264,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::StaleReplicaReused => (0, &["files of a removed replica"]),
         Planted::RemovedReplicaNotRevoked => (0, &["valid journal entries overlap"]),
         Planted::PowerLostStaysElectable => (6, &["may have lost records is electable"]),
+        Planted::RestartedReplicaTrusted => (0, STALE_LEADER),
         Planted::AbortedRecordRead => (1, ABORTED_READ),
         Planted::ReadBeyondLastStableOffset => (1, ABORTED_READ),
         Planted::MarkerNotRetried => (4, &["a transaction is visible in part"]),

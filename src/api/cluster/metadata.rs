@@ -80,7 +80,7 @@ pub async fn handle(
         version,
         with_operations: request.include_topic_authorized_operations,
     };
-    let topics = match asked {
+    let mut topics: Vec<_> = match asked {
         None => image
             .topics()
             .filter(|topic| {
@@ -93,6 +93,7 @@ pub async fn handle(
             .map(|asked| answer.asked(&image, asked, &failures))
             .collect(),
     };
+    super::awaited_replicas::add_if_asked(&request, &image, &mut topics);
     let brokers = Brokers::of(&context);
     // If the answer that moves a partition omits the old leader, librdkafka forgets the new one until its once-a-second scan. Only a held
     // answer lists it: the next answer omits it, which makes librdkafka drop its reconnect backoff for that broker.

@@ -1,6 +1,7 @@
 //! The APIs through which clients find brokers, and operators inspect and change the nodes.
 
 pub mod api_versions;
+mod awaited_replicas;
 pub(crate) mod brokers;
 pub mod describe_cluster;
 pub mod describe_log_dirs;

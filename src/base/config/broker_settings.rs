@@ -549,4 +549,10 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .high()
         .online()
         .doc("Default for the topic config unclean.leader.election.enable."),
+    Setting::long("unclean.recovery.timeout.ms", "300000")
+        .at_least(0)
+        .ms()
+        .online()
+        .doc("How long a leader that restarted after an unclean stop waits for a second replica to \
+             compare logs with. The partition is read-only meanwhile. An unclean election follows."),
 ];

@@ -75,6 +75,8 @@ catalogue! {
         ReplicationSentBytes => ("replication_sent_bytes", "Replication bytes sent to other brokers, including acknowledgements, transaction requests and framing"),
         ReplicationReceivedBytes => ("replication_received_bytes", "Replication bytes received from other brokers"),
         ReplicationInPlaceBytes => ("replication_in_place_bytes", "Bytes of replicated batches received directly into chunks, without copying"),
+        UncleanLeaderElections => ("unclean_leader_elections", "Unclean elections that a replica on this shard has won, including those after \
+             unclean.recovery.timeout.ms"),
         DamagedCopies => ("damaged_copies", "Times that a replica of a replicated partition was found damaged"),
         OffsetCommits => ("offset_commits", "Committed offsets, counting each partition of a commit"),
         GroupRebalances => ("group_rebalances", "Consumer group rebalances, counted as new generations"),
@@ -117,6 +119,8 @@ catalogue! {
              return KAFKA_STORAGE_ERROR until a retry succeeds"),
         UnderReplicatedPartitions => ("under_replicated_partitions", "Partitions led by this shard that have fewer in-sync replicas than their replication factor"),
         UnderMinIsrPartitions => ("under_min_isr_partitions", "Partitions led by this shard whose ISR is smaller than min.insync.replicas"),
+        UnverifiedPartitions => ("unverified_partitions", "Partitions led by this shard that are read-only after an unclean stop, until a second \
+             replica returns"),
         ReassigningPartitions => ("reassigning_partitions", "Partitions led by this shard that have a reassignment in progress"),
         AddingReplicas => ("adding_replicas", "Replicas that reassignments add to the partitions led by this shard, and that are not in sync yet"),
         ReassignmentLagOffsets => ("reassignment_lag_offsets", "Offsets that those replicas still have to copy, in total"),

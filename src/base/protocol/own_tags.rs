@@ -3,3 +3,7 @@
 /// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is moving to another target, all of them
 /// are rejected with REASSIGNMENT_IN_PROGRESS.
 pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;
+
+/// An empty field of a Metadata request. In the response, each partition whose leader waits for a second replica then has a field with this
+/// tag. Its value is the node ids of the awaited replicas, each as a big-endian 32-bit integer.
+pub const AWAITED_REPLICAS: i32 = 10_001;

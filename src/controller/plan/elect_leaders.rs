@@ -22,7 +22,9 @@ pub(super) fn plan(
             }
             _ => Err(ElectionError::PreferredNotInSync),
         },
-        (Election::Unclean, Some(_)) => Err(ElectionError::NotNeeded),
+        (Election::Unclean, Some(_)) => before
+            .after_ending_wait(image.nodes())
+            .ok_or(ElectionError::NotNeeded),
         (Election::Unclean, None) => before
             .after_unclean_election(image.nodes())
             .ok_or(ElectionError::NoCandidate),

@@ -56,6 +56,11 @@ const GATED: &[(&str, ClusterLevel, Option<&str>)] = &[
         ClusterLevel::Reassignment,
         Some("false"),
     ),
+    (
+        "unclean.recovery.timeout.ms",
+        ClusterLevel::DiskFaults,
+        None,
+    ),
     ("write.caching", ClusterLevel::Reassignment, None),
 ];
 

@@ -309,6 +309,12 @@ impl World {
 
     /// The process, if there is one, and with it what was not synced, as far as `loss` says. Open files are closed.
     pub fn lose_power(&self, node: NodeId, loss: PowerLoss) {
+        self.fail_volume(node, loss);
+        self.shared.state.borrow_mut().node_mut(node).boot_count += 1;
+    }
+
+    /// The same without a reboot, so the boot id stays.
+    pub fn fail_volume(&self, node: NodeId, loss: PowerLoss) {
         if self.is_alive(node) {
             self.kill(node);
         }
@@ -316,7 +322,6 @@ impl World {
         state.tell(format_args!("node {} loses its power: {loss:?}", node.0));
         let disk = &mut state.nodes[node.index()].disk;
         disk.lose_power(loss, &mut state.rng);
-        state.node_mut(node).boot_count += 1;
     }
 
     /// The disk of a node that has no process, as it is now.

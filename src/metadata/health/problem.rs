@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::state::{ClusterState, PartitionState};
-use corelog_base::model::NodeId;
+use corelog_base::model::{NodeId, counted};
 
 /// A report for a human stays short however many brokers are down.
 const DRAIN_REMEDIES_MAX: usize = 3;
@@ -15,6 +15,7 @@ const DRAIN_REMEDIES_MAX: usize = 3;
 pub enum ProblemKind {
     NoController,
     Offline,
+    UnverifiedLeader,
     UnderMinIsr,
     UnderReplicated,
     BrokersDown,
@@ -64,6 +65,9 @@ pub struct AffectedPartition {
     pub replicas: Vec<i32>,
     pub in_sync: Vec<i32>,
     pub min_in_sync: usize,
+    /// The replicas of which an unverified leader needs any one.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaited: Vec<i32>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -81,6 +85,7 @@ impl AffectedPartition {
             replicas: ids(&state.replicas),
             in_sync: ids(&state.isr),
             min_in_sync: state.min_isr,
+            awaited: ids(&state.awaited),
         }
     }
 }
@@ -135,6 +140,36 @@ impl Problem {
             nodes: ids(missing.union(&catching_up)),
             partitions,
             remedies,
+        }
+    }
+
+    /// `partitions` must not be empty.
+    pub(super) fn unverified_leaders(
+        partitions: Vec<AffectedPartition>,
+        cluster: &ClusterState,
+    ) -> Self {
+        let awaited = partitions.iter().flat_map(|partition| &partition.awaited);
+        let awaited: BTreeSet<_> = awaited.copied().map(NodeId).collect();
+        let summary = format!(
+            "{} read-only after an unclean stop: the leader waits to compare its log with a second replica, on {}",
+            counted(partitions.len(), "partition"),
+            named("broker", &awaited)
+        );
+        let down = Vec::from_iter(
+            awaited
+                .into_iter()
+                .filter(|node| !cluster.is_serving(*node)),
+        );
+        let end_wait = Remedy::new(
+            "wait for unclean.recovery.timeout.ms, or end each partition's wait now; records that the leader's disk has lost stay lost",
+            format!(
+                "corelog cluster elect {} {} --unclean",
+                partitions[0].topic, partitions[0].partition
+            ),
+        );
+        Self {
+            partitions,
+            ..Self::of_nodes(ProblemKind::UnverifiedLeader, summary, &down).with([end_wait])
         }
     }
 

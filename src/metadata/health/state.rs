@@ -36,6 +36,8 @@ pub struct PartitionState {
     pub isr: Vec<NodeId>,
     /// The `min.insync.replicas` in force, which is at most the number of replicas.
     pub min_isr: usize,
+    /// If not empty, the leader is unverified and accepts no writes until one of these replicas returns.
+    pub awaited: Vec<NodeId>,
 }
 
 impl ClusterState {
@@ -72,6 +74,7 @@ impl ClusterState {
             replicas: nodes(replicas),
             isr: nodes(isr),
             min_isr,
+            awaited: Vec::new(),
         });
         Self {
             controller: Some(NodeId(1)),

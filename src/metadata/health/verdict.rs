@@ -52,6 +52,7 @@ pub fn assess(cluster: &ClusterState) -> HealthReport {
         ProblemKind::NoController | ProblemKind::Offline | ProblemKind::UnderMinIsr => {
             Verdict::Unavailable
         }
+        ProblemKind::UnverifiedLeader => Verdict::Unavailable,
         _ => Verdict::Degraded,
     });
     HealthReport {
@@ -70,6 +71,8 @@ impl PartitionState {
     pub fn problem(&self) -> Option<ProblemKind> {
         if self.leader.is_none() {
             Some(ProblemKind::Offline)
+        } else if !self.awaited.is_empty() {
+            Some(ProblemKind::UnverifiedLeader)
         } else if self.isr.len() < self.min_isr {
             Some(ProblemKind::UnderMinIsr)
         } else if self.isr.len() < self.replicas.len() {
@@ -90,6 +93,7 @@ fn partition_problem(
             "without a leader: reads and writes fail",
             unclean_election(&partitions, cluster),
         ),
+        ProblemKind::UnverifiedLeader => return Problem::unverified_leaders(partitions, cluster),
         ProblemKind::UnderMinIsr => (
             "below min.insync.replicas: writes with acks=all fail",
             lower_min_isr(&partitions),
@@ -240,6 +244,26 @@ mod tests {
             [
                 "corelog cluster drain 3 --yes",
                 "corelog config alter --topic t --set min.insync.replicas=2"
+            ]
+        );
+    }
+
+    #[test]
+    fn an_unverified_leader_names_the_replicas_that_can_end_its_wait() {
+        let mut cluster = ClusterState::example(&[2, 3], &[(ALL, &[1], 1)]);
+        cluster.topics[0].partitions[0].awaited = vec![NodeId(3)];
+        let report = assess(&cluster);
+        assert_eq!(report.verdict, Verdict::Unavailable);
+        let problem = &report.problems[0];
+        assert_eq!(
+            (problem.kind, &problem.nodes[..]),
+            (UnverifiedLeader, &[3][..])
+        );
+        assert_eq!(
+            commands(problem),
+            [
+                "systemctl start corelog",
+                "corelog cluster elect t 0 --unclean"
             ]
         );
     }

@@ -71,6 +71,14 @@ pub fn cut_at(epochs: &LeaderEpochs, log: Range<Offset>, common: LogEnd) -> Opti
     Some(own.min(common.offset)).filter(|it| log.contains(it))
 }
 
+/// Whether `log`, whose epochs are `epochs`, has every record of another log that ends at `other`, except for records that were deleted.
+pub fn contains(epochs: &LeaderEpochs, log: Range<Offset>, other: LogEnd) -> bool {
+    other.offset <= log.start
+        || other.offset <= log.end
+            && (!other.epoch.is_known()
+                || epochs.epoch_of(other.offset.plus(-1)) == Some(other.epoch))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -118,6 +126,17 @@ mod tests {
                 cut_at(&epochs(own), Offset(5)..last.offset, end(1, 20)),
                 Some(Offset(cut))
             );
+        }
+    }
+
+    #[test]
+    fn a_log_with_a_later_epoch_contains_only_the_logs_that_it_continues() {
+        let has = |other| contains(&epochs(&[(1, 5), (3, 20)]), Offset(5)..Offset(30), other);
+        for other in [end(-1, 0), end(0, 5), end(1, 9), end(1, 20), end(3, 30)] {
+            assert!(has(other), "{other:?}");
+        }
+        for other in [end(1, 21), end(2, 15), end(3, 31)] {
+            assert!(!has(other), "{other:?}");
         }
     }
 

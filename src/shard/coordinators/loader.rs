@@ -50,11 +50,13 @@ pub async fn load(
 ) -> Option<Load> {
     let tenure = hosted.tenure();
     let (context, partition) = (tenure.context(), tenure.partition());
-    // The previous coordinator may have acknowledged records above this replica's high watermark.
+    // The previous coordinator may have acknowledged records above this replica's high watermark. An unverified leader may even lack such
+    // records, so its coordinator never loads.
     let end = partition.replica.borrow().log().end().offset;
     let waited = partition
         .until(|partition| {
-            partition.replica.borrow().high_watermark() >= end || !tenure.is_loading()
+            partition.replica.borrow().high_watermark() >= end && !partition.is_unverified_leader()
+                || !tenure.is_loading()
         })
         .await;
     if waited.is_err() && partition.replication.is_replicated() {

@@ -45,7 +45,8 @@ impl Tenure {
     /// Serves at once if the log is empty, else after `begin_serving`.
     pub fn new(context: &Rc<ShardContext>, partition: &Rc<HostedPartition>) -> Self {
         let replica = partition.replica.borrow();
-        let phase = if replica.log().start() == replica.log().end().offset {
+        let is_empty = replica.log().start() == replica.log().end().offset;
+        let phase = if is_empty && !partition.is_unverified_leader() {
             Phase::Serving
         } else {
             Phase::Loading

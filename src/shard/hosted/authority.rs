@@ -13,6 +13,9 @@
 //!
 //! A *leader check* asks the same replicas whether they still follow this leader. If all of them do, no successor had accepted a write when
 //! the check began.
+//!
+//! With `unclean.leader.election.enable`, any replica may be the successor, so the ISR proves nothing. Without a lease, the leader of such a
+//! topic only serves records below the high watermark. An unverified leader does the same even with a lease.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -24,6 +27,7 @@ use corelog_base::model::LeaderEpoch;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
 use corelog_partition::followers::{Followers, ProbeRound};
+use corelog_partition::leader::Leader;
 
 /// How long a request waits for a leader check. After that the client is told to look for the leader.
 const LEADER_CHECK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -41,6 +45,17 @@ impl HostedPartition {
         !self.replication.is_replicated() || context.holds_lease()
     }
 
+    /// Whether a replica outside the ISR may lead by now.
+    pub fn may_be_replaced_uncleanly(&self, context: &ShardContext) -> bool {
+        self.replication.allows_unclean_election() && !self.has_lease(context)
+    }
+
+    /// Whether this replica leads, but may lack committed records.
+    pub fn is_unverified_leader(&self) -> bool {
+        let replica = self.replica.borrow();
+        replica.leader().is_ok_and(Leader::is_unverified)
+    }
+
     /// Whether another broker may lead by now: the lease has expired, or this leader has begun a leadership transfer.
     pub fn may_be_replaced(&self, context: &ShardContext) -> bool {
         !self.has_lease(context) || self.is_transferring()
@@ -48,7 +63,7 @@ impl HostedPartition {
 
     /// Fails for a leader that has neither a lease nor contact with its ISR. Its clients should look for a successor instead of waiting.
     pub fn check_in_contact(&self, context: &ShardContext) -> Result<(), PartitionError> {
-        (self.has_lease(context) || self.with_followers(Followers::are_reachable))
+        (self.has_lease(context) || self.reaches_all_successors())
             .then_some(())
             .ok_or(PartitionError::NotLeader)
     }
@@ -58,7 +73,7 @@ impl HostedPartition {
         if self.has_lease(context) {
             !self.is_transferring()
         } else {
-            self.with_followers(Followers::are_reachable)
+            self.reaches_all_successors()
         }
     }
 
@@ -72,8 +87,14 @@ impl HostedPartition {
         self: &Rc<Self>,
         context: &ShardContext,
     ) -> Result<(), PartitionError> {
+        if self.is_unverified_leader() {
+            return Err(PartitionError::OffsetNotAvailable);
+        }
         if self.knows_end(context) {
             return Ok(());
+        }
+        if self.may_be_replaced_uncleanly(context) {
+            return Err(PartitionError::NotLeader);
         }
         self.begin_leader_check()?.outcome().await
     }
@@ -88,6 +109,10 @@ impl HostedPartition {
         };
         self.streams.call();
         Ok(check)
+    }
+
+    fn reaches_all_successors(&self) -> bool {
+        !self.replication.allows_unclean_election() && self.with_followers(Followers::are_reachable)
     }
 
     fn is_transferring(&self) -> bool {

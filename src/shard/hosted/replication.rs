@@ -9,6 +9,7 @@ use corelog_metadata::Partition;
 pub struct Replication {
     is_replicated: Cell<bool>,
     allows_leader_acks: Cell<bool>,
+    allows_unclean_election: Cell<bool>,
     wanted_start: Cell<Offset>,
 }
 
@@ -27,6 +28,15 @@ impl Replication {
         self.is_replicated.set(state.is_replicated());
         self.allows_leader_acks
             .set(state.replication_factor() > 1 || state.target_replicas().len() > 1);
+    }
+
+    /// `unclean.leader.election.enable`
+    pub fn allows_unclean_election(&self) -> bool {
+        self.allows_unclean_election.get()
+    }
+
+    pub fn set_allows_unclean_election(&self, allows: bool) {
+        self.allows_unclean_election.set(allows);
     }
 
     /// The log start offset that the leader requests from the controller. It only increases while the role lasts.

@@ -37,6 +37,9 @@ impl Replies {
 
     /// If the lease has expired since the append, an acks=1 batch continues to wait, for the whole ISR.
     pub fn acknowledge(&self, partition: &HostedPartition, token: AppendToken) {
+        if partition.may_be_replaced_uncleanly(&self.context) {
+            return self.refuse(token, PartitionError::NotLeader);
+        }
         if token.acks() == Acks::All
             || partition.has_lease(&self.context)
             || Planted::LoneAckWithoutLease.is_here()

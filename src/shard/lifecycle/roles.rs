@@ -15,6 +15,7 @@ use crate::upkeep::retention::Retention;
 use crate::write::activity::Activity;
 use crate::write::syncer::Syncer;
 use corelog_base::config::TopicConfig;
+use corelog_base::metrics::Counter;
 use corelog_base::model::internal_topic::is_internal;
 use corelog_io::executor;
 use corelog_io::planted::Planted;
@@ -74,12 +75,16 @@ impl Roles {
         }
         let was_replicated = partition.replication.is_replicated();
         partition.replication.follow_metadata(state);
+        partition
+            .replication
+            .set_allows_unclean_election(partition.config.get().unclean_leader_election);
         match state
             .leader
             .filter(|_| !(state.is_replicated() && self.context.is_stopping()))
         {
             Some(leader) if leader == self.context.me() => self.lead(partition, state),
-            Some(leader) if state.is_replicated() => {
+            // Following an unverified leader could truncate the only intact logs.
+            Some(leader) if state.is_replicated() && !state.has_unverified_leader() => {
                 self.follow(partition, Follower::new(leader, state.leader_epoch))
             }
             _ => self.resign(partition, &PartitionError::NotLeader),
@@ -152,6 +157,11 @@ impl Roles {
         if !continues {
             self.groups.on_elected(partition);
             self.transactions.on_elected(partition);
+            if state.unclean_election_epoch() == Some(state.leader_epoch) {
+                let metrics = self.context.metrics();
+                metrics.count(Counter::UncleanLeaderElections, 1);
+                tracing::warn!(topic = %partition.topic, partition = %partition.partition.partition, "leading after an unclean election; acknowledged records that this replica lacks are lost");
+            }
             if state.adding.contains(&self.context.me()) {
                 // The reassignment completes only when this log is synced, and `flush.ms` may never ask for that.
                 self.syncer.request(partition);
@@ -225,6 +235,32 @@ mod tests {
                 let reply = executor::timeout(Duration::from_secs(1), reply).await;
                 assert_eq!(matches!(reply, Ok(Ok(_))), is_acknowledged, "{name}");
             }
+        });
+    }
+
+    #[test]
+    fn with_unclean_election_not_even_the_whole_isr_acknowledges_without_the_lease() {
+        TestShard::run(async |shard| {
+            let mut partitions = Vec::new();
+            for allows in ["false", "true"] {
+                let configs = [("unclean.leader.election.enable", allows)];
+                let partition = shard.create(allows, &configs).await;
+                shard
+                    .change_partition(&partition, |state| state.replicas.push(NodeId(2)))
+                    .await;
+                partitions.push(partition);
+            }
+            shard.produce(&partitions[0], 10).await.unwrap();
+            let refused = shard.produce(&partitions[1], 10).await;
+            assert!(matches!(refused, Err(PartitionError::NotLeader)));
+            let checked = partitions[1].check_knows_end(&shard.parts.context).await;
+            assert!(matches!(checked, Err(PartitionError::NotLeader)));
+
+            shard.parts.context.grant_lease();
+            assert_eq!(shard.produce(&partitions[1], 10).await.unwrap(), Offset(0));
+            let in_flight = shard.produce(&partitions[1], 10);
+            shard.parts.context.end_lease();
+            assert!(matches!(in_flight.await, Err(PartitionError::NotLeader)));
         });
     }
 

@@ -26,7 +26,7 @@ use corelog_base::metrics::Counter;
 use corelog_base::model::Offset;
 use corelog_io::turns::Turn;
 use corelog_storage::recovery::truncation;
-use corelog_storage::recovery::truncation::{TruncationError, TruncationRules};
+use corelog_storage::recovery::truncation::{Removed, TruncationError, TruncationRules};
 
 #[derive(Debug, thiserror::Error)]
 pub enum NotTruncated {
@@ -82,6 +82,35 @@ impl Truncator {
         verified_from: Option<Offset>,
         _turn: &Turn,
     ) -> Result<Offset, NotTruncated> {
+        self.truncate(partition, to, verified_from, Removed::Discard)
+            .await
+    }
+
+    /// Like `truncate_to`, but sets the removed records aside. If `to` is `None`, nothing stays and the log begins at 0.
+    pub async fn set_aside_from(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Option<Offset>,
+        _turn: &Turn,
+    ) -> Result<Offset, NotTruncated> {
+        if let Some(to) = to {
+            return self.truncate(partition, to, None, Removed::SetAside).await;
+        }
+        let id = partition.partition;
+        self.cut(partition, Offset::ZERO, move |dir| {
+            truncation::set_segments_aside(dir, Offset::ZERO)?;
+            truncation::start_over(dir, id, Offset::ZERO)
+        })
+        .await
+    }
+
+    async fn truncate(
+        &self,
+        partition: &Rc<HostedPartition>,
+        to: Offset,
+        verified_from: Option<Offset>,
+        removed: Removed,
+    ) -> Result<Offset, NotTruncated> {
         assert!(
             partition.leader_epoch().is_err(),
             "a leader never truncates"
@@ -100,7 +129,7 @@ impl Truncator {
             verified_from,
         };
         self.cut(partition, Offset::ZERO, move |dir| {
-            truncation::truncate_to(dir, to, producers, rules)
+            truncation::truncate(dir, to, producers, rules, removed)
         })
         .await
     }

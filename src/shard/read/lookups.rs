@@ -95,6 +95,13 @@ impl Lookups {
             .then(|| partition.replica.borrow().last_stable_offset());
         let found = match item.at {
             OffsetAt::Nowhere => None,
+            // Its log may end below the log start offset.
+            OffsetAt::Earliest if partition.is_unverified_leader() => {
+                let image = self.context.newest_image();
+                let agreed = image.partition(item.partition).map(|state| state.log_start);
+                let own = partition.replica.borrow().log().start();
+                agreed.max(Some(own)).map(without_time)
+            }
             OffsetAt::Earliest => Some(without_time(partition.replica.borrow().log().start())),
             OffsetAt::Latest => Some(without_time(
                 settled.clone().map(|end| stable.unwrap_or(end))?,

@@ -38,6 +38,11 @@ pub fn check_position(
     let epoch = leader.epoch();
     check_epoch(epoch, item.current_epoch)?;
     let (offset, last_epoch) = (item.offset, item.last_fetched_epoch);
+    // An unverified leader may have lost the consumer's position, so it must not reject the position.
+    if leader.is_unverified() && offset >= replica.high_watermark() {
+        partition.check_in_contact(context)?;
+        return Err(PartitionError::OffsetNotAvailable);
+    }
     let (start, end) = (replica.log().start(), replica.log().end().offset);
     let common = replica.end_of_epoch(last_epoch, epoch);
     let diverging = common.filter(|common| common.epoch < last_epoch || common.offset < offset);

@@ -116,6 +116,9 @@ impl Retention {
         if policy.compact && !policy.delete {
             return Err(PartitionError::OnlyCompacted);
         }
+        if partition.is_unverified_leader() {
+            return Err(PartitionError::OffsetNotAvailable);
+        }
         let start = {
             let replica = partition.replica.borrow();
             let end = match before {

@@ -80,7 +80,8 @@ impl Checker {
         acks: Acks,
     ) -> Result<(), PartitionError> {
         let replica = partition.replica.borrow();
-        let followers = replica.leader()?.followers();
+        let leader = replica.leader()?;
+        let followers = leader.followers();
         let in_sync_count = self.context.in_sync_count(followers);
         let needed_count = followers.min_in_sync_count();
         let enough_replicas = (in_sync_count >= needed_count).then_some(()).ok_or(
@@ -91,6 +92,7 @@ impl Checker {
         );
         match acks {
             Acks::All => enough_replicas.and_then(|()| partition.check_in_contact(&self.context)),
+            Acks::Leader if leader.is_unverified() => enough_replicas,
             Acks::Leader if partition.has_lease(&self.context) => Ok(()),
             // Without a lease acks=1 waits for the whole ISR.
             Acks::Leader => partition

@@ -27,6 +27,7 @@ use crate::producers::producer_state::{ProducerBatch, ProducerState};
 use crate::recovery::sealed_scan::has_compaction_gaps;
 use crate::recovery::transaction_rewind::rewind;
 use crate::segment::segment_name::{SegmentFileKind, SegmentFileName};
+use crate::set_aside::SetAside;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, LeaderEpoch, LogMark, Offset, ProducerId, TopicPartition};
 use corelog_base::record::RecordBatchHeader;
@@ -37,6 +38,8 @@ use corelog_io::{atomic_file, dir, fault_point};
 
 /// An empty file that is there during a truncation: what a start finds may not survive a power loss yet.
 const UNDER_WAY_FILE: &str = "truncating";
+
+const SET_ASIDE_REASON: &str = "the leader lacks these records, which may have been acknowledged";
 
 #[derive(Debug, thiserror::Error)]
 pub enum TruncationError {
@@ -98,8 +101,27 @@ struct End {
 pub fn truncate_to(
     dir: &Path,
     to: Offset,
+    producers: ProducerState,
+    rules: TruncationRules,
+) -> Result<Offset, TruncationError> {
+    truncate(dir, to, producers, rules, Removed::Discard)
+}
+
+/// What happens to the records that a truncation removes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Removed {
+    Discard,
+    /// They may be committed. On a full disk the truncation fails, and removes nothing.
+    SetAside,
+}
+
+/// Like [`truncate_to`], with a choice for the removed records.
+pub fn truncate(
+    dir: &Path,
+    to: Offset,
     mut producers: ProducerState,
     rules: TruncationRules,
+    removed: Removed,
 ) -> Result<Offset, TruncationError> {
     let checkpoint = match PartitionCheckpoint::read(dir)? {
         Ok(checkpoint) => Some(checkpoint),
@@ -175,6 +197,11 @@ pub fn truncate_to(
     }
     let segment = end.mark.segment;
     let end_offset = end.mark.offset;
+    if removed == Removed::SetAside {
+        let path = log_path(dir, segment);
+        SetAside::of_partition(dir).copy_tail(&path, end.mark.position, SET_ASIDE_REASON)?;
+        set_segments_aside(dir, segment.plus(1))?;
+    }
     create_empty(&dir.join(UNDER_WAY_FILE))?;
     let mut epochs = LeaderEpochs::read(dir)?.and_then(Result::ok);
     let are_epochs_cut = epochs
@@ -211,6 +238,15 @@ pub fn truncate_to(
     atomic_file::remove(&dir.join(UNDER_WAY_FILE))?;
     // A log whose start lay in what is gone continues empty from that start.
     Ok(end_offset.max(log_start_offset))
+}
+
+/// Sets aside the segments whose base offset is `from` or later. The caller then removes them from the log. Blocks.
+pub fn set_segments_aside(dir: &Path, from: Offset) -> Result<(), TruncationError> {
+    let place = SetAside::of_partition(dir);
+    for (&base_offset, _) in PartitionFiles::list(dir)?.segments.range(from..) {
+        place.link_file(&log_path(dir, base_offset), SET_ASIDE_REASON)?;
+    }
+    Ok(())
 }
 
 /// Empties the log in `dir`, which then begins at `at`. Blocks. Whatever stops it, the log is a prefix of what it was.

@@ -126,7 +126,22 @@ fn check_copies(
         .all(|it| !was.counts_on(*it, Loss::Everything))
         && was.candidates.len() + 1 == was.replicas.len()
         && was.candidates.iter().all(|it| it.end.offset.0 == 0);
+    // The disk checks hold a replica that wins against an unverified leader to having all records.
+    let has_won_comparison = |node| {
+        was.has_unverified_leader()
+            && (was.awaited_replicas().contains(&node)
+                || is.unclean_election_epoch() == Some(is.leader_epoch))
+    };
     let rules = [
+        (
+            !is.has_unverified_leader() || !is.awaited_replicas().is_empty(),
+            "an unverified leader waits for no replica",
+        ),
+        (
+            is.leader_epoch > was.leader_epoch
+                || is.has_unverified_leader() == was.has_unverified_leader(),
+            "a leader is verified and unverified in one epoch",
+        ),
         (
             is.isr.iter().all(|it| after.nodes().serves(*it)),
             "a fenced broker is in sync",
@@ -150,6 +165,7 @@ fn check_copies(
                 || is.leader.is_none_or(|it| {
                     was.is_electable(it)
                         || was_never_written
+                        || has_won_comparison(it)
                         || was
                             .elr
                             .iter()

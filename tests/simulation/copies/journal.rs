@@ -155,6 +155,11 @@ impl Journals {
         entries
     }
 
+    /// A disk has lost blocks without a reboot.
+    pub fn forget(&mut self) {
+        self.rings.clear();
+    }
+
     /// Fails if entries that were read would overwrite each other, as they do after a truncation without a revoke entry.
     pub fn check(&self) -> Result<(), String> {
         self.violation.clone().map_or(Ok(()), Err)

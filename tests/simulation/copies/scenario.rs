@@ -36,6 +36,7 @@ mod losses;
 mod majority_loss;
 mod moves;
 mod self_healing;
+mod silent_damage;
 mod single_broker;
 mod transactions;
 
@@ -267,6 +268,9 @@ impl Scenario {
         if self.stage.rng.random_bool(0.06) {
             return self.without_moves(Self::lose_majority);
         }
+        if self.stage.rng.random_bool(0.1) {
+            return self.without_moves(Self::damage_one_of_all_killed);
+        }
         self.strike_among(STRIKE_COUNT)
     }
 
@@ -434,7 +438,12 @@ impl Scenario {
         let now = self.stage.world.clock(host).monotonic();
         let node = NodeId(at as i32);
         let holds_lease = |view: Arc<ClusterView>| view.node == node && now < view.lease.until;
-        if self.stage.views().any(holds_lease) && !self.load.image().nodes().serves(node) {
+        // A lone broker answers its own heartbeats, so it has a lease even while it is fenced during its start.
+        let is_cut_off = self.stage.machines.len() > 1;
+        if is_cut_off
+            && self.stage.views().any(holds_lease)
+            && !self.load.image().nodes().serves(node)
+        {
             let violation = format!("broker {node} holds a lease although it is fenced");
             self.stage.world.fail(violation);
         }

@@ -130,7 +130,7 @@ fn verdict(verdict: Verdict) -> Markup {
 fn problem(problem: &Problem) -> Markup {
     let (tone, state) = match problem.kind {
         ProblemKind::Offline => (Tone::Bad, "offline"),
-        ProblemKind::UnderMinIsr => (Tone::Bad, "under_min_isr"),
+        ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader => (Tone::Bad, "under_min_isr"),
         ProblemKind::UnderReplicated => (Tone::Warn, "under_replicated"),
         ProblemKind::NoController | ProblemKind::DiskUnwritable => (Tone::Bad, ""),
         _ => (Tone::Warn, ""),

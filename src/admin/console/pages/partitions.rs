@@ -63,7 +63,7 @@ impl State {
         match partition.problem() {
             None => Self::Healthy,
             Some(ProblemKind::Offline) => Self::Offline,
-            Some(ProblemKind::UnderMinIsr) => Self::UnderMinIsr,
+            Some(ProblemKind::UnderMinIsr | ProblemKind::UnverifiedLeader) => Self::UnderMinIsr,
             Some(_) => Self::UnderReplicated,
         }
     }

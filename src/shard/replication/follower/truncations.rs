@@ -14,6 +14,7 @@ use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_io::event::Signal;
 use corelog_io::executor;
 use corelog_io::turns::Turn;
+use corelog_metadata::Partition;
 use corelog_partition::replication::divergence;
 use corelog_peer::replication_message::{Cut, Span};
 use corelog_storage::recovery::truncation::TruncationError;
@@ -48,6 +49,8 @@ enum Left {
         verified_from: Offset,
     },
     NothingAt(Offset),
+    /// Like `Below`, or nothing with `None`. The rest may be committed, and is set aside.
+    BelowSetAside(Option<Offset>),
 }
 
 impl Truncations {
@@ -74,8 +77,19 @@ impl Truncations {
             partition,
             match cut {
                 Cut::Diverged(common) => {
-                    divergence::cut_at(log.epochs(), log.start()..log.end().offset, common)
-                        .map_or(Left::NothingAt(Offset::ZERO), Left::Below)
+                    let end = replica.log_end();
+                    let to = divergence::cut_at(log.epochs(), log.start()..end.offset, common);
+                    // After a crash the high watermark lags, so it does not show all committed records.
+                    let image = self.context.newest_image();
+                    let state = image.partition(partition.partition);
+                    let unclean_epoch = state.and_then(Partition::unclean_election_epoch);
+                    if to.unwrap_or(log.start()) < replica.high_watermark()
+                        || unclean_epoch > Some(end.epoch)
+                    {
+                        Left::BelowSetAside(to)
+                    } else {
+                        to.map_or(Left::NothingAt(Offset::ZERO), Left::Below)
+                    }
                 }
                 Cut::Refill(verified_from) => {
                     let damage = partition.health.damage();
@@ -155,6 +169,9 @@ impl Truncations {
                     self.truncator
                         .truncate_within(&partition, to, Some(verified_from), &turn)
                         .await
+                }
+                Left::BelowSetAside(to) => {
+                    self.truncator.set_aside_from(&partition, to, &turn).await
                 }
                 Left::NothingAt(at) => self.truncator.start_over(&partition, at, &turn).await,
             };

@@ -13,7 +13,7 @@ use corelog_metadata::{MetadataImage, Nodes, Partition, Wish};
 
 /// How long an unclean election waits for replicas that do not report their log end, for example because their disk has failed. After the
 /// same time, the broker logs a warning for the operator.
-const OTHERS_AWAITED: Duration = Duration::from_secs(2);
+pub(super) const OTHERS_AWAITED: Duration = Duration::from_secs(2);
 
 pub struct LeaderlessPartitions {
     me: NodeId,

@@ -5,6 +5,7 @@
 //!   transfers          transfers leadership
 //!   reassignments      completes reassignments
 //!   leaderless         handles partitions without a leader
+//!   unverified         handles partitions whose leader waits for a second replica
 //!   alter_partition    sends the requests to the controller
 //! ```
 //!
@@ -18,3 +19,4 @@ mod leaderless;
 mod reassignments;
 pub mod review;
 pub mod transfers;
+mod unverified;

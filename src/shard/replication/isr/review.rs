@@ -13,6 +13,7 @@ use crate::replication::isr::alter_partition::AlterPartitionQueue;
 use crate::replication::isr::leaderless::LeaderlessPartitions;
 use crate::replication::isr::reassignments;
 use crate::replication::isr::transfers::LeadershipTransfers;
+use crate::replication::isr::unverified::UnverifiedLeaders;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
@@ -29,6 +30,7 @@ pub struct IsrReview {
     replies: Rc<Replies>,
     retention: Rc<Retention>,
     leaderless: LeaderlessPartitions,
+    unverified: UnverifiedLeaders,
     follower_connections: Rc<FollowerConnections>,
     alter_partition: Rc<AlterPartitionQueue>,
     transfers: Rc<LeadershipTransfers>,
@@ -48,6 +50,7 @@ impl IsrReview {
             replies: replies.clone(),
             retention: retention.clone(),
             leaderless: LeaderlessPartitions::new(context.me()),
+            unverified: UnverifiedLeaders::default(),
             follower_connections: follower_connections.clone(),
             alter_partition: AlterPartitionQueue::new(context),
             transfers: LeadershipTransfers::new(context, table, follower_connections),
@@ -77,6 +80,7 @@ impl IsrReview {
             self.context.renew_lease();
             self.transfers.balance();
             self.leaderless.forget_filled(&self.context.newest_image());
+            self.unverified.forget_ended(&self.context);
             let mut replicated = self.table.all();
             replicated.retain(|it| it.replication.is_replicated());
 
@@ -120,11 +124,17 @@ impl IsrReview {
                         nodes,
                         self.context.clock().monotonic(),
                     ),
+                    Some(_) if state.has_unverified_leader() => {
+                        self.unverified.wish(&partition, state, &self.context)
+                    }
                     Some(leader) if leader == me => self.lead(&partition, state, nodes),
                     Some(_) => None,
                 };
+                // A damaged or full replica withdraws only after its log has been compared, because its log may be the longer one.
+                let is_compared = state.has_unverified_leader() && partition.check_usable().is_ok();
                 let loss = self
                     .loss(&partition, state)
+                    .filter(|_| !is_compared)
                     .filter(|_| is_dispensable && self.transfers.may_withdraw(&partition));
                 (wish, loss)
             }

@@ -13,7 +13,7 @@ use crate::copies::journal::{RingFile, manifest_path};
 use crate::copies::load::Topic;
 
 /// Every block is at least this long.
-const BLOCK_BYTES_MIN: u64 = 64;
+pub(super) const BLOCK_BYTES_MIN: u64 = 64;
 
 #[derive(Clone, Copy, Debug)]
 enum Damage {

@@ -3,10 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use corelog::io::simulation::Files;
 use corelog::metadata::MetadataImage;
 use corelog::model::NodeId;
-use corelog::model::limits::PAGE_BYTES;
 use corelog::record::header::CRC_COVERS_FROM;
 use rand::RngExt;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -88,7 +86,6 @@ impl Scenario {
             .world
             .with_files(stage.machines[at].host, |mut files| {
                 let mut batches = disks::batches(&files, &[], Topic::Kept, 0, None);
-                batches.pop_if(|last| has_zero_last_page(&files, last));
                 batches.retain(|it| it.header.base_offset.0 < end);
                 if let Some(it) = batches.choose(&mut stage.rng) {
                     let within = stage
@@ -216,13 +213,4 @@ impl Scenario {
         self.stage.pause(1_000)?;
         self.heal()
     }
-}
-
-/// Recovery takes damage in such a batch for an interrupted write if no batch follows it. docs/replication.md lists this limitation.
-fn has_zero_last_page(files: &Files<'_>, batch: &disks::Stored) -> bool {
-    let end = batch.position + batch.header.size_bytes() as u64;
-    let page = end.next_multiple_of(PAGE_BYTES as u64) - PAGE_BYTES as u64;
-    let path = disks::segment_path(Topic::Kept, batch.segment);
-    let bytes = files.read(&path, page, (end - page) as usize);
-    bytes.is_some_and(|bytes| bytes.iter().all(|byte| *byte == 0))
 }

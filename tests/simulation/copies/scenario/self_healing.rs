@@ -19,6 +19,8 @@ impl Scenario {
         self.settle_stalls()?;
         self.configure("self.healing.delay.ms", "1000")?;
         self.configure("self.healing.moves.max", "2")?;
+        // A replica that restarts while its only peer is lost is not copied before this wait ends. No disk loses records here.
+        self.configure("unclean.recovery.timeout.ms", "3000")?;
         self.configure("self.healing.enable", "true")?;
         let brokers = self.stage.first_broker..self.stage.machines.len();
         let lost = self.stage.rng.random_range(brokers.clone());
@@ -60,6 +62,7 @@ impl Scenario {
         self.stage.pause(2_500)?;
         self.heal()?;
         self.configure("self.healing.enable", "false")?;
+        self.configure("unclean.recovery.timeout.ms", "300000")?;
         self.settle()
     }
 

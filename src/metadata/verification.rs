@@ -1,0 +1,186 @@
+//! The election rules that keep one faulty disk from truncating intact replicas.
+//!
+//! After an unclean stop, recovery cannot tell damage from an interrupted write, and a boot id does not prove that a volume kept its writes.
+//! An eligible replica whose broker restarts after such a stop is therefore *unverified*, until it joins the ISR or wins a comparison.
+//!
+//! - A verified replica is elected at once, and replaces an unverified leader.
+//! - An unverified leader is alone in the ISR. It only serves reads below its high watermark, and no replica follows it, so no log changes.
+//! - It waits for another eligible or last-known replica. If the partition has none, it waits for a *witness*: a replica that the high
+//!   watermark last stopped waiting for when the ISR shrank to one member. If there is no witness either, it counts as verified.
+//! - When the leader and one awaited replica have reported their log ends, the longer log leads.
+//! - An unclean election ends the wait, and elects the longest reported log.
+//! - A leader never becomes verified or unverified within a leader epoch.
+//!
+//! A replica that is out may have a later epoch than the leader and still lack committed records. So while the partition has an unverified
+//! leader, such a replica reports a greater log end than the leader's only if its log contains the leader's whole log.
+
+use super::level::ClusterLevel;
+use super::nodes::Nodes;
+use super::partition::{Loss, Partition};
+use super::registration::Ending;
+use corelog_base::model::{LeaderEpoch, NodeId};
+use corelog_io::planted::Planted;
+
+/// Stays empty below [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct Verification {
+    /// Eligible replicas, and perhaps the leader.
+    unverified: Vec<NodeId>,
+    /// Replicas that are out. Empty while the ISR has several members.
+    witnesses: Vec<NodeId>,
+    /// The leader epoch that the last unclean election started. `None` once all replicas are in sync again.
+    unclean_epoch: Option<LeaderEpoch>,
+}
+
+impl Partition {
+    /// Whether the replica on `node` may lack committed records although it is eligible.
+    pub fn is_unverified(&self, node: NodeId) -> bool {
+        self.verification.unverified.contains(&node)
+    }
+
+    /// Whether the partition is read-only until a second replica reports its log end.
+    pub fn has_unverified_leader(&self) -> bool {
+        self.leader.is_some_and(|leader| self.is_unverified(leader))
+    }
+
+    /// The replicas of which an unverified leader needs any one. Empty if the partition has no such leader.
+    pub fn awaited_replicas(&self) -> Vec<NodeId> {
+        if !self.has_unverified_leader() {
+            return Vec::new();
+        }
+        let mut awaited = [&self.elr[..], &self.last_known].concat();
+        if awaited.is_empty() {
+            awaited.clone_from(&self.verification.witnesses);
+        }
+        awaited.retain(|node| self.replicas.contains(node));
+        awaited.sort_unstable();
+        awaited
+    }
+
+    /// A replica whose log ends in an earlier epoch may hold committed records that the leader lacks.
+    pub fn unclean_election_epoch(&self) -> Option<LeaderEpoch> {
+        self.verification.unclean_epoch
+    }
+
+    /// Marks the replica on `node` as unverified if its broker has just registered after an unclean stop.
+    pub(super) fn note_restart(&mut self, node: NodeId, nodes: &Nodes) {
+        let has_crashed = nodes.broker(node).is_some_and(|broker| {
+            broker.ending != Ending::Clean && broker.served_epoch != broker.epoch
+        });
+        if has_crashed
+            && self.elr.contains(&node)
+            && nodes.level().allows(ClusterLevel::DiskFaults)
+            && !Planted::RestartedReplicaTrusted.is_here()
+        {
+            self.set_verified(node, false);
+        }
+    }
+
+    pub(super) fn set_verified(&mut self, node: NodeId, is_verified: bool) {
+        let unverified = &mut self.verification.unverified;
+        unverified.retain(|other| *other != node);
+        unverified.extend((!is_verified).then_some(node));
+    }
+
+    /// Moves all eligible and last-known replicas to out.
+    pub(super) fn release_replicas_outside_isr(&mut self, nodes: &Nodes) {
+        let mut released = std::mem::take(&mut self.elr);
+        released.append(&mut self.last_known);
+        if !released.is_empty() && nodes.level().allows(ClusterLevel::DiskFaults) {
+            self.verification.witnesses = released;
+        }
+    }
+
+    /// Whether the only last-known replica needs a witness before it accepts writes.
+    pub(super) fn needs_witness(&self) -> bool {
+        self.last_known.len() == 1 && !self.verification.witnesses.is_empty()
+    }
+
+    /// Starts a leader epoch. An unverified leader that is replaced stays eligible.
+    pub(super) fn replace_leader(&mut self, leader: NodeId) {
+        if let Some(replaced) = self.leader.filter(|replaced| *replaced != leader) {
+            self.drop_out(replaced, Loss::Nothing);
+        }
+        self.set_leader(Some(leader));
+    }
+
+    /// Ends the wait of an unverified leader, if an awaited replica has reported or none is left. `has_epoch_begun`: the current change has
+    /// already started a leader epoch.
+    pub(super) fn compare_logs(&mut self, has_epoch_begun: bool) {
+        let Some(leader) = self.leader.filter(|leader| self.is_unverified(*leader)) else {
+            return;
+        };
+        let awaited = self.awaited_replicas();
+        let has_reported = |node: &NodeId| self.told_end(*node).is_some();
+        if awaited.is_empty() {
+            self.set_verified(leader, true);
+            if !has_epoch_begun {
+                self.set_leader(Some(leader));
+            }
+        } else if has_reported(&leader) && awaited.iter().any(has_reported) {
+            self.elect_longest(|node| node == leader || awaited.contains(&node));
+        }
+    }
+
+    /// The partition after its unverified leader has stopped waiting. `None` if the partition has no such leader.
+    pub fn after_ending_wait(&self, nodes: &Nodes) -> Option<Self> {
+        let leader = self.leader.filter(|leader| self.is_unverified(*leader))?;
+        let can_compare = self.told_end(leader).is_some();
+        Some(self.changed(|state| {
+            state.elect_longest(|node| node == leader || can_compare);
+            state.note_unclean_election(nodes);
+        }))
+    }
+
+    /// Call this after the leader has been set.
+    pub(super) fn note_unclean_election(&mut self, nodes: &Nodes) {
+        self.verification.witnesses.clear();
+        if nodes.level().allows(ClusterLevel::DiskFaults) {
+            self.verification.unclean_epoch = Some(self.leader_epoch);
+        }
+    }
+
+    /// Elects the longest reported log among the replicas that `counts` accepts, and verifies the equally long logs. In a tie an eligible
+    /// replica wins, and then the first replica.
+    fn elect_longest(&mut self, counts: impl Fn(NodeId) -> bool) {
+        let mut compared = self.replicas.clone();
+        compared.retain(|node| counts(*node));
+        let rank = |node: &NodeId| (self.told_end(*node), self.is_electable(*node));
+        let winner = compared.iter().copied().rev().max_by_key(rank);
+        let winner = winner.expect("the leader is compared");
+        let end = self.told_end(winner);
+        compared.retain(|node| self.told_end(*node) == end);
+        for node in compared {
+            self.set_verified(node, true);
+        }
+        if let Some(end) = end {
+            self.log_start = self.log_start.min(end.offset);
+        }
+        self.replace_leader(winner);
+    }
+
+    /// Drops what no longer applies after a change.
+    pub(super) fn prune_verification(&mut self) {
+        let mut kept = std::mem::take(&mut self.verification);
+        kept.unverified
+            .retain(|node| self.is_replicated() && self.is_electable(*node));
+        kept.witnesses.retain(|node| {
+            self.isr.len() <= 1
+                && self.replicas.contains(node)
+                && !self.counts_on(*node, Loss::Everything)
+        });
+        if self.isr.len() == self.replicas.len() {
+            kept.unclean_epoch = None;
+        }
+        self.verification = kept;
+        assert!(
+            !self.has_unverified_leader() || self.isr.len() == 1,
+            "an unverified leader is alone in the ISR"
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,95 @@
+//! Handles partitions whose leader is unverified. Each replica reports its log end, so that the controller can compare two logs. The leader
+//! asks for an unclean election if no awaited replica reports within `unclean.recovery.timeout.ms`.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use rustc_hash::FxHashMap;
+
+use crate::context::ShardContext;
+use crate::hosted::partition::HostedPartition;
+use crate::replication::isr::leaderless::OTHERS_AWAITED;
+use corelog_base::metrics::Gauge;
+use corelog_base::model::TopicPartition;
+use corelog_io::clock::Monotonic;
+use corelog_metadata::{Partition, Wish};
+use corelog_partition::replication::divergence;
+
+/// The waits of the partitions that this shard leads.
+#[derive(Default)]
+pub struct UnverifiedLeaders {
+    waits: RefCell<FxHashMap<TopicPartition, Wait>>,
+}
+
+struct Wait {
+    since: Monotonic,
+    is_logged: bool,
+}
+
+impl UnverifiedLeaders {
+    pub fn wish(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+        context: &ShardContext,
+    ) -> Option<Wish> {
+        let (me, leader) = (context.me(), state.leader?);
+        let replica = partition.replica.borrow();
+        let log = replica.log();
+        if partition.check_usable().is_err() || replica.durable_end() < log.end().offset {
+            return None;
+        }
+        let mut end = replica.log_end();
+        if !state.is_electable(me) && !state.last_known.contains(&me) {
+            let leader_end = state.told_end(leader)?;
+            if !divergence::contains(log.epochs(), log.start()..end.offset, leader_end) {
+                end = end.min(leader_end);
+            }
+        }
+        if state.told_end(me) != Some(end) {
+            return Some(Wish::Stand(end));
+        }
+        (me == leader && self.has_timed_out(partition, state, context))
+            .then_some(Wish::ElectUnclean)
+    }
+
+    /// Forgets the waits that have ended, and publishes the number of the others.
+    pub fn forget_ended(&self, context: &ShardContext) {
+        let (image, mut waits) = (context.newest_image(), self.waits.borrow_mut());
+        waits.retain(|id, _| {
+            image.partition(*id).is_some_and(|state| {
+                state.leader == Some(context.me()) && state.has_unverified_leader()
+            })
+        });
+        let metrics = context.metrics();
+        metrics.set_gauge(Gauge::UnverifiedPartitions, waits.len() as u64);
+    }
+
+    fn has_timed_out(
+        &self,
+        partition: &HostedPartition,
+        state: &Partition,
+        context: &ShardContext,
+    ) -> bool {
+        let mut timeout =
+            Duration::from_millis(context.config().replication.unclean_recovery_timeout_ms);
+        if partition.config.get().unclean_leader_election {
+            timeout = timeout.min(OTHERS_AWAITED);
+        }
+        let (now, mut waits) = (context.clock().monotonic(), self.waits.borrow_mut());
+        let wait = waits.entry(partition.partition).or_insert(Wait {
+            since: now,
+            is_logged: false,
+        });
+        let waited = now.since(wait.since);
+        if waited >= timeout.min(OTHERS_AWAITED) && !std::mem::replace(&mut wait.is_logged, true) {
+            let awaited = Vec::from_iter(state.awaited_replicas().iter().map(|node| node.0));
+            tracing::warn!(
+                topic = %partition.topic, partition = %partition.partition.partition, ?awaited, timeout_ms = timeout.as_millis() as u64,
+                "partition is read-only because its leader restarted after an unclean stop: start one of the awaited brokers; \
+                 an unclean election follows after the timeout"
+            );
+        }
+        waited >= timeout
+    }
+}

@@ -1,0 +1,193 @@
+"""All brokers are killed, and one loses acknowledged records in a way that its recovery cannot notice. That broker starts first."""
+
+import fcntl
+import json
+import os
+import pathlib
+import shutil
+import struct
+import subprocess
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from harness.cluster import has
+from harness.group_wire import blob, int64
+from harness.local_cluster import LocalCluster, run, until
+from harness.replicated import NOT_ENOUGH_REPLICAS, OFFSET_NOT_AVAILABLE, Replicated, batch, crc32c
+
+from scenarios.journal import FIRST_BLOCK_POSITION, SETTINGS, kill, ring
+
+PAGE_BYTES = 4096
+CONTROLLER = 4
+UNHEALTHY = 3
+# EXT4_IOC_SHUTDOWN, without flushing the file system's journal.
+SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
+
+
+def varint(number: int) -> bytes:
+    number, encoded = 2 * number, b""
+    while number >= 0x80:
+        number, encoded = number >> 7, encoded + bytes([number & 0x7F | 0x80])
+    return encoded + bytes([number])
+
+
+def batch_of_zeros(size_bytes: int) -> bytes:
+    record = bytes([0, 0, 0, 1]) + varint(size_bytes) + bytes(size_bytes) + b"\0"
+    covered = batch("")[21:61] + varint(len(record)) + record
+    return int64(0) + blob(struct.pack(">ibI", -1, 2, crc32c(covered)) + covered)
+
+
+def flip_bit(path: pathlib.Path, position: int) -> None:
+    with open(path, "r+b") as file:
+        file.seek(position)
+        flipped = file.read(1)[0] ^ 1
+        file.seek(position)
+        file.write(bytes([flipped]))
+
+
+def damage_newest_journal_block(cluster: LocalCluster) -> None:
+    content = ring(cluster, 1).read_bytes()
+    written = [at for at in range(FIRST_BLOCK_POSITION, len(content), PAGE_BYTES) if any(content[at : at + PAGE_BYTES])]
+    flip_bit(ring(cluster, 1), written[-1] + 40)
+
+
+def start_damaged_broker_alone(cluster: LocalCluster, damage: Callable[[], object]) -> None:
+    """The controller dies first, so that the kill changes no ISR."""
+    cluster.freeze(CONTROLLER)
+    kill(cluster, CONTROLLER, 1, 2, 3)
+    damage()
+    for node in (CONTROLLER, 1):
+        cluster.script("restart", node)
+    until("the other brokers are fenced", lambda: cluster.metric(1, "brokers") == 1)
+
+
+def end_offset(p0: Replicated, node: int) -> int:
+    return len(p0.batches(node))
+
+
+def expect_all_records(p0: Replicated, nodes: tuple[int, ...], count: int) -> None:
+    p0.await_isr(*nodes)
+    assert until("the log end is known", lambda: [offset for error, offset in map(p0.latest, nodes) if error == 0]) == [count]
+    assert [end_offset(p0, node) for node in nodes] == [count] * len(nodes)
+
+
+def a_flipped_bit_in_a_last_batch_that_ends_in_zeros_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+        # The batch is too large for the journal.
+        p0, zeros = Replicated(cluster, "t"), batch_of_zeros(300_000)
+        p0.confirm(1, "ab")
+        assert p0.produce(1, zeros) == (0, 2)
+        start_damaged_broker_alone(cluster, lambda: flip_bit(p0.segments(1)[0], 2 * len(batch("a")) + 1000))
+        cluster.script("restart", 2)
+        expect_all_records(p0, (1, 2), 3)
+
+
+def a_flipped_bit_in_the_newest_journal_block_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+        p0 = Replicated(cluster, "t", settings=["min.insync.replicas=1"])
+        p0.confirm(1, "abc")
+        start_damaged_broker_alone(cluster, lambda: damage_newest_journal_block(cluster))
+        until("the damaged replica leads", lambda: p0.state(1).leader == 1)
+        assert p0.stored(1) == list("ab")
+        for acks in (-1, 1):
+            until("it refuses writes", lambda acks=acks: p0.produce(1, batch("x"), acks=acks)[0] == NOT_ENOUGH_REPLICAS)
+        assert p0.latest(1)[0] == p0.end_of_epoch(1, 0)[0] == p0.delete_before(1, -1) == OFFSET_NOT_AVAILABLE
+        assert p0.fetch(1, 2)[2] == p0.fetch(1, 3)[2] == []
+        problem = json.loads(run(binary, "cluster", "health", "--json", "-b", cluster.clients[1], code=UNHEALTHY))["problems"][0]
+        assert (problem["kind"], problem["partitions"][0]["awaited"]) == ("unverified_leader", [2, 3]), problem
+        until("a metric shows the wait", lambda: cluster.of_shards(1, "unverified_partitions") == 1)
+        cluster.script("restart", 3)
+        expect_all_records(p0, (1, 3), 3)
+        assert sum(cluster.of_shards(node, "unclean_leader_elections_total") for node in (1, 3)) == 0
+
+
+def the_broker_that_was_killed_last_truncates_no_replica_that_has_left_the_isr(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+        p0 = Replicated(cluster, "t", (1, 2))
+        p0.confirm(1, "abc")
+        kill(cluster, 2)
+        # With min.insync.replicas=1 the leader commits without broker 2 from then on.
+        other = Replicated(cluster, "other", (3,))
+        p0.await_isr(1)
+        other.confirm(3, "a")
+        kill(cluster, 1)
+        damage_newest_journal_block(cluster)
+        for node in (1, 2):
+            cluster.script("restart", node)
+        expect_all_records(p0, (1, 2), 3)
+
+
+def the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside(binary: str, folder: pathlib.Path) -> None:
+    with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
+        by_command, by_timeout = (Replicated(cluster, name, (1, 2)) for name in ("by-command", "by-timeout"))
+        by_timeout.confirm(1, "a")
+        by_command.confirm(1, ["a", "lost"])
+        start_damaged_broker_alone(cluster, lambda: damage_newest_journal_block(cluster))
+        run(binary, "cluster", "elect", by_command.topic, 0, "--unclean", "-b", cluster.clients[1])
+        by_command.confirm(1, "b")
+        assert by_timeout.produce(1, batch("x"))[0] == NOT_ENOUGH_REPLICAS
+        run(binary, "config", "alter", "--broker", 1, "--set", "unclean.recovery.timeout.ms=100", "-b", cluster.clients[1])
+        by_timeout.confirm(1, "b")
+        assert cluster.of_shards(1, "unclean_leader_elections_total") == 2
+        has(cluster.path(1, "broker.log").read_text(), "partition is read-only", "leading after an unclean election")
+        cluster.script("restart", 2)
+        for p0 in (by_command, by_timeout):
+            p0.await_isr(1, 2)
+            assert p0.stored(2) == list("ab")
+        (saved,) = cluster.path(2, "data/__set_aside").glob("*/*")
+        assert saved.parent.name == "by-command-0" and b"lost" in saved.read_bytes()
+
+
+@contextmanager
+def mounted(image: pathlib.Path, place: pathlib.Path) -> Iterator[None]:
+    root = [] if os.geteuid() == 0 else ["sudo"]
+    subprocess.run([*root, "mount", "-o", "loop", image, place], check=True)
+    try:
+        subprocess.run([*root, "chown", str(os.geteuid()), place], check=True)
+        yield
+    finally:
+        subprocess.run([*root, "umount", "--lazy", place], check=True)
+
+
+def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
+    image, volume = folder / "volume.img", folder / "volume"
+    volume.mkdir()
+    with open(image, "wb") as file:
+        file.truncate(1 << 30)
+    run(shutil.which("mkfs.ext4") or "/sbin/mkfs.ext4", "-q", image)
+    with LocalCluster(binary, folder / "cluster", 3, [*SETTINGS, "log.flush.interval.ms=3600000"], controllers=1) as cluster:
+        data = cluster.path(1, "data")
+        with mounted(image, volume):
+            cluster.script("stop", 1)
+            shutil.move(data, volume / "data")
+            data.symlink_to(volume / "data")
+            os.sync()
+            cluster.script("restart", 1)
+            cluster.await_whole()
+            p0, large = Replicated(cluster, "t"), batch_of_zeros(300_000)
+            p0.confirm(1, "ab")
+            for offset in range(2, 21):
+                assert p0.produce(1, large) == (0, offset)
+            cluster.freeze(CONTROLLER)
+            cluster.freeze(1)
+            descriptor = os.open(volume, os.O_RDONLY)
+            fcntl.ioctl(descriptor, SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
+            os.close(descriptor)
+            kill(cluster, CONTROLLER, 1, 2, 3)
+        with mounted(image, volume):
+            assert end_offset(p0, 1) < 21, "the volume has lost nothing"
+            for node in (CONTROLLER, 1):
+                cluster.script("restart", node)
+            until("the other brokers are fenced", lambda: cluster.metric(1, "brokers") == 1)
+            cluster.script("restart", 2)
+            expect_all_records(p0, (1, 2), 21)
+            kill(cluster, 1)
+
+
+CHECKS = [
+    a_flipped_bit_in_a_last_batch_that_ends_in_zeros_truncates_no_other_replica,
+    a_flipped_bit_in_the_newest_journal_block_truncates_no_other_replica,
+    a_volume_that_fails_without_a_reboot_truncates_no_other_replica,
+    the_broker_that_was_killed_last_truncates_no_replica_that_has_left_the_isr,
+    the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside,
+]

@@ -8,11 +8,11 @@ import time
 from harness.cluster import corelog
 from harness.group_wire import Wire, commit, fetch_offsets, find_coordinator, int32
 from harness.local_cluster import LocalCluster, run, until
-from harness.replicated import ELECT_LEADERS, Replicated, batch, states
+from harness.replicated import ELECT_LEADERS, OFFSET_NOT_AVAILABLE, Replicated, batch, states
 
 MIB = 1 << 20
 DISK_BYTES = 192 * MIB
-PREFERRED_LEADER_NOT_AVAILABLE = 80
+COORDINATOR_LOAD_IN_PROGRESS, PREFERRED_LEADER_NOT_AVAILABLE = 14, 80
 AS_ROOT = [] if os.geteuid() == 0 else ["sudo", "--non-interactive"]
 
 # A busy machine must not move a leader that a check counts on.
@@ -138,7 +138,7 @@ def brokers_on_one_disk_fill_it_with_records_and_stop_at_the_mark(binary, folder
         assert 3 * count * 10_000 > 0.9 * (used - empty), f"{count} records occupy {used - empty} bytes"
 
 
-def a_lone_replica_serves_records_and_groups_after_all_were_killed(binary, folder):
+def a_lone_replica_serves_records_but_no_latest_state_after_all_were_killed(binary, folder):
     with LocalCluster(binary, folder, 3, SETTINGS, controllers=1) as cluster:
         topics = [Replicated(cluster, f"lone-{number}") for number in range(4)]
 
@@ -166,13 +166,17 @@ def a_lone_replica_serves_records_and_groups_after_all_were_killed(binary, folde
             cluster.script("restart", node)
         for p0 in topics:
             until("the lone replica leads alone", lambda p0=p0: p0.state(2)[::3] == (2, {2}))
-            until("it serves every record", lambda p0=p0: p0.latest(2) == (0, 3) and p0.shown(2) == list("abc"))
-        until("its groups load", lambda: ask_coordinator([2], lambda wire: fetch_offsets(wire, "g")) == ({place: (42, -1, "", 0)}, 0))
+            until("it serves every record", lambda p0=p0: p0.shown(2) == list("abc"))
+            assert p0.latest(2)[0] == OFFSET_NOT_AVAILABLE, "one disk cannot prove where the log ends"
+        loading = until("it is the coordinator", lambda: ask_coordinator([2], lambda wire: fetch_offsets(wire, "g")))
+        assert loading[1] == COORDINATOR_LOAD_IN_PROGRESS, "one disk cannot prove that it has the last commit"
+        cluster.script("restart", 3)
+        until("the groups load", lambda: ask_coordinator([2, 3], lambda wire: fetch_offsets(wire, "g")) == ({place: (42, -1, "", 0)}, 0))
 
 
 CHECKS = [
     a_full_leader_transfers_leadership_and_takes_none_until_it_has_room,
     a_full_follower_stops_fetching_and_catches_up_when_it_has_room,
     brokers_on_one_disk_fill_it_with_records_and_stop_at_the_mark,
-    a_lone_replica_serves_records_and_groups_after_all_were_killed,
+    a_lone_replica_serves_records_but_no_latest_state_after_all_were_killed,
 ]

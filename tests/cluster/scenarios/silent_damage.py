@@ -1,27 +1,27 @@
 """All brokers are killed, and one loses acknowledged records in a way that its recovery cannot notice. That broker starts first."""
 
-import fcntl
 import json
-import os
 import pathlib
 import shutil
 import struct
-import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from harness.cluster import has
-from harness.group_wire import blob, int64
+from harness.group_wire import blob, int32, int64
 from harness.local_cluster import LocalCluster, run, until
 from harness.replicated import NOT_ENOUGH_REPLICAS, OFFSET_NOT_AVAILABLE, Replicated, batch, crc32c
 
+from scenarios.disks import AS_ROOT
 from scenarios.journal import FIRST_BLOCK_POSITION, SETTINGS, kill, ring
 
 PAGE_BYTES = 4096
 CONTROLLER = 4
 UNHEALTHY = 3
+DESCRIBE_TOPIC_PARTITIONS = 75
 # EXT4_IOC_SHUTDOWN, without flushing the file system's journal.
-SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
+FAIL_VOLUME = "import fcntl, os, struct, sys; fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack('I', 2))"
 
 
 def varint(number: int) -> bytes:
@@ -65,6 +65,13 @@ def end_offset(p0: Replicated, node: int) -> int:
     return len(p0.batches(node))
 
 
+def eligible_count(p0: Replicated) -> int:
+    """Asks broker 1 with DescribeTopicPartitions. The partition has two replicas, of which one is in sync."""
+    name = bytes([len(p0.topic) + 1]) + p0.topic.encode()
+    answer = p0.ask(1, DESCRIBE_TOPIC_PARTITIONS, 0, b"\0\2" + name + b"\0" + int32(1) + b"\xff\0").content
+    return answer.partition(b"\3" + int32(1) + int32(2) + b"\2" + int32(1))[2][0] - 1
+
+
 def expect_all_records(p0: Replicated, nodes: tuple[int, ...], count: int) -> None:
     p0.await_isr(*nodes)
     assert until("the log end is known", lambda: [offset for error, offset in map(p0.latest, nodes) if error == 0]) == [count]
@@ -106,10 +113,8 @@ def the_broker_that_was_killed_last_truncates_no_replica_that_has_left_the_isr(b
         p0 = Replicated(cluster, "t", (1, 2))
         p0.confirm(1, "abc")
         kill(cluster, 2)
-        # With min.insync.replicas=1 the leader commits without broker 2 from then on.
-        other = Replicated(cluster, "other", (3,))
         p0.await_isr(1)
-        other.confirm(3, "a")
+        until("broker 2 is no longer eligible", lambda: eligible_count(p0) == 0)
         kill(cluster, 1)
         damage_newest_journal_block(cluster)
         for node in (1, 2):
@@ -140,13 +145,12 @@ def the_wait_ends_by_timeout_or_command_and_the_lost_records_are_set_aside(binar
 
 @contextmanager
 def mounted(image: pathlib.Path, place: pathlib.Path) -> Iterator[None]:
-    root = [] if os.geteuid() == 0 else ["sudo"]
-    subprocess.run([*root, "mount", "-o", "loop", image, place], check=True)
+    run(*AS_ROOT, "mount", "-o", "loop", image, place)
     try:
-        subprocess.run([*root, "chown", str(os.geteuid()), place], check=True)
+        run(*AS_ROOT, "chmod", "777", place)
         yield
     finally:
-        subprocess.run([*root, "umount", "--lazy", place], check=True)
+        run(*AS_ROOT, "umount", "--lazy", place)
 
 
 def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str, folder: pathlib.Path) -> None:
@@ -154,14 +158,14 @@ def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str,
     volume.mkdir()
     with open(image, "wb") as file:
         file.truncate(1 << 30)
-    run(shutil.which("mkfs.ext4") or "/sbin/mkfs.ext4", "-q", image)
+    run("mkfs.ext4", "-q", "-F", image)
     with LocalCluster(binary, folder / "cluster", 3, [*SETTINGS, "log.flush.interval.ms=3600000"], controllers=1) as cluster:
         data = cluster.path(1, "data")
         with mounted(image, volume):
             cluster.script("stop", 1)
             shutil.move(data, volume / "data")
             data.symlink_to(volume / "data")
-            os.sync()
+            run("sync", "--file-system", volume)
             cluster.script("restart", 1)
             cluster.await_whole()
             p0, large = Replicated(cluster, "t"), batch_of_zeros(300_000)
@@ -170,9 +174,7 @@ def a_volume_that_fails_without_a_reboot_truncates_no_other_replica(binary: str,
                 assert p0.produce(1, large) == (0, offset)
             cluster.freeze(CONTROLLER)
             cluster.freeze(1)
-            descriptor = os.open(volume, os.O_RDONLY)
-            fcntl.ioctl(descriptor, SHUTDOWN, struct.pack("I", NO_LOG_FLUSH))
-            os.close(descriptor)
+            run(*AS_ROOT, sys.executable, "-c", FAIL_VOLUME, volume)
             kill(cluster, CONTROLLER, 1, 2, 3)
         with mounted(image, volume):
             assert end_offset(p0, 1) < 21, "the volume has lost nothing"

@@ -65,6 +65,14 @@ groups:
           summary: "{{ $labels.job }}: broker {{ $labels.node }} is fenced"
           runbook: docs/operations.md#check-the-cluster
 
+      - alert: CorelogBrokerFaulty
+        expr: max by (job, node) (corelog_broker_faulty and on (job, instance) topk by (job) (1, corelog_image_version)) == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }}: broker {{ $labels.node }} keeps crashing, or its disk hangs or is offline"
+          runbook: docs/operations.md#faulty-broker
+
       - alert: CorelogPartitionsUnderReplicated
         expr: sum by (job) (corelog_under_replicated_partitions) > 0
         for: 10m
@@ -120,6 +128,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} took its data directory offline after an I/O error"
           runbook: docs/operations.md#lost-disk
+
+      - alert: CorelogDiskHung
+        expr: max by (job, instance, directory) (corelog_disk_hung) == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }}: the disk of {{ $labels.directory }} hangs"
+          runbook: docs/operations.md#hung-disk
 
       - alert: CorelogPartitionsNotOpen
         expr: sum by (job, instance) (corelog_partitions_not_open) > 0

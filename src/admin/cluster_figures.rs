@@ -9,7 +9,7 @@ use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::ConstGauge;
 
 use corelog_controller::{ClusterView, ClusterWatch, HealingState};
-use corelog_metadata::{Member, Seat};
+use corelog_metadata::{BrokerFault, Member, Seat};
 
 /// A name, its help, and how it is read.
 type Figure<Read> = (&'static str, &'static str, Read);
@@ -84,10 +84,46 @@ const OF_NODES: &[Figure<OfNode>] = &[
         "1 if the broker is fenced",
         |view, it| Some(view.image.nodes().broker(it.node)?.is_fenced.into()),
     ),
+    (
+        "corelog_broker_faulty",
+        "1 if the controller avoids the broker, because its disk hangs or is offline, or because it keeps crashing",
+        |view, member| {
+            let nodes = view.image.nodes();
+            nodes
+                .broker(member.node)
+                .map(|_| nodes.fault(member.node).is_some().into())
+        },
+    ),
 ];
 
 #[derive(Debug)]
 pub(super) struct ClusterFigures(pub ClusterWatch);
+
+impl ClusterFigures {
+    fn encode_disk(&self, view: &ClusterView, encoder: &mut DescriptorEncoder<'_>) -> fmt::Result {
+        let health = self.0.disk_health();
+        let (name, help) = (
+            "corelog_disk_stall_seconds",
+            "Time for which this node's disk has had work and made no progress",
+        );
+        let stall = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        ConstGauge::new(health.stall().as_secs_f64()).encode(stall)?;
+        let help = "1 from when this node's disk has stalled for log.dirs.hang.timeout.ms until the node trusts it again";
+        let mut family =
+            encoder.encode_descriptor("corelog_disk_hung", help, None, MetricType::Gauge)?;
+        let faults = health.faults();
+        let hangs = faults
+            .iter()
+            .any(|entry| (entry.node, entry.fault) == (view.node, BrokerFault::DiskHangs));
+        // The encoder does not escape label values.
+        let directory = health
+            .directory()
+            .replace('\\', "\\\\")
+            .replace('"', "\\\"")
+            .replace('\n', "\\n");
+        ConstGauge::new(u64::from(hangs)).encode(family.encode_family(&[("directory", directory)])?)
+    }
+}
 
 impl Collector for ClusterFigures {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
@@ -108,6 +144,7 @@ impl Collector for ClusterFigures {
                 MetricType::Gauge,
             )?)?;
         }
+        self.encode_disk(&view, &mut encoder)?;
         let help = "1 for the current state of self-healing, which is off on all nodes but the active controller";
         let mut family = encoder.encode_descriptor(
             "corelog_self_healing_state",

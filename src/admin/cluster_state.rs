@@ -48,7 +48,9 @@ pub(super) fn topic_state(
     let partitions = (0..).zip(topic.partitions.iter());
     let partitions = partitions.map(|(index, partition)| PartitionState {
         index,
-        leader: partition.leader.filter(|leader| nodes.serves(*leader)),
+        leader: partition
+            .leader
+            .filter(|leader| nodes.keeps_single_replicas(*leader)),
         replicas: partition.original_replicas().to_vec(),
         isr: partition.isr.clone(),
         min_isr: topic_config.min_in_sync_count(partition.replication_factor()),

@@ -12,6 +12,7 @@ use corelog_metadata::MetadataImage;
 /// against a controller without shards.
 pub trait AdminContext: Gate {
     /// The newest image that the shard has received. Its new partitions answer NOT_LEADER_OR_FOLLOWER until they are open.
+    /// While the disk hangs, this is the image that the active controller has relayed.
     fn image(&self) -> Arc<MetadataImage>;
 
     /// The brokers that are unfenced in the image and have probably just died.

@@ -38,17 +38,18 @@ pub struct ApiContext {
 
 impl ApiContext {
     pub fn topic(&self, name: &str) -> Option<Arc<Topic>> {
-        self.image().topic(name).cloned()
+        self.shard.newest_image().topic(name).cloned()
     }
 
     pub fn topic_by_id(&self, id: TopicId) -> Option<Arc<Topic>> {
-        self.image().topic_by_id(id).cloned()
+        self.shard.newest_image().topic_by_id(id).cloned()
     }
 }
 
 impl AdminContext for ApiContext {
     fn image(&self) -> Arc<MetadataImage> {
-        self.shard.newest_image()
+        let relayed = self.cluster.disk_health().relayed_image();
+        relayed.unwrap_or_else(|| self.shard.newest_image())
     }
 
     fn suspected_brokers(&self) -> Vec<NodeId> {

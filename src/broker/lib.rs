@@ -10,6 +10,7 @@ mod bootstrap_name;
 mod controller_executor;
 pub mod core_plan;
 pub mod descriptor_budget;
+mod disk_probe;
 mod initial_users;
 mod journal_start;
 mod leftovers;

@@ -42,7 +42,7 @@ use super::node_life::{NodeLife, Service, StartedShards};
 use super::recovery::{self, Progress, RecoveredAll};
 use super::shard_executor::{self, ShardSeat};
 use super::shard_lanes::ShardLanes;
-use super::{StartError, StopError, initial_users, journal_start, leftovers};
+use super::{StartError, StopError, disk_probe, initial_users, journal_start, leftovers};
 
 /// Messages from outside the mesh that wait for a shard: the updates of the metadata, one preview, and one each to start, hand over, stop and end.
 const FOREIGN_MESSAGES_MAX: usize = METADATA_UPDATES_IN_FLIGHT_MAX + 5;
@@ -175,9 +175,11 @@ impl JoiningNode {
             joined: has_joined,
             service: awaited_service,
         };
+        let probe = disk_probe::DiskProbe::new(&parts.config, parts.cluster.clone(), clock.clone());
         let executor =
             executor::spawn_small("controller", parts.controller_core, move || async move {
-                life.lead(&ControllerExecutor::start(seat)).await;
+                futures_lite::future::or(life.lead(&ControllerExecutor::start(seat)), probe.run())
+                    .await;
                 // The lanes of the shards lead to this one: it ends with the process.
                 std::future::pending::<()>().await;
             })?;

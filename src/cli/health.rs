@@ -12,7 +12,9 @@ use super::exit::{CliError, Outcome};
 use super::table::printable;
 use super::{print, tell, to_json};
 use crate::client::cluster::Cluster;
-use crate::health::{self, ClusterState, HealthReport, Problem, ProblemKind, StopReport, Verdict};
+use crate::health::{
+    self, ClusterState, HealthReport, NodeFault, Problem, ProblemKind, StopReport, Verdict,
+};
 use crate::model::{NodeId, counted};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,7 +28,7 @@ const PARTITIONS_SHOWN_MAX: usize = 8;
 pub(super) const HEALTH_HELP: &str = "\
 Verdicts:
   healthy      all brokers and voters are up, and all replicas are in sync
-  degraded     all requests can succeed, but a node is down or a partition is under-replicated
+  degraded     all requests can succeed, but a node is down, a disk hangs or is offline, or a partition is under-replicated
   unavailable  a partition has no leader or is below min.insync.replicas, or there is no active controller
 
 The exit code is 0 if the cluster is healthy (with --can-stop: if the node can be stopped), 3 if not, and 1 if no broker answers.";
@@ -60,7 +62,12 @@ pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
     let report = if arguments.wait {
         wait(arguments)?
     } else {
-        check(&arguments.cluster.connect()?.cluster_state()?, arguments)?
+        let mut cluster = arguments.cluster.connect()?;
+        check(
+            &cluster.cluster_state()?,
+            &cluster.node_faults()?,
+            arguments,
+        )?
     };
     print(&if arguments.json {
         to_json(&report)
@@ -74,9 +81,15 @@ pub(super) fn run(arguments: &HealthArguments) -> Result<Outcome, CliError> {
     })
 }
 
-fn check(cluster: &ClusterState, arguments: &HealthArguments) -> Result<Report, CliError> {
+fn check(
+    cluster: &ClusterState,
+    faults: &[NodeFault],
+    arguments: &HealthArguments,
+) -> Result<Report, CliError> {
     let Some(node) = arguments.can_stop.map(NodeId) else {
-        return Ok(Report::Health(health::assess(cluster)));
+        let mut report = health::assess(cluster);
+        report.add_faults(faults);
+        return Ok(Report::Health(report));
     };
     // A mistyped id has no replicas and no vote, so it would always be safe to stop.
     if !cluster.brokers.contains_key(&node) && !cluster.voters.contains_key(&node) {
@@ -101,11 +114,13 @@ fn wait(arguments: &HealthArguments) -> Result<Report, CliError> {
         let state = connection
             .take()
             .map_or_else(|| target.connect(), Ok)
-            .and_then(|mut cluster| Ok((cluster.cluster_state()?, cluster)));
+            .and_then(|mut cluster| {
+                Ok((cluster.cluster_state()?, cluster.node_faults()?, cluster))
+            });
         let result = match state {
-            Ok((state, cluster)) => {
+            Ok((state, faults, cluster)) => {
                 connection = state.controller.map(|_| cluster);
-                Ok(check(&state, arguments)?)
+                Ok(check(&state, &faults, arguments)?)
             }
             Err(error) if error.is_final() => return Err(error.into()),
             Err(error) => Err(error),

@@ -16,7 +16,9 @@ use super::error::ClientError;
 use super::metadata::{host_and_port, topic_name};
 use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
 use corelog_base::model::{NodeId, TimestampMs};
+use corelog_base::protocol::own_tags::NODE_FAULTS;
 use corelog_metadata::DirectoryId;
+use corelog_metadata::health::NodeFault;
 
 /// The reported time of a stopped node's last heartbeat varies by the age of the controller's report.
 #[doc(hidden)]
@@ -176,6 +178,13 @@ impl Cluster {
         let heard = replicas
             .find(|replica| replica.replica_id.0 == node.0 && replica.last_fetch_timestamp >= 0);
         Ok(heard.map(|replica| TimestampMs(replica.last_fetch_timestamp)))
+    }
+
+    /// The nodes with a hung or offline disk, and the brokers in a crash loop. An older broker reports none.
+    pub fn node_faults(&mut self) -> Result<Vec<NodeFault>, ClientError> {
+        let quorum = self.quorum()?;
+        let field = quorum.unknown_tagged_fields.get(&NODE_FAULTS);
+        Ok(field.map_or_else(Vec::new, |bytes| NodeFault::decode_all(bytes)))
     }
 
     pub(super) fn quorum(&mut self) -> Result<DescribeQuorumResponse, ClientError> {

@@ -8,7 +8,7 @@ use corelog_base::model::NodeId;
 use corelog_base::model::limits::MEMBERS_MAX;
 use corelog_io::clock::Monotonic;
 use corelog_metadata::{Member, Nodes};
-use corelog_peer::{Heartbeat, Identity, Refusal};
+use corelog_peer::{DiskTrouble, Heartbeat, Identity, Refusal};
 
 /// A process that was heard from within this time counts as running, and keeps its node id if another process claims the id.
 pub(super) const PRESENCE: Duration = Duration::from_secs(2);
@@ -19,7 +19,7 @@ const RIVALRY_MIN: Duration = Duration::from_millis(500);
 /// At this limit, the contact that has been silent longest is evicted.
 const CONTACTS_MAX: usize = 4 * MEMBERS_MAX;
 
-/// The minimum interval between two images sent to the same empty node.
+/// The minimum interval between two images sent to the same node.
 const WELCOME_INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -41,11 +41,19 @@ pub(super) struct Contact {
     /// The incarnation of another process that claims the same node id, and when that process was first heard.
     rival: Option<(u128, Monotonic)>,
     welcome_at: Monotonic,
+    /// The latest report and its arrival time.
+    disk_trouble: Option<(DiskTrouble, Monotonic)>,
 }
 
 impl Contact {
     pub fn is_present(&self, now: Monotonic) -> bool {
         !self.is_gone && now.since(self.heard_at) < PRESENCE
+    }
+
+    /// A node repeats its report for as long as the trouble lasts.
+    pub fn disk_trouble(&self, now: Monotonic) -> Option<&DiskTrouble> {
+        let (trouble, at) = self.disk_trouble.as_ref()?;
+        (!self.is_gone && now.since(*at) < PRESENCE).then_some(trouble)
     }
 
     fn new(identity: &Identity, now: Monotonic) -> Self {
@@ -57,6 +65,7 @@ impl Contact {
             is_gone: false,
             rival: None,
             welcome_at: now,
+            disk_trouble: None,
         }
     }
 }
@@ -144,6 +153,17 @@ impl Contacts {
         )) = before
         {
             self.heartbeat_gap_max = self.heartbeat_gap_max.max(now.since(at));
+        }
+    }
+
+    pub fn note_disk_trouble(
+        &mut self,
+        node: NodeId,
+        trouble: Option<DiskTrouble>,
+        now: Monotonic,
+    ) {
+        if let Some(contact) = self.by_node.get_mut(&node) {
+            contact.disk_trouble = trouble.map(|trouble| (trouble, now));
         }
     }
 

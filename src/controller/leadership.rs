@@ -4,6 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::broker_faults::BrokerFaults;
 use super::contacts::{Contact, Contacts, PRESENCE};
 use super::healing::Healer;
 use super::levels::{Announcements, refusal_of};
@@ -14,7 +15,7 @@ use super::quorum::Quorum;
 use super::witnesses::Witnesses;
 use corelog_base::model::NodeId;
 use corelog_io::clock::Monotonic;
-use corelog_metadata::{ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
+use corelog_metadata::{BrokerFault, ClusterLevel, Member, NodeRecord, Nodes, Registration, Seat};
 use corelog_peer::{Heard, Identity, LeaderReport, MemberProgress, Proposal, Refusal};
 
 /// A broker that sends heartbeats but stores none of its missing entries for this long is fenced. Such a broker would not learn about its
@@ -36,6 +37,7 @@ pub(super) struct Leadership {
     /// For each lagging broker: the index of its last stored entry, and since when that index has not changed.
     behind: BTreeMap<NodeId, (u64, Monotonic)>,
     proposals: Proposals,
+    faults: BrokerFaults,
     healer: Healer,
     /// `None` after a pause of this process, because all voters may have been paused too.
     witnesses: Option<Witnesses>,
@@ -52,6 +54,7 @@ impl Leadership {
             listening_since: now,
             behind: BTreeMap::new(),
             proposals: Proposals::default(),
+            faults: BrokerFaults::default(),
             healer: Healer::default(),
             witnesses: Some(Witnesses::default()),
             level_held_by: String::new(),
@@ -96,7 +99,10 @@ impl Leadership {
             return Ok(());
         }
         self.note_who_is_behind(quorum, now);
-        let mut duties = self.duties(quorum, contacts, now);
+        // Faults come first, because they decide what a fenced broker keeps.
+        let (nodes, delay) = (quorum.image().nodes(), basis.config.healing.delay);
+        let mut duties = self.faults.changes(nodes, contacts, delay, now);
+        duties.extend(self.duties(quorum, contacts, now));
         // A member that this entry admits has had no say in the level.
         if !matches!(duties.last(), Some(NodeRecord::MemberSet(_))) {
             duties.extend(self.next_level(quorum.image().nodes(), contacts, now));
@@ -116,6 +122,10 @@ impl Leadership {
             let change = Change { id: 0, records };
             return quorum.append(change.encode());
         }
+        let image = quorum.image();
+        self.proposals.drop_stale(image.version(), |node| {
+            image.nodes().fault(node) == Some(BrokerFault::DiskHangs)
+        });
         while let Some((node, change)) = self.proposals.take(quorum.image().version(), now) {
             match quorum.append(change) {
                 Ok(()) => break,

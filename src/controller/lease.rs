@@ -30,6 +30,8 @@ pub(super) struct Lease {
     answers: BTreeMap<NodeId, (u64, Monotonic)>,
     of_leader: (u64, Grant),
     grant: Grant,
+    /// Heartbeats that were sent until this time earn no lease.
+    given_up_at: Option<Monotonic>,
 }
 
 impl Lease {
@@ -37,11 +39,20 @@ impl Lease {
         self.grant
     }
 
+    /// Ends the lease now. Returns the time at which it would have ended.
+    pub fn give_up(&mut self, now: Monotonic) -> Monotonic {
+        (self.given_up_at, self.of_leader.1) = (Some(now), Grant::default());
+        std::mem::take(&mut self.grant).until
+    }
+
     pub fn on_heard(&mut self, by: NodeId, heard: &Heard, nodes: &Nodes, now: Monotonic) {
         let sent = match Planted::LeaseFromAnswer.is_here() {
             true => now,
             false => now.min(Monotonic::ZERO + Duration::from_nanos(heard.sent_ns)),
         };
+        if Some(sent) <= self.given_up_at {
+            return;
+        }
         let until = sent + Duration::from_millis(heard.session_timeout_ms / 100 * LEASE_PERCENT);
         self.answers.insert(by, (heard.term, until));
         if let Some(version) = heard.last_entry
@@ -88,5 +99,29 @@ mod tests {
         assert_eq!(hear(1, 4, Some(ImageVersion(9))), at(0));
         assert_eq!(hear(2, 5, None), at(0));
         assert_eq!(hear(3, 4, None), at(1900));
+    }
+
+    #[test]
+    fn a_lease_that_was_given_up_returns_only_with_a_later_heartbeat() {
+        let at = |ms| Monotonic::ZERO + Duration::from_millis(ms);
+        let hear = |lease: &mut Lease, sent_ms| {
+            for by in [1, 2] {
+                let heard = Heard {
+                    incarnation: 0,
+                    sent_ns: at(sent_ms).as_ns(),
+                    term: 1,
+                    session_timeout_ms: 2000,
+                    last_entry: (by == 1).then_some(ImageVersion(9)),
+                    silences_ms: Vec::new(),
+                };
+                lease.on_heard(NodeId(by), &heard, &Nodes::example(), at(900));
+            }
+            lease.grant().until
+        };
+        let mut lease = Lease::default();
+        hear(&mut lease, 100);
+        assert_eq!(lease.give_up(at(300)), at(1900));
+        assert_eq!(hear(&mut lease, 300), at(0));
+        assert_eq!(hear(&mut lease, 500), at(2300));
     }
 }

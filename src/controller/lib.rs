@@ -1,7 +1,7 @@
 //! The controller replicates the cluster metadata between nodes. Every node runs one, even a non-voter. `state` connects the parts.
 //!
-//! Owns: the metadata log (`log`), Raft (`quorum`), the rules for metadata changes (`plan`), cluster membership, broker sessions and
-//! self-healing (`healing`).
+//! Owns: the metadata log (`log`), Raft (`quorum`), the rules for metadata changes (`plan`), cluster membership, broker sessions, the
+//! reaction to a hung disk (`disk_health`) and self-healing (`healing`).
 //! Must never know: what shards do, sockets, or the Kafka wire protocol. Only `client` waits, and only `log` accesses files. The rest
 //! returns each side effect as an `Action` for the caller to perform.
 //! Runs on: its own executor, which gets a dedicated core if there are four or more cores.
@@ -10,10 +10,12 @@
 
 mod action;
 mod admission;
+mod broker_faults;
 mod client;
 mod command;
 mod contacts;
 mod disconnects;
+mod disk_health;
 mod error;
 mod feed;
 mod followed;
@@ -40,6 +42,7 @@ pub use command::{
     SettingsChange, TopicSelector,
 };
 pub use disconnects::{Disconnects, ELECTION_EXPECTED_WITHIN};
+pub use disk_health::{DiskActivity, DiskHealth};
 pub use error::{
     AlterConfigError, ControllerError, CreatePartitionsError, CreateTopicError, DeleteTopicError,
     ElectionError, LayoutError, LevelError, MemberError, NotStored, ProducerIdError,

@@ -124,6 +124,20 @@ impl Membership {
         (state.life, state.epoch) = (life, epoch);
     }
 
+    /// If this node is the active controller, lets the other voters elect a successor.
+    pub fn resign(&mut self) {
+        if self.quorum.leads() {
+            tracing::warn!("resigning as the active controller, because the disk has stalled");
+            self.quorum.forget_leader();
+            self.leadership = None;
+        }
+    }
+
+    /// Returns the time at which the lease would have ended.
+    pub fn give_up_lease(&mut self, now: Monotonic) -> Monotonic {
+        self.lease.give_up(now)
+    }
+
     pub fn has_room(&self) -> bool {
         self.requests.has_room()
     }
@@ -414,6 +428,15 @@ fn tell_changes(before: &Nodes, after: &Nodes) {
         .filter(|it| before.member(it.node) != Some(it))
     {
         tracing::info!(seat = it.seat.name(), directory = %it.directory, address = %it.address, "node {} joined the cluster", it.node);
+    }
+    for node in after.brokers().map(|broker| broker.node) {
+        match (before.fault(node), after.fault(node)) {
+            (was, Some(fault)) if was != Some(fault) => {
+                tracing::warn!(fault = fault.name(), "broker {node} is faulty")
+            }
+            (Some(_), None) => tracing::info!("broker {node} no longer counts as faulty"),
+            _ => {}
+        }
     }
     for it in after
         .brokers()

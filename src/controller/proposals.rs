@@ -50,6 +50,17 @@ impl Proposals {
         self.turn_ends_at = None;
     }
 
+    /// Drops the stale proposals of the nodes that cannot plan again, so that no other node waits for their turns.
+    pub fn drop_stale(&mut self, version: ImageVersion, cannot_replan: impl Fn(NodeId) -> bool) {
+        let is_dropped = |(node, proposal): &(NodeId, Proposal)| {
+            proposal.based_on != version && cannot_replan(*node)
+        };
+        if self.queue.front().is_some_and(is_dropped) {
+            self.turn_ends_at = None;
+        }
+        self.queue.retain(|queued| !is_dropped(queued));
+    }
+
     /// Returns the change to append after `version`, if it has arrived.
     pub fn take(&mut self, version: ImageVersion, now: Monotonic) -> Option<(NodeId, Vec<u8>)> {
         loop {

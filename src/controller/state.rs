@@ -9,6 +9,7 @@ use super::action::Action;
 use super::admission::{Admission, Standing};
 use super::command::ControllerCommand;
 use super::contacts::Contacts;
+use super::disk_health::{DiskMonitor, relay_image};
 use super::error::ControllerError;
 use super::leadership::seated;
 use super::levels::refusal_of;
@@ -36,6 +37,7 @@ pub struct Controller {
     stage: Stage,
     admission: Admission,
     contacts: Contacts,
+    disk: DiskMonitor,
     heartbeat: Heartbeat,
     heartbeat_at: Monotonic,
     /// The leader's address as reported by another node. The leader may not be among the voters that this node knows.
@@ -89,6 +91,7 @@ impl Controller {
         };
         Ok(Self {
             admission: Admission::new(&config.cluster, &me, now),
+            disk: DiskMonitor::new(&config, watch.disk_health().clone(), now),
             me,
             config,
             stage,
@@ -256,7 +259,8 @@ impl Controller {
     /// Returns the actions to perform. Call this after passing in all events. If this or any other method returns an error, the node must
     /// exit.
     pub fn advance(&mut self, now: Monotonic) -> Result<Vec<Action>, ControllerError> {
-        self.contacts.hear_self(&self.me, self.heartbeat, now);
+        let heartbeat = self.disk.restrict(self.heartbeat);
+        self.contacts.hear_self(&self.me, heartbeat, now);
         match &mut self.stage {
             Stage::Empty(_) => {
                 if let Some(first) = self.admission.found(&self.me, now) {
@@ -353,6 +357,15 @@ impl Controller {
                 if let Some((healer, _)) = membership.healer() {
                     healer.on_report(from.node, report, now);
                 }
+            }
+            (PeerMessage::DiskTrouble(trouble), Stage::Member(membership)) => {
+                let contacts = &mut self.contacts;
+                let relayed = relay_image(from, &trouble, membership, contacts, now);
+                self.actions.extend(relayed);
+                contacts.note_disk_trouble(from.node, Some(trouble), now);
+            }
+            (PeerMessage::Welcome(snapshot), Stage::Member(membership)) => {
+                self.disk.on_image(&snapshot, membership)?
             }
             (PeerMessage::Welcome(snapshot), _) => self.enter(snapshot)?,
             _ => {}
@@ -472,6 +485,11 @@ impl Controller {
             .unwrap_or_default();
         self.heartbeat.sent_ns = now.as_ns();
         if let Stage::Member(it) = &mut self.stage {
+            // Recovery keeps the disk busy with operations that are not tracked.
+            if !self.is_starting {
+                let (contacts, actions) = (&mut self.contacts, &mut self.actions);
+                self.disk.check(&self.me, it, contacts, now, actions);
+            }
             it.on_heard(
                 &self.me,
                 &it.heard(&self.me, self.heartbeat, &self.contacts, now),
@@ -502,10 +520,11 @@ impl Controller {
             );
         }
         addresses.remove(&self.me.address);
+        let heartbeat = self.disk.restrict(self.heartbeat);
         self.actions.extend(
             addresses
                 .into_iter()
-                .map(|to| Action::Send(to, PeerMessage::Heartbeat(self.heartbeat))),
+                .map(|to| Action::Send(to, PeerMessage::Heartbeat(heartbeat))),
         );
     }
 

@@ -4,6 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use super::disconnects::Disconnects;
+use super::disk_health::DiskHealth;
 use super::healing::HealingWatch;
 use super::lease::Grant;
 use corelog_base::model::NodeId;
@@ -43,6 +44,7 @@ pub struct ClusterWatch {
     view: Arc<Mutex<Option<Arc<ClusterView>>>>,
     refusals: RefusalCounts,
     disconnects: Disconnects,
+    disk_health: DiskHealth,
     healing: HealingWatch,
     listener_tls: Arc<[Arc<ServerTls>]>,
     peer_transport: PeerTransport,
@@ -85,6 +87,11 @@ impl ClusterWatch {
 
     pub fn disconnects(&self) -> &Disconnects {
         &self.disconnects
+    }
+
+    #[inline]
+    pub fn disk_health(&self) -> &DiskHealth {
+        &self.disk_health
     }
 
     pub fn healing(&self) -> &HealingWatch {

@@ -392,12 +392,17 @@ impl MetadataImage {
     /// can start even on a full disk.
     fn follow_fencing(&mut self, broker: NodeId, loss: Loss) {
         let unchanged = self.topics.clone();
+        let keeps_single_replicas = self.nodes.keeps_single_replicas(broker);
         for topic in unchanged.sorted_from("") {
             let mut led_counts: BTreeMap<NodeId, usize> = BTreeMap::new();
             for leader in topic.partitions.iter().filter_map(|it| it.leader) {
                 *led_counts.entry(leader).or_default() += 1;
             }
             for (index, before) in (0..).zip(&topic.partitions) {
+                if !before.is_replicated() && before.leader == Some(broker) && keeps_single_replicas
+                {
+                    continue;
+                }
                 let burden = |node| led_counts.get(&node).copied().unwrap_or(0);
                 let Some(after) = before.after_fencing(broker, loss, &self.nodes, burden) else {
                     continue;

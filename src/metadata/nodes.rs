@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::fault::BrokerFault;
 use super::level::ClusterLevel;
 use super::member::{Member, Seat};
 use super::partition::Loss;
@@ -16,6 +17,7 @@ pub struct Nodes {
     controller: Option<NodeId>,
     members: BTreeMap<NodeId, Member>,
     brokers: BTreeMap<NodeId, Registration>,
+    faults: BTreeMap<NodeId, BrokerFault>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -31,6 +33,11 @@ pub enum NodeRecord {
         node: NodeId,
         epoch: BrokerEpoch,
         is_fenced: bool,
+    },
+    /// Since layout version 6.
+    FaultChanged {
+        node: NodeId,
+        fault: Option<BrokerFault>,
     },
 }
 
@@ -113,6 +120,16 @@ impl Nodes {
         self.broker(node).is_some_and(|it| !it.is_fenced)
     }
 
+    pub fn fault(&self, node: NodeId) -> Option<BrokerFault> {
+        self.faults.get(&node).copied()
+    }
+
+    /// Whether `node` remains the leader of the partitions of which it has the only replica. A broker that is fenced for a hung disk does,
+    /// because it may still serve reads, and no other broker could take over.
+    pub fn keeps_single_replicas(&self, node: NodeId) -> bool {
+        self.serves(node) || self.fault(node) == Some(BrokerFault::DiskHangs)
+    }
+
     /// The broker epoch of `node`, if it is an unfenced broker.
     pub fn serving_epoch(&self, node: NodeId) -> Option<BrokerEpoch> {
         self.broker(node)
@@ -151,6 +168,7 @@ impl Nodes {
             }
             NodeRecord::NodeRemoved(node) => {
                 self.members.remove(node);
+                self.faults.remove(node);
                 changed = self
                     .brokers
                     .remove(node)
@@ -158,6 +176,8 @@ impl Nodes {
             }
             NodeRecord::BrokerRegistered(broker) => {
                 self.brokers.insert(broker.node, broker.clone());
+                self.faults
+                    .retain(|node, fault| *node != broker.node || *fault == BrokerFault::CrashLoop);
                 changed = Some((broker.node, broker.ending.loss()));
             }
             NodeRecord::FencingChanged {
@@ -173,6 +193,16 @@ impl Nodes {
                 }
                 changed = Some((*node, Loss::Nothing));
             }
+            NodeRecord::FaultChanged { node, fault } => {
+                self.broker(*node)
+                    .ok_or(UnfittingNode::NoSuchBroker(*node))?;
+                let kept = self.keeps_single_replicas(*node);
+                self.faults.remove(node);
+                self.faults.extend(fault.map(|fault| (*node, fault)));
+                if kept && !self.keeps_single_replicas(*node) {
+                    changed = Some((*node, Loss::Nothing));
+                }
+            }
         }
         if had_voter && self.voters().next().is_none() {
             return Err(UnfittingNode::NoVoter);
@@ -186,6 +216,14 @@ impl Nodes {
             .chain(self.controller.map(NodeRecord::ControllerElected))
             .chain(self.members().cloned().map(NodeRecord::MemberSet))
             .chain(self.brokers().cloned().map(NodeRecord::BrokerRegistered))
+            .chain(
+                self.faults
+                    .iter()
+                    .map(|(&node, &fault)| NodeRecord::FaultChanged {
+                        node,
+                        fault: Some(fault),
+                    }),
+            )
             .map(MetadataRecord::from)
     }
 }

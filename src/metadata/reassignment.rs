@@ -165,7 +165,13 @@ impl Partition {
                 self.add_replica(node);
             }
         }
-        if was_single && self.is_replicated() && self.leader.is_none() {
+        if was_single
+            && self.is_replicated()
+            && !self.leader.is_some_and(|leader| nodes.serves(leader))
+        {
+            if self.leader.is_some() {
+                self.set_leader(None);
+            }
             // Only a single replica stays in the ISR while its broker is fenced.
             let broker = nodes.broker(original[0]);
             let is_intact = broker.is_some_and(|broker| broker.ending.loss() == Loss::Nothing);

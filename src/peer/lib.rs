@@ -8,6 +8,7 @@
 
 mod acceptor;
 mod disk_report;
+mod disk_trouble;
 mod flow;
 pub mod frame;
 mod hello;
@@ -23,6 +24,7 @@ pub mod transaction_message;
 mod transport;
 
 pub use disk_report::DiskReport;
+pub use disk_trouble::DiskTrouble;
 pub use flow::{Flow, Inflow, Outflow, UntilEnd};
 pub use hello::{Hello, Identity, Target, Verdict};
 pub use local::{PeerEvent, Sender};

@@ -2,6 +2,7 @@
 //! never change. A new message is a last variant that does not enlarge `PeerMessage`, and names its cluster level in `PeerMessage::level`.
 
 use super::disk_report::DiskReport;
+use super::disk_trouble::DiskTrouble;
 use super::refusal::Refusal;
 use corelog_base::config::HostPort;
 use corelog_base::model::{BrokerEpoch, NodeId};
@@ -11,7 +12,7 @@ use corelog_metadata::{ClusterLevel, ImageVersion};
 pub enum PeerMessage {
     Heartbeat(Heartbeat),
     HeartbeatAnswer(HeartbeatAnswer, Option<Heard>),
-    /// To an empty node: an image in which it is a member.
+    /// To an empty node: an image in which it is a member. To a broker whose disk hangs: the image to show its clients.
     Welcome(Snapshot),
     /// To the process of this incarnation, which may not be the one that listens at its address.
     Refused(u128, Refusal),
@@ -20,6 +21,7 @@ pub enum PeerMessage {
     /// From the active controller to a broker, while self-healing has work to do.
     DiskQuestion,
     DiskReport(DiskReport),
+    DiskTrouble(DiskTrouble),
 }
 
 impl PeerMessage {
@@ -33,6 +35,7 @@ impl PeerMessage {
             | Self::Raft(_)
             | Self::Propose(_) => ClusterLevel::Replication,
             Self::DiskQuestion | Self::DiskReport(_) => ClusterLevel::Reassignment,
+            Self::DiskTrouble(_) => ClusterLevel::DiskFaults,
         }
     }
 }

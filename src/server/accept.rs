@@ -40,6 +40,12 @@ const REJECTION_LOG_INTERVAL_MS: u64 = 1_000;
 const OVER_QUOTA_HOLD_MAX: Duration = Duration::from_secs(1);
 const OVER_QUOTA_HELD_MAX: usize = 64;
 
+/// For this long after the broker learns that it was fenced for a hung disk, it closes connections that have waited for `UNANSWERED_MAX`.
+/// Their requests may wait for the disk or for the memory that it holds, and the clients would look for the new leaders only after their
+/// own timeouts. Later waits are for partitions with a single replica, which a retry cannot help.
+const REDIRECT_TIME: Duration = Duration::from_secs(3);
+const UNANSWERED_MAX: Duration = Duration::from_secs(1);
+
 pub struct Server {
     state: Rc<State>,
     /// One for each listener, which it holds.
@@ -321,6 +327,7 @@ impl State {
     }
 
     async fn sweep(self: Rc<Self>) {
+        let mut fenced_at = None;
         while !self.is_draining.get() {
             executor::sleep(Duration::from_millis(SWEEP_MS)).await;
             let metrics = self.shard.metrics();
@@ -337,6 +344,14 @@ impl State {
             self.shard
                 .metrics()
                 .count(Counter::ConnectionsRejected, swept.slow_count as u64);
+            let now = self.now();
+            fenced_at = self
+                .shard
+                .is_fenced_for_hung_disk()
+                .then(|| fenced_at.unwrap_or(now));
+            if fenced_at.is_some_and(|at| now.since(at) < REDIRECT_TIME) {
+                self.roster.close_unanswered(UNANSWERED_MAX, now);
+            }
         }
     }
 }

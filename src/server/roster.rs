@@ -50,6 +50,8 @@ pub struct Sending {
     stalled_since: Cell<Option<Monotonic>>,
     /// Since when replies are held of which none has gone out whole.
     held_since: Cell<Option<Monotonic>>,
+    /// Since when the connection has been busy without a reply.
+    unanswered_since: Cell<Option<Monotonic>>,
 }
 
 impl Sending {
@@ -59,6 +61,7 @@ impl Sending {
             is_under_way: Cell::new(false),
             stalled_since: Cell::new(None),
             held_since: Cell::new(None),
+            unanswered_since: Cell::new(None),
         }
     }
 
@@ -74,14 +77,16 @@ impl Sending {
         self.is_under_way.set(false);
         self.stalled_since.set(None);
         self.held_since.set(None);
+        self.unanswered_since.set(None);
     }
 
-    fn note(&self, now: Monotonic) {
+    fn note(&self, is_busy: bool, now: Monotonic) {
         let note = |since: &Cell<Option<Monotonic>>, is_so: bool| {
             since.set(is_so.then(|| since.get().unwrap_or(now)));
         };
         note(&self.stalled_since, self.is_under_way.get());
         note(&self.held_since, self.replies.used_bytes() > 0);
+        note(&self.unanswered_since, is_busy);
     }
 }
 
@@ -147,7 +152,7 @@ impl Roster {
         };
         for (_, presence) in &*self.present.borrow() {
             let sending = &presence.sending;
-            sending.note(now);
+            sending.note(presence.idle_since.get().is_none(), now);
             if over(&presence.receiving_since, request_timeout)
                 || replies_are_full && over(&sending.held_since, request_timeout)
             {
@@ -160,6 +165,16 @@ impl Roster {
             }
         }
         swept
+    }
+
+    /// Closes the connections that the sweeps have found busy without a reply for longer than `limit`.
+    pub fn close_unanswered(&self, limit: Duration, now: Monotonic) {
+        for (_, presence) in &*self.present.borrow() {
+            let since = presence.sending.unanswered_since.get();
+            if since.is_some_and(|since| now.since(since) > limit) {
+                presence.closer.close();
+            }
+        }
     }
 
     pub fn close_all(&self) {

@@ -21,7 +21,7 @@ use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{Counter, Gauge, ShardMetrics};
 use corelog_base::model::{NodeId, ShardId, TimestampMs, TopicPartition};
 use corelog_base::record::InflateBounds;
-use corelog_controller::{ClusterWatch, ControllerClient};
+use corelog_controller::{ClusterWatch, ControllerClient, DiskActivity};
 use corelog_io::chunk::ChunkPool;
 use corelog_io::clock::Clock;
 use corelog_metadata::{MetadataImage, Partition};
@@ -70,6 +70,7 @@ pub struct ShardContext {
     cache: Cache,
     ahead: ReadAhead,
     disk: DiskScheduler,
+    disk_activity: DiskActivity,
     send_turns: SendTurns,
     follower_reads: FollowerReads,
     traffic: TrafficTable,
@@ -92,6 +93,7 @@ impl ShardContext {
             newest_image: RefCell::new(setup.image.clone()),
             me: setup.config.node_id,
             controller: setup.controller,
+            disk_activity: setup.cluster.disk_health().new_activity(clock.clone()),
             cluster: setup.cluster,
             lease: ShardLease::default(),
             new_roles: Attention::default(),
@@ -208,10 +210,10 @@ impl ShardContext {
     /// The lease, renewed if it has run out.
     pub(super) fn holds_lease(&self) -> bool {
         let now = self.clock.monotonic();
-        if !self.lease.holds(now) {
+        if !self.lease.holds(&self.cluster, now) {
             self.renew_lease();
         }
-        self.lease.holds(now)
+        self.lease.holds(&self.cluster, now)
     }
 
     /// Grants a lease for an hour, because a test shard has no controller.
@@ -283,6 +285,10 @@ impl ShardContext {
 
     pub(super) fn disk(&self) -> &DiskScheduler {
         &self.disk
+    }
+
+    pub(super) fn disk_activity(&self) -> &DiskActivity {
+        &self.disk_activity
     }
 
     pub fn send_turns(&self) -> &SendTurns {

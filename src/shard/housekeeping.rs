@@ -107,6 +107,7 @@ impl Housekeeping {
             && !self.has_given_up
         {
             self.has_given_up = true;
+            parts.context.cluster().disk_health().set_offline();
             let why = PartitionError::LogDirOffline(why);
             parts.journal.iter().for_each(|journal| journal.give_up());
             for partition in parts.table.all() {

@@ -18,8 +18,8 @@ pub struct ShardLease {
 }
 
 impl ShardLease {
-    pub fn holds(&self, now: Monotonic) -> bool {
-        now < self.until.get()
+    pub fn holds(&self, cluster: &ClusterWatch, now: Monotonic) -> bool {
+        now.max(cluster.disk_health().lease_revoked_until()) < self.until.get()
     }
 
     #[cfg(test)]
@@ -51,6 +51,6 @@ impl ShardLease {
             }
         }
         self.is_unrivalled
-            .update(|it| view.is_deserted && (it || self.holds(now)));
+            .update(|it| view.is_deserted && (it || self.holds(cluster, now)));
     }
 }

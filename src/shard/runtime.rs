@@ -248,6 +248,12 @@ impl Shard {
         self.parts.context.holds_lease()
     }
 
+    /// Whether the cluster has moved on without this broker, whose disk cannot store the metadata that says so.
+    pub fn is_fenced_for_hung_disk(&self) -> bool {
+        let disk_health = self.parts.context.cluster().disk_health();
+        disk_health.relayed_image().is_some()
+    }
+
     pub fn is_stopping(&self) -> bool {
         self.parts.context.is_stopping()
     }

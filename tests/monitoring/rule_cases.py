@@ -128,6 +128,18 @@ CASES = {
         shards("log_directories_offline", JUST_NOW, JUST_NOW),
         shards("log_directories_offline", "1x39 0", 0),
     ),
+    "CorelogDiskHung": Case(
+        "a: the disk of /data hangs",
+        NODE | {"directory": "/data"},
+        nodes("disk_hung", JUST_NOW, 0, directory="/data"),
+        nodes("disk_hung", "1x39 0", 0, directory="/data"),
+    ),
+    "CorelogBrokerFaulty": Case(
+        "corelog: broker 3 keeps crashing, or its disk hangs or is offline",
+        CLUSTER | {"node": "3"},
+        nodes("broker_faulty", 1, 1, 0, node="3") + C_IS_STALE,
+        nodes("broker_faulty", ONCE, ONCE, 1, node="3") + C_IS_STALE,
+    ),
     "CorelogPartitionsNotOpen": Case(
         "a cannot open 3 partitions", NODE, shards("partitions_not_open", 1, 2), shards("partitions_not_open", ONCE, 0)
     ),

@@ -173,6 +173,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::FollowerBeyondHighWatermark
         | Planted::FollowerServesUncommitted
         | Planted::FollowerRejectsLaterOffset
+        | Planted::HungDiskKeepsLeading
         | Planted::TimedOutGroupWriteDropped
         | Planted::DurableAcrossHole
         | Planted::RevokeSkipped
@@ -243,6 +244,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FollowerBeyondHighWatermark => (0, LACK),
         Planted::FollowerServesUncommitted => (0, &["shown above the high watermark"]),
         Planted::FollowerRejectsLaterOffset => (0, &["is out of range"]),
+        Planted::HungDiskKeepsLeading => (0, &["a broker whose disk hangs leaves"]),
         Planted::TimedOutGroupWriteDropped => (3, &["a settled offset has changed"]),
         Planted::JournalFreedEarly => (2, LOSS),
         Planted::DurableAcrossHole => (22, LACK),

@@ -24,8 +24,14 @@ impl<'a> Brokers<'a> {
         }
     }
 
-    /// The one that answers is always listed: a client that is told of none has nobody to ask again.
+    /// The one that answers is listed even if it is fenced: a client that is told of none has nobody to ask again.
     pub fn is_listed(&self, broker: &Registration) -> bool {
+        if broker.is_fenced && self.image.nodes().keeps_single_replicas(broker.node) {
+            // Its disk hangs, so clients should use it only for the partitions that it still leads.
+            let mut partitions = self.image.topics().flat_map(|topic| &topic.partitions);
+            return partitions.any(|partition| partition.leader == Some(broker.node))
+                || self.image.nodes().brokers().all(|other| other.is_fenced);
+        }
         !broker.is_fenced || broker.node == self.me
     }
 
@@ -53,7 +59,14 @@ impl<'a> Brokers<'a> {
             .filter(|it| self.address_of(*it).is_some());
         BrokerId(
             controller
-                .or_else(|| Some(self.all(false).next()?.0.node))
+                .or_else(|| {
+                    Some(
+                        self.all(false)
+                            .find(|(broker, _)| !broker.is_fenced)?
+                            .0
+                            .node,
+                    )
+                })
                 .unwrap_or(self.me)
                 .0,
         )

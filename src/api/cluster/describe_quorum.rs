@@ -3,6 +3,9 @@
 //!
 //! Any broker responds, using the quorum state from its last heartbeat response. A Raft entry's index is reported as its offset.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use kafka_protocol::ResponseError;
 use kafka_protocol::messages::describe_quorum_response::{
     Listener, Node, PartitionData, ReplicaState, TopicData,
@@ -16,8 +19,9 @@ use crate::context::ApiContext;
 use crate::text::{message, text};
 use corelog_base::model::TimestampMs;
 use corelog_base::model::internal_topic::CLUSTER_METADATA_TOPIC;
+use corelog_base::protocol::own_tags::NODE_FAULTS;
 use corelog_controller::ClusterView;
-use corelog_metadata::health::METADATA_AGE_MAX;
+use corelog_metadata::health::{METADATA_AGE_MAX, NodeFault};
 use corelog_metadata::{Member, Seat};
 
 const DIRECTORIES_FROM: i16 = 2;
@@ -27,7 +31,7 @@ pub async fn handle(
     request: DescribeQuorumRequest,
     version: i16,
 ) -> DescribeQuorumResponse {
-    let response = DescribeQuorumResponse::default().with_error_message(None);
+    let mut response = DescribeQuorumResponse::default().with_error_message(None);
     let asked = request.topics.iter().flat_map(|topic| {
         topic
             .partitions
@@ -37,10 +41,23 @@ pub async fn handle(
     if !asked.eq([(CLUSTER_METADATA_TOPIC, 0)]) {
         return response.with_error_code(ResponseError::UnknownTopicOrPartition.code());
     }
-    let view = context
+    let mut view = context
         .cluster
         .view()
         .expect("a serving broker has joined the cluster");
+    let disk_health = context.cluster.disk_health();
+    if let Some(image) = disk_health.relayed_image() {
+        // Raft stands still on this node, but the controller that relays its image is active.
+        let view = Arc::make_mut(&mut view);
+        (view.leader, view.image_age) = (image.nodes().controller(), Duration::ZERO);
+        view.image = image;
+    }
+    let faults = NodeFault::encode_all(&disk_health.faults());
+    if !faults.is_empty() {
+        response
+            .unknown_tagged_fields
+            .insert(NODE_FAULTS, faults.into());
+    }
     let log = describe(&view, context.shard.clock().now(), version);
     let nodes = view
         .image

@@ -2,6 +2,7 @@
 
 use kafka_protocol::ResponseError;
 
+use crate::admin_context::AdminContext;
 use crate::context::ApiContext;
 use crate::text::text;
 use corelog_base::model::TopicPartition;
@@ -31,7 +32,7 @@ impl<'a> LeaderHints<'a> {
         {
             return None;
         }
-        let image = self.context.shard.newest_image();
+        let image = self.context.image();
         let state = image.partition(id)?;
         let broker = image.nodes().broker(state.leader?)?;
         // A client follows a hint without a back-off. So a broker names itself only if it will accept the retry, which brings the new epoch.

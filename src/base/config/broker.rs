@@ -103,6 +103,7 @@ pub struct BrokerConfig {
     pub checkpoint_interval_ms: u64,
     /// `log.retention.clock.jump.hold.ms`
     pub clock_jump_hold_ms: u64,
+    pub disk_hang_timeout_ms: u64,
     /// Used shares of the log directory's file system, from 0 to 1.
     pub disk_high_watermark: f64,
     pub disk_reserve_watermark: f64,
@@ -339,6 +340,7 @@ impl BrokerConfig {
             request_timeout_ms: values.number("socket.request.timeout.ms")?,
             checkpoint_interval_ms: values.number("log.flush.offset.checkpoint.interval.ms")?,
             clock_jump_hold_ms: values.number("log.retention.clock.jump.hold.ms")?,
+            disk_hang_timeout_ms: values.number("log.dirs.hang.timeout.ms")?,
             disk_high_watermark,
             disk_reserve_watermark: disk_reserve_watermark.max(disk_high_watermark),
             retention_check_interval_ms: values.number("log.retention.check.interval.ms")?,

@@ -226,6 +226,9 @@ pub(super) const GENERAL_SETTINGS: &[Setting] = &[
         .check(Check::Form(check_directory))
         .synonyms(&[Synonym::of("log.dir")])
         .doc("The data directory; overrides log.dir. Only one directory is supported."),
+    Setting::int("log.dirs.hang.timeout.ms", "5000").at_least(2000).ms().doc(
+        "Time without progress after which a disk counts as hung, and its broker gives up leadership. Kafka has no such config.",
+    ),
     Setting::double("log.dirs.high.watermark", "0.95").check(Check::RatioUpTo1).online().doc(
         "Disk usage, from 0 to 1, at which the broker rejects produce requests with \
          KAFKA_STORAGE_ERROR. The broker accepts them again when usage is one percentage point \

@@ -1,5 +1,8 @@
-//! The tagged fields (KIP-482) that Corelog adds to Kafka's requests. Other brokers ignore them. The numbers are far above Kafka's own.
+//! The tagged fields (KIP-482) that Corelog adds to Kafka's messages. Other brokers and clients ignore them. The numbers are far above Kafka's own.
 
 /// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is moving to another target, all of them
 /// are rejected with REASSIGNMENT_IN_PROGRESS.
 pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;
+
+/// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, and the brokers in a crash loop.
+pub const NODE_FAULTS: i32 = 10_001;

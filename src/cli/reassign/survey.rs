@@ -25,6 +25,7 @@ pub(super) struct Survey {
 #[derive(Debug, Default)]
 pub(super) struct SurveyedBroker {
     pub rack: Option<String>,
+    /// Also true for a broker that runs but is faulty.
     pub is_down: bool,
     /// False for a broker that is down, because only a running broker describes its configs.
     pub is_draining: bool,
@@ -54,7 +55,13 @@ impl Survey {
         }
         let metadata = cluster.metadata(Topics::All)?;
         let mut sizes: BTreeMap<TopicPartition, u64> = BTreeMap::new();
-        for running in &metadata.brokers {
+        let faults = cluster.node_faults()?;
+        let is_sound = |node| faults.iter().all(|fault| fault.node != node);
+        for running in metadata
+            .brokers
+            .iter()
+            .filter(|broker| is_sound(broker.node))
+        {
             let dirs = cluster.describe_log_dirs(running)?;
             let configs = cluster.describe_configs(&Resource::Broker(running.node))?;
             let cordoned = configs.iter().find(|entry| entry.name == CORDONED_LOG_DIRS);

@@ -1,10 +1,10 @@
 //! The rules of self-healing, as a state machine without I/O.
 //!
-//! - A broker is *lost* when it has replicas and has been down for the delay. Its replicas are replaced, the least redundant first.
+//! - A broker is *lost* when it has replicas and has been down or faulty for the delay. Its replicas are replaced, the least redundant first.
 //! - A broker is *new* when it has been up for the delay and then has too few replicas. It gets its share once per start.
 //! - Nothing starts while more brokers with replicas are down than the config allows, because the cause is then more likely the network.
 //! - New brokers wait while any broker with replicas is down, and while an operator moves replicas. Repairs do not wait for operators.
-//! - A move starts only if every running broker has just reported its disk, and the target has room for all replicas on their way to it.
+//! - A move starts only if every sound broker has just reported its disk, and the target has room for all replicas on their way to it.
 //! - A move in progress is left alone, unless its target includes a lost broker.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -233,14 +233,14 @@ impl Healer {
         (working, plan.moves.into_iter().map(start).collect())
     }
 
-    /// Asks every running broker. Returns a broker without a recent report, if there is one.
+    /// Asks every running broker. Returns a sound broker without a recent report, if there is one.
     fn ask_for_reports(&mut self, Check { image, now, .. }: Check<'_>) -> Option<NodeId> {
         self.reports
             .retain(|_, (_, at)| now.since(*at) <= REPORT_AGE_MAX);
         let running = image.nodes().brokers().filter(|broker| !broker.is_fenced);
         self.questions = running.map(|broker| broker.node).collect();
         let mut asked = self.questions.iter().copied();
-        asked.find(|node| !self.reports.contains_key(node))
+        asked.find(|node| !self.reports.contains_key(node) && image.nodes().fault(*node).is_none())
     }
 
     /// Counts the moves that use up `self.healing.moves.max`, including the repairs that an earlier controller started. A move that

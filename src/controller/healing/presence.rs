@@ -12,7 +12,7 @@ use corelog_metadata::MetadataImage;
 pub(super) enum Status {
     Open,
     Draining,
-    /// Fenced, or no longer registered.
+    /// Fenced, faulty, or no longer registered.
     Down,
 }
 
@@ -21,7 +21,8 @@ pub(super) struct Presence {
     brokers: BTreeMap<NodeId, Period>,
 }
 
-/// The time in which a broker has kept its status and its broker epoch. A broker that restarts and recovers its logs is not lost.
+/// The time in which a broker has kept its status and its broker epoch. A broker that restarts and recovers its logs is not lost,
+/// unless it is in a crash loop.
 #[derive(Clone, Copy)]
 struct Period {
     status: Status,
@@ -41,7 +42,8 @@ impl Presence {
     ) {
         let nodes = image.nodes();
         let period_of = |node: NodeId| {
-            let status = if !nodes.serves(node) {
+            let is_faulty = nodes.fault(node).is_some();
+            let status = if is_faulty || !nodes.serves(node) {
                 Status::Down
             } else if is_draining(image, node) {
                 Status::Draining
@@ -50,13 +52,16 @@ impl Presence {
             };
             let epoch = nodes.broker(node).map(|broker| broker.epoch);
             let known = self.brokers.get(&node).copied();
-            let continued = known.filter(|period| (period.status, period.epoch) == (status, epoch));
-            let period = continued.unwrap_or(Period {
-                status,
-                epoch,
-                since: now,
-                is_settled: false,
-            });
+            let continued = known
+                .filter(|period| period.status == status && (is_faulty || period.epoch == epoch));
+            let period = continued
+                .map(|period| Period { epoch, ..period })
+                .unwrap_or(Period {
+                    status,
+                    epoch,
+                    since: now,
+                    is_settled: false,
+                });
             (node, period)
         };
         let registered = nodes.brokers().map(|broker| broker.node);

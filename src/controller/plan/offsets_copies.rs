@@ -32,7 +32,9 @@ pub fn add_offsets_copies(Basis { image, config, .. }: &Basis) -> Vec<MetadataRe
             partition.replicas.len() < wanted_count
                 && !partition.is_reassigning()
                 && !partition.has_shrunk()
-                && partition.leader.is_some()
+                && partition
+                    .leader
+                    .is_some_and(|leader| image.nodes().serves(leader))
                 && partition.isr.len() == partition.replicas.len()
         })
     });

@@ -3,7 +3,7 @@
 //! The leader is the broker that leads the fewest partitions of the topic. Ties go to the broker whose rack leads the fewest partitions of
 //! the topic, and then to the broker that leads the fewest partitions overall. Followers go to other racks where possible. The second
 //! replica takes over when the leader fails, so the second replicas of one leader's partitions are spread over the other brokers.
-//! A draining broker gets no new replicas.
+//! A draining broker gets no new replicas. A faulty broker gets one only if the partition needs more brokers than are sound.
 
 use std::collections::BTreeMap;
 
@@ -34,6 +34,7 @@ struct Load {
     /// Identifies the rack by the index of its first broker in `brokers`.
     rack: usize,
     is_fenced: bool,
+    is_faulty: bool,
     leader_count: usize,
     replica_count: usize,
 }
@@ -51,6 +52,7 @@ impl Placement {
                 .take_while(|other| other.rack != broker.rack)
                 .count(),
             is_fenced: broker.is_fenced,
+            is_faulty: image.nodes().fault(broker.node).is_some(),
             leader_count: counts.preferred_count(broker.node),
             replica_count: counts.replica_count(broker.node),
         });
@@ -122,8 +124,14 @@ impl Placement {
                 .iter()
                 .enumerate()
                 .filter(|(_, it)| !it.is_fenced);
-            let least = serving
-                .min_by_key(|(at, it)| (led_by_broker[*at], led_by_rack[it.rack], it.leader_count));
+            let least = serving.min_by_key(|(at, it)| {
+                (
+                    it.is_faulty,
+                    led_by_broker[*at],
+                    led_by_rack[it.rack],
+                    it.leader_count,
+                )
+            });
             let (at, leader) = least.ok_or(LayoutError::AllFenced)?;
             led_by_broker[at] += 1;
             led_by_rack[leader.rack] += 1;
@@ -165,7 +173,7 @@ impl Placement {
         }
     }
 
-    /// Picks an unfenced broker for one more replica of a partition that has `replicas`.
+    /// Picks a sound, unfenced broker for one more replica of a partition that has `replicas`.
     pub fn add_follower(&mut self, replicas: &[NodeId]) -> Option<NodeId> {
         let racks: Vec<_> = self
             .brokers
@@ -176,7 +184,7 @@ impl Placement {
         let free = self
             .brokers
             .iter_mut()
-            .filter(|it| !it.is_fenced && !replicas.contains(&it.node));
+            .filter(|it| !it.is_fenced && !it.is_faulty && !replicas.contains(&it.node));
         let least = free.min_by_key(|it| (racks.contains(&it.rack), it.replica_count))?;
         least.replica_count += 1;
         Some(least.node)
@@ -192,6 +200,7 @@ impl Placement {
             in_rack[taken.rack] += 1;
             let burden = |at: &usize| {
                 (
+                    free[*at].is_faulty,
                     in_rack[free[*at].rack],
                     free[*at].is_fenced,
                     self.successions

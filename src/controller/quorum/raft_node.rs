@@ -224,7 +224,7 @@ impl Quorum {
         Ok(())
     }
 
-    /// Handles the exit of the leader's process. The voters campaign one after another, in node id order.
+    /// Handles the exit of the leader's process. The voters campaign one after another, in node id order. On the leader, this resigns.
     pub fn forget_leader(&mut self) {
         let raft = &self.node.raft;
         let voters = self

@@ -33,6 +33,14 @@ pub(super) struct Runtime {
 
 impl Runtime {
     pub fn new(name: &str, allowed: Features) -> Result<Self, ExecutorError> {
+        Self::with_blocking_threads(name, allowed, BLOCKING_THREADS_PER_EXECUTOR)
+    }
+
+    pub fn with_blocking_threads(
+        name: &str,
+        allowed: Features,
+        thread_count: usize,
+    ) -> Result<Self, ExecutorError> {
         let failed = |error: &dyn std::error::Error| ExecutorError::Ring {
             name: name.to_owned(),
             reason: error.to_string(),
@@ -46,7 +54,7 @@ impl Runtime {
             .preempt_timer(NEVER_PREEMPT)
             .make()
             .map_err(|error| failed(&error))?;
-        let blocking_threads = WorkerPool::with_niceness(name, BLOCKING_THREADS_PER_EXECUTOR, 0);
+        let blocking_threads = WorkerPool::with_niceness(name, thread_count, 0);
         let blocking_threads = blocking_threads.map_err(|source| ExecutorError::Thread {
             name: name.to_owned(),
             source,

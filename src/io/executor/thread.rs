@@ -87,6 +87,9 @@ where
     spawn_with(name, core, Size::Full, main)
 }
 
+/// A hung disk blocks two of the controller's threads, one in the metadata log and one in the disk probe. The third resolves names.
+const SMALL_BLOCKING_THREADS: usize = 3;
+
 /// The same for an executor that reads no logs: its blocking threads stay on its core.
 pub fn spawn_small<T, F, M>(
     name: &str,
@@ -122,12 +125,14 @@ where
     let thread_name = name.to_owned();
     let run = move || {
         abort::abort_process_on_panic_here();
-        let build = || Runtime::new(&thread_name, Features::ALL);
         let pin = || runtime::pin(&thread_name, core);
         // The blocking threads inherit the cores. On a shard's core, their work would delay the shard.
         let built = match size {
-            Size::Full => build().and_then(|runtime| pin().map(|()| runtime)),
-            Size::Small => pin().and_then(|()| build()),
+            Size::Full => Runtime::new(&thread_name, Features::ALL)
+                .and_then(|runtime| pin().map(|()| runtime)),
+            Size::Small => pin().and_then(|()| {
+                Runtime::with_blocking_threads(&thread_name, Features::ALL, SMALL_BLOCKING_THREADS)
+            }),
         };
         let (executor, built) = match built {
             Ok(executor) => (Some(executor), Ok(())),

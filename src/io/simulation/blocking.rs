@@ -23,6 +23,9 @@ const WAIT_NS_MAX: u64 = 300_000;
 const LATE_SHARE: f64 = 0.02;
 const LATE_NS_MAX: u64 = 50_000_000;
 
+/// How long after the end of a hang an operation may complete.
+const HANG_POLL_NS_MAX: u64 = 200_000_000;
+
 /// The share of a call's operations before which others run.
 const INTERRUPTED_SHARE: f64 = 0.1;
 /// Calls that are interrupted at a time; each keeps its stack. At the limit a call runs whole.
@@ -69,6 +72,7 @@ pub(crate) fn on_blocking_thread<T: 'static>(
                 waker.wake();
             }
         };
+        let answer = move |world: &Rc<Shared>| world.unless_hung(here, Box::new(answer));
         state.schedule.at(at, Due::Run(Box::new(answer)));
     };
     let state = &mut *world.state.borrow_mut();
@@ -120,7 +124,22 @@ pub(crate) fn pause(duration: Duration) {
     state.stalled_ns += u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX / 4);
 }
 
+type Completion = Box<dyn FnOnce(&Rc<Shared>)>;
+
 impl Shared {
+    /// Runs `complete` now, or when the node's disk no longer hangs or its process has died.
+    pub(super) fn unless_hung(self: &Rc<Self>, here: Here, complete: Completion) {
+        let mut state = self.state.borrow_mut();
+        if state.node(here.node).faults.hangs && state.runs(here) {
+            let at = state.now_ns + state.rng.random_range(1..HANG_POLL_NS_MAX);
+            let again = move |world: &Rc<Shared>| world.unless_hung(here, complete);
+            state.schedule.at(at, Due::Run(Box::new(again)));
+        } else {
+            drop(state);
+            complete(self);
+        }
+    }
+
     /// Before a file operation of a blocking call: now and then its thread is off the core, and the rest of the world runs meanwhile.
     pub(super) fn interrupt_call(self: &Rc<Self>) {
         let mut state = self.state.borrow_mut();

@@ -212,7 +212,10 @@ impl DeviceFile {
                 answer: Rc::clone(&answer),
             };
             state.device_calls.insert(id, call);
-            let complete = move |world: &Rc<Shared>| world.complete_device_call(id);
+            let here = self.here;
+            let complete = move |world: &Rc<Shared>| {
+                world.unless_hung(here, Box::new(move |world| world.complete_device_call(id)));
+            };
             let at = state.now_ns + after_ns;
             state.schedule.at(at, Due::Run(Box::new(complete)));
         }

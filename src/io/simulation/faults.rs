@@ -18,6 +18,8 @@ pub struct DiskFaults {
     /// It answers after `stall` instead of at once.
     pub stalls: f64,
     pub stall: Duration,
+    /// No asynchronous request and no blocking call completes while this is set.
+    pub hangs: bool,
     /// The share of asynchronous writes to segment files that take up to `stall` longer, while the journal stays fast.
     pub segment_write_stalls: f64,
     /// A file that is opened finds no descriptor (EMFILE).

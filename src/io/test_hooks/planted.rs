@@ -94,6 +94,8 @@ pub enum Planted {
     FollowerRejectsLaterOffset,
     /// A broker that has lost power may lead like one that was killed.
     PowerLostStaysElectable,
+    /// A broker whose disk hangs continues to offer itself as a leader.
+    HungDiskKeepsLeading,
     /// A coordinator treats a write that timed out as if it were not in the log.
     TimedOutGroupWriteDropped,
     /// A new transaction coordinator does not write the markers of prepared transactions again.
@@ -141,7 +143,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 67] = [
+    pub const ALL: [Self; 68] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -187,6 +189,7 @@ impl Planted {
         Self::FollowerServesUncommitted,
         Self::FollowerRejectsLaterOffset,
         Self::PowerLostStaysElectable,
+        Self::HungDiskKeepsLeading,
         Self::TimedOutGroupWriteDropped,
         Self::MarkersNotResent,
         Self::EndTxnBeforePrepare,

@@ -8,12 +8,14 @@
 
 mod can_stop;
 mod disks;
+mod faults;
 mod problem;
 mod state;
 mod verdict;
 
 pub use can_stop::{StopReport, can_stop};
 pub use disks::{DiskState, NEARLY_FULL_RATIO};
+pub use faults::NodeFault;
 pub use problem::{AffectedPartition, Problem, ProblemKind, Remedy};
 pub use state::{ClusterState, METADATA_AGE_MAX, PartitionState, TopicState};
 pub use verdict::{HealthReport, Verdict, assess};

@@ -19,7 +19,7 @@ pub enum ProblemKind {
     UnderReplicated,
     BrokersDown,
     VotersDown,
-    // Only the console reports the next two kinds, because the metadata has no disk usage.
+    // Only the console reports full and nearly full disks, because the metadata has no disk usage.
     DiskUnwritable,
     DiskNearlyFull,
     // The following kinds describe what stopping a node would cause.

@@ -250,3 +250,68 @@ fn a_delta_says_which_partitions_changed_and_how() {
     );
     assert!(image.apply(&[record(3)]).is_err());
 }
+
+/// Broker 1 is fenced for its hung disk. It led partition 0 alone, and partition 1 with broker 2.
+fn with_hung_broker() -> MetadataImage {
+    let (node, epoch) = (NodeId(1), corelog_base::model::BrokerEpoch(1));
+    let broker = |id| {
+        crate::NodeRecord::BrokerRegistered(crate::Registration::example(NodeId(id), None)).into()
+    };
+    let partitions = [vec![node], vec![node, NodeId(2)]].map(Partition::new);
+    let fault = Some(crate::BrokerFault::DiskHangs);
+    let records = [
+        broker(1),
+        broker(2),
+        MetadataRecord::TopicCreated {
+            topic_id: 1,
+            name: "t".into(),
+            partitions: partitions.iter().map(PartitionRecord::from).collect(),
+            settings: Vec::new(),
+        },
+        crate::NodeRecord::FaultChanged { node, fault }.into(),
+        crate::NodeRecord::FencingChanged {
+            node,
+            epoch,
+            is_fenced: true,
+        }
+        .into(),
+    ];
+    MetadataImage::new(ClusterId::from_bits(1))
+        .apply(&records)
+        .unwrap()
+}
+
+#[test]
+fn a_broker_with_a_hung_disk_leads_its_single_replicas_until_it_falls_silent_or_restarts() {
+    let leaders = |image: &MetadataImage| {
+        [0, 1].map(|index| image.topic("t").unwrap().partitions[index].leader)
+    };
+    let (node, hung) = (NodeId(1), with_hung_broker());
+    assert_eq!(leaders(&hung), [Some(node), Some(NodeId(2))]);
+    assert_eq!(
+        MetadataImage::from_records(&hung.to_records()).unwrap(),
+        hung
+    );
+    let restarted = crate::Registration {
+        is_fenced: true,
+        ..crate::Registration::example(node, None)
+    };
+    for record in [
+        crate::NodeRecord::FaultChanged { node, fault: None },
+        crate::NodeRecord::BrokerRegistered(restarted),
+    ] {
+        let after = hung.apply(&[record.into()]).unwrap();
+        assert_eq!(leaders(&after), [None, Some(NodeId(2))]);
+    }
+}
+
+#[test]
+fn a_single_replica_on_a_hung_disk_stops_leading_when_it_gains_a_follower() {
+    let hung = with_hung_broker();
+    let before = &hung.topic("t").unwrap().partitions[0];
+    let after = before
+        .reassigned(&[1, 2].map(NodeId), 1, hung.nodes())
+        .unwrap();
+    assert_eq!((after.leader, &after.elr[..]), (None, &[NodeId(1)][..]));
+    assert!(after.isr.is_empty() && after.leader_epoch > before.leader_epoch);
+}

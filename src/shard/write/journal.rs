@@ -155,7 +155,8 @@ impl Journal {
         }
         let end = self.ring.borrow().progress().written_below;
         let started = self.context.clock().monotonic();
-        self.file.fdatasync().await.map_err(|it| self.fail(&it))?;
+        let sync = self.context.disk_activity().sync(self.file.fdatasync());
+        sync.await.map_err(|it| self.fail(&it))?;
         let took = self.context.clock().monotonic().since(started);
         self.context
             .metrics()
@@ -227,7 +228,8 @@ impl Journal {
 
     async fn write(&self, chunk: &Chunk, position: FilePosition) -> Result<(), PartitionError> {
         let started = self.context.clock().monotonic();
-        while let Err(error) = self.file.write(chunk, position).await {
+        let activity = self.context.disk_activity();
+        while let Err(error) = activity.write(self.file.write(chunk, position)).await {
             match error.shortage() {
                 _ if Planted::FailedWriteConfirmed.is_here() => break,
                 Some(Shortage::Descriptors | Shortage::Memory | Shortage::Busy) => {

@@ -145,6 +145,7 @@ impl SegmentWriter {
             executor::spawn_local(write).detach();
             return Ok(());
         }
-        file.write(&write.chunk, write.position).await
+        let written = file.write(&write.chunk, write.position);
+        self.context.disk_activity().write(written).await
     }
 }

@@ -426,12 +426,9 @@ impl Syncer {
             if self.context.files().is_retired(*key) {
                 continue;
             }
-            self.context
-                .files()
-                .get(*key, path, OpenMode::Existing)
-                .await?
-                .fdatasync()
-                .await?;
+            let files = self.context.files();
+            let file = files.get(*key, path, OpenMode::Existing).await?;
+            self.context.disk_activity().sync(file.fdatasync()).await?;
         }
         Ok(())
     }

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use corelog::controller::ClusterView;
-use corelog::metadata::{DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition};
+use corelog::metadata::{
+    BrokerFault, DirectoryId, Ending, ImageVersion, Loss, MetadataImage, Partition,
+};
 use corelog::model::NodeId;
 
 use super::upgrade::check_level;
@@ -77,7 +79,7 @@ impl Watcher {
     }
 }
 
-/// A leader epoch belongs to one life of one broker, which is not fenced.
+/// A leader epoch belongs to one life of one broker, which is not fenced. Only a single replica on a hung disk keeps a fenced leader.
 fn check_leaders(before: &MetadataImage, after: &MetadataImage) -> Result<(), String> {
     for (id, partition) in after.topics().flat_map(|it| it.partitions_from(0)) {
         if partition.is_replicated() {
@@ -91,10 +93,21 @@ fn check_leaders(before: &MetadataImage, after: &MetadataImage) -> Result<(), St
         let Some(leader) = partition.leader else {
             continue;
         };
-        if !after.nodes().serves(leader) {
+        let is_kept = |image: &MetadataImage| {
+            let is_single = image
+                .partition(id)
+                .is_some_and(|state| !state.is_replicated());
+            is_single && image.nodes().fault(leader) == Some(BrokerFault::DiskHangs)
+        };
+        if !after.nodes().serves(leader) && !is_kept(after) {
             return Err(format!("a fenced broker leads {id}"));
         }
-        let has_returned = before.nodes().broker(leader) != after.nodes().broker(leader);
+        let has_returned = if is_kept(before) || is_kept(after) {
+            let epoch_in = |image: &MetadataImage| Some(image.nodes().broker(leader)?.epoch);
+            epoch_in(before) != epoch_in(after)
+        } else {
+            before.nodes().broker(leader) != after.nodes().broker(leader)
+        };
         if has_returned
             && before
                 .partition(id)

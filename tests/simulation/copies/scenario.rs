@@ -32,6 +32,7 @@ use crate::struck;
 mod caching;
 mod compaction;
 mod journal_faults;
+mod lasting_faults;
 mod losses;
 mod majority_loss;
 mod moves;
@@ -61,6 +62,9 @@ const DISK_ERRORS: &[&str] = &["os error", "an earlier write failed"];
 /// The kinds of strikes. The first ones take no records from a disk.
 const STRIKE_COUNT: i32 = 37;
 const HARMLESS_STRIKE_COUNT: i32 = 25;
+
+/// How often the wait for a healthy cluster starts again for a reassignment. The seed fails after that.
+const HEALTH_WAIT_EXTENSIONS_MAX: u32 = 3;
 
 /// Which clients a seed runs.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -143,7 +147,9 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         fault == Planted::ClassicMarkerIgnored
     });
     let played = match workload {
-        Workload::Plain => scenario.play(uses_self_healing),
+        Workload::Plain => {
+            scenario.play(uses_self_healing, lasting_faults::are_used(seed, planted))
+        }
         Workload::Transactions => scenario.play_transactions(uses_self_healing, mixes_flows),
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
     };
@@ -154,7 +160,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
 
 /// `None` from a step: the world has failed.
 impl Scenario {
-    fn play(&mut self, uses_self_healing: bool) -> Option<()> {
+    fn play(&mut self, uses_self_healing: bool, uses_lasting_fault: bool) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
         self.watch()?;
         let mut clients = vec![
@@ -194,6 +200,9 @@ impl Scenario {
             self.without_moves(Self::check_disk_rules)?;
         }
         self.load.moves.pause_count.set(1);
+        if uses_lasting_fault {
+            self.endure_lasting_fault()?;
+        }
         if uses_self_healing {
             self.lose_broker_with_self_healing()?;
         }
@@ -495,7 +504,7 @@ impl Scenario {
         }
         // A new replica copies a whole log that keeps growing. The wait starts again as long as each one leaves less to copy.
         let (load, mut missing_count) = (&self.load, usize::MAX);
-        let mut is_done = false;
+        let (mut is_done, mut extension_count) = (false, 0);
         while !is_done {
             let until = self.stage.world.now() + Duration::from_millis(RECOVERS_WITHIN_MS);
             // It also starts again if a reassignment's target may have refused leadership all the time because its disk was full.
@@ -509,8 +518,10 @@ impl Scenario {
                     }
                     let before = missing_count;
                     missing_count = batches_missing_on_new_replicas(stage, load);
-                    (1..before).contains(&missing_count) || is_moving_to(load, may_refuse)
+                    extension_count < HEALTH_WAIT_EXTENSIONS_MAX
+                        && ((1..before).contains(&missing_count) || is_moving_to(load, may_refuse))
                 })?;
+            extension_count += 1;
         }
         if !self.harmed.take().is_empty() {
             self.disks.borrow_mut().forget();

@@ -57,6 +57,8 @@ struct BrokerRow {
     state: &'static str,
     /// The broker is not fenced, but did not answer the survey.
     is_silent: bool,
+    /// `disk_hangs`, `disk_offline`, `crash_loop` or `null`.
+    fault: Option<&'static str>,
     listeners: Vec<String>,
     epoch: u64,
     last_shutdown: &'static str,
@@ -107,13 +109,17 @@ pub(super) fn rows(
         .topics()
         .flat_map(|topic| topic.partitions.iter())
     {
-        if let Some(leader) = partition.leader.filter(|leader| nodes.serves(*leader)) {
+        if let Some(leader) = partition
+            .leader
+            .filter(|leader| nodes.keeps_single_replicas(*leader))
+        {
             *leaders.entry(leader).or_insert(0) += 1;
         }
         for replica in &partition.replicas {
             *replicas.entry(*replica).or_insert(0) += 1;
         }
     }
+    let faults = context.console.node.cluster.disk_health().faults();
     let row = |member: &Member| {
         let (node, is_this_node) = (member.node, member.node == view.node);
         let answer = answers
@@ -145,6 +151,10 @@ pub(super) fn rows(
                     "serving"
                 },
                 is_silent: !broker.is_fenced && silent.iter().any(|silent| silent.broker == node.0),
+                fault: faults
+                    .iter()
+                    .find(|entry| entry.node == node)
+                    .map(|entry| entry.fault.name()),
                 listeners: broker
                     .listeners
                     .iter()
@@ -238,6 +248,7 @@ impl NodeRow {
             }
             td {
                 @match &self.broker {
+                    Some(BrokerRow { fault: Some(fault), .. }) => (badge(Tone::Bad, &fault.replace('_', " "))),
                     Some(broker) if broker.state == "fenced" => (badge(Tone::Bad, broker.state)),
                     Some(broker) if broker.is_silent => (badge(Tone::Warn, "not answering")),
                     Some(broker) => (badge(Tone::Good, broker.state)),

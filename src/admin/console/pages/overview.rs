@@ -42,6 +42,7 @@ pub fn build(context: &Context, survey: Option<&Surveyed<Nodes>>) -> Result<Over
     };
     let mut health = health::assess(&cluster);
     health.add_disks(&nodes.iter().filter_map(NodeRow::disk_state).collect());
+    health.add_faults(&context.console.node.cluster.disk_health().faults());
     let history = lock(&context.console.history).points(None);
     Ok(Overview {
         health,

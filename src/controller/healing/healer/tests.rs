@@ -1,7 +1,7 @@
 use super::*;
 use corelog_base::config::CORDONED_LOG_DIRS;
 use corelog_base::model::BrokerEpoch;
-use corelog_metadata::{ClusterId, MetadataRecord, NodeRecord, Registration};
+use corelog_metadata::{BrokerFault, ClusterId, MetadataRecord, NodeRecord, Registration};
 
 const DELAY_S: u64 = 60;
 const PARTITION_BYTES: u64 = 10;
@@ -87,7 +87,8 @@ impl World {
             }
             for node in self.healer.take_questions() {
                 let sizes = partitions(&self.image).map(|(id, _)| (id, PARTITION_BYTES));
-                if let Some(used_bytes) = self.used_bytes {
+                let is_sound = self.image.nodes().fault(node).is_none();
+                if let Some(used_bytes) = self.used_bytes.filter(|_| is_sound) {
                     let report = DiskReport::new(1000, used_bytes, sizes.collect());
                     self.healer.on_report(node, report, self.now);
                 }
@@ -300,4 +301,32 @@ fn a_new_broker_gets_its_share_once_and_after_the_operators_moves() {
         world.set(id, &Partition::new([1, 2, 3].map(NodeId).to_vec()));
     }
     assert_eq!(world.pass(2 * DELAY_S), 0);
+}
+
+#[test]
+fn an_unfenced_broker_with_an_offline_disk_is_replaced_and_is_no_target() {
+    let mut world = World::new(5, 4, 3);
+    for node in [1, 5].map(NodeId) {
+        let fault = Some(BrokerFault::DiskOffline);
+        world.apply(NodeRecord::FaultChanged { node, fault });
+    }
+    assert_eq!((world.pass(DELAY_S), world.heal()), (0, 9));
+    assert_eq!([1, 5].map(|id| world.replica_count(id)), [0, 0]);
+}
+
+#[test]
+fn the_registrations_of_a_broker_in_a_crash_loop_do_not_restart_the_delay() {
+    let mut world = World::new(4, 4, 3);
+    let (node, fault) = (NodeId(1), Some(BrokerFault::CrashLoop));
+    world.apply(NodeRecord::FaultChanged { node, fault });
+    for epoch in 2..DELAY_S {
+        world.apply(NodeRecord::BrokerRegistered(Registration {
+            epoch: BrokerEpoch(epoch),
+            is_fenced: epoch % 2 == 0,
+            ..Registration::example(node, None)
+        }));
+        world.pass(2);
+        world.complete_moves();
+    }
+    assert_eq!(world.replica_count(1), 0);
 }

@@ -18,6 +18,14 @@ impl Scenario {
     pub(super) fn lose_broker_with_self_healing(&mut self) -> Option<()> {
         self.settle_stalls()?;
         self.configure("self.healing.delay.ms", "1000")?;
+        // Earlier strikes can amount to a crash loop, and self-healing stops while two brokers are down or faulty.
+        let load = self.load.clone();
+        self.stage
+            .expect("no broker counts as faulty", RECOVERS_WITHIN_MS, |_| {
+                let image = load.image();
+                let mut brokers = image.nodes().brokers();
+                brokers.all(|broker| image.nodes().fault(broker.node).is_none())
+            })?;
         self.configure("self.healing.moves.max", "2")?;
         self.configure("self.healing.enable", "true")?;
         let brokers = self.stage.first_broker..self.stage.machines.len();
@@ -33,7 +41,6 @@ impl Scenario {
                 self.stage.start(other);
             }
         }
-        let load = self.load.clone();
         let is_healed = |partition: &Partition| {
             !partition.replicas.contains(&NodeId(lost as i32))
                 || partition.replication_factor() == brokers.len()

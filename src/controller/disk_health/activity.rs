@@ -1,0 +1,102 @@
+//! Tracks the disk operations of one executor, so that another thread can tell how long they have made no progress.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
+
+use corelog_io::clock::{Clock, Monotonic};
+
+/// No operation is in flight.
+const IDLE: u64 = u64::MAX;
+
+/// Each executor has its own.
+pub struct DiskActivity {
+    clock: Clock,
+    times: Arc<Times>,
+    write_count: Cell<usize>,
+    sync_count: Cell<usize>,
+}
+
+/// Nanoseconds of the monotonic clock. One thread writes them, so they have their own cache lines.
+#[derive(Debug)]
+#[repr(align(128))]
+pub(super) struct Times {
+    /// Since when writes are in flight of which none has completed, or `IDLE`.
+    writes_wait_since: AtomicU64,
+    syncs_wait_since: AtomicU64,
+    written_at: AtomicU64,
+}
+
+struct InFlight<'a> {
+    clock: &'a Clock,
+    count: &'a Cell<usize>,
+    waits_since: &'a AtomicU64,
+}
+
+impl DiskActivity {
+    pub(super) fn new(clock: Clock) -> (Self, Arc<Times>) {
+        let times = Arc::new(Times {
+            writes_wait_since: IDLE.into(),
+            syncs_wait_since: IDLE.into(),
+            written_at: 0.into(),
+        });
+        let activity = Self {
+            clock,
+            times: times.clone(),
+            write_count: Cell::new(0),
+            sync_count: Cell::new(0),
+        };
+        (activity, times)
+    }
+
+    /// Awaits a write of log data. Its completion shows that the disk is at most slow.
+    pub async fn write<T>(&self, write: impl Future<Output = T>) -> T {
+        let _in_flight = self.begin(&self.write_count, &self.times.writes_wait_since);
+        let result = write.await;
+        let now = self.clock.monotonic();
+        self.times.written_at.store(now.as_ns(), Relaxed);
+        result
+    }
+
+    /// Awaits a sync. Its completion says nothing about other operations, because a frozen file system completes syncs.
+    pub async fn sync<T>(&self, sync: impl Future<Output = T>) -> T {
+        let _in_flight = self.begin(&self.sync_count, &self.times.syncs_wait_since);
+        sync.await
+    }
+
+    fn begin<'a>(&'a self, count: &'a Cell<usize>, waits_since: &'a AtomicU64) -> InFlight<'a> {
+        if count.replace(count.get() + 1) == 0 {
+            waits_since.store(self.clock.monotonic().as_ns(), Relaxed);
+        }
+        InFlight {
+            clock: &self.clock,
+            count,
+            waits_since,
+        }
+    }
+}
+
+impl Drop for InFlight<'_> {
+    fn drop(&mut self) {
+        self.count.update(|count| count - 1);
+        let since = match self.count.get() {
+            0 => IDLE,
+            _ => self.clock.monotonic().as_ns(),
+        };
+        self.waits_since.store(since, Relaxed);
+    }
+}
+
+impl Times {
+    /// `None` if no operation is in flight.
+    pub fn waits_since(&self) -> Option<Monotonic> {
+        let writes = self.writes_wait_since.load(Relaxed);
+        let since_ns = writes.min(self.syncs_wait_since.load(Relaxed));
+        (since_ns != IDLE).then(|| Monotonic::ZERO + Duration::from_nanos(since_ns))
+    }
+
+    pub fn written_at(&self) -> Monotonic {
+        Monotonic::ZERO + Duration::from_nanos(self.written_at.load(Relaxed))
+    }
+}

@@ -1,0 +1,25 @@
+//! Detects that this node's disk hangs, and takes the node out of service until the disk responds again.
+//!
+//! ```text
+//! no progress for    1/5 of log.dirs.hang.timeout.ms    tell all members before each heartbeat
+//!                    3/5                                resign as the active controller
+//!                    5/5                                step aside: give up the lease, and ask to be fenced
+//! ```
+//!
+//! The last two steps need other nodes that can take over, so nothing happens if all disks stall together. A node with a hung disk cannot
+//! store metadata, and would direct clients to itself for ever. The active controller therefore relays its image to that node, which
+//! shows the image to clients but does not act on it.
+//!
+//! Owns: what counts as a hung disk, and when a broker steps aside and returns.
+//! Must never know: files or partitions. The shards and the probe report their disk operations through `DiskActivity`.
+//! Runs on: the controller's executor, which never blocks on the disk.
+//! After a crash: nothing survives.
+
+mod activity;
+mod monitor;
+mod stepping_aside;
+mod watch;
+
+pub use activity::DiskActivity;
+pub(super) use monitor::{DiskMonitor, relay_image};
+pub use watch::DiskHealth;

@@ -1,0 +1,210 @@
+//! Checks this node's disk before each heartbeat, acts on a stall, and tells the other members.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::stepping_aside::{Others, SteppingAside};
+use super::watch::DiskHealth;
+use crate::action::Action;
+use crate::contacts::Contacts;
+use crate::membership::Membership;
+use crate::quorum::check_snapshot;
+use corelog_base::config::BrokerConfig;
+use corelog_base::model::NodeId;
+use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
+use corelog_metadata::health::NodeFault;
+use corelog_metadata::{BrokerFault, ClusterLevel, Nodes};
+use corelog_peer::{DiskTrouble, Heartbeat, Identity, PeerMessage, Refusal, Snapshot};
+
+pub struct DiskMonitor {
+    health: DiskHealth,
+    timeout: Duration,
+    rule: SteppingAside,
+    hangs: bool,
+}
+
+impl DiskMonitor {
+    pub fn new(config: &BrokerConfig, health: DiskHealth, now: Monotonic) -> Self {
+        let timeout = Duration::from_millis(config.disk_hang_timeout_ms);
+        let directory = std::path::absolute(&config.log_dir);
+        let directory = directory.unwrap_or_else(|_| config.log_dir.clone());
+        health.set_directory(directory.display().to_string());
+        Self {
+            health,
+            timeout,
+            rule: SteppingAside::new(timeout, now),
+            hangs: false,
+        }
+    }
+
+    /// Returns the heartbeat to send in place of `wanted`.
+    pub fn restrict(&self, wanted: Heartbeat) -> Heartbeat {
+        Heartbeat {
+            serves_in: wanted.serves_in.filter(|_| !self.rule.is_aside()),
+            ..wanted
+        }
+    }
+
+    pub fn check(
+        &mut self,
+        me: &Identity,
+        membership: &mut Membership,
+        contacts: &mut Contacts,
+        now: Monotonic,
+        actions: &mut Vec<Action>,
+    ) {
+        let (waits_since, written_at) = (self.health.waits_since(), self.health.written_at());
+        let stall = self.rule.measure(waits_since, written_at, now);
+        // Below this level no node reports its disk, so a stall of all disks would look like a stall of this one.
+        if membership.nodes().level().allows(ClusterLevel::DiskFaults)
+            && !Planted::HungDiskKeepsLeading.is_here()
+        {
+            self.act(stall, me.node, membership, contacts, now);
+        }
+        self.log(stall);
+        let own_version = membership.quorum().image().version();
+        let relayed_version = self.health.relayed_image().map(|image| image.version());
+        if relayed_version.is_some_and(|version| version <= own_version) {
+            self.health.set_relayed_image(None);
+        }
+        let fault = if self.hangs {
+            Some(BrokerFault::DiskHangs)
+        } else {
+            self.health.is_offline().then_some(BrokerFault::DiskOffline)
+        };
+        let trouble = (fault.is_some() || stall >= self.timeout / 5).then(|| DiskTrouble {
+            directory: self.health.directory(),
+            fault,
+            stall_ms: stall.as_millis() as u64,
+            has_stepped_aside: self.rule.is_aside(),
+            known_version: own_version.max(relayed_version.unwrap_or_default()),
+        });
+        let nodes = membership.nodes();
+        if let Some(trouble) = &trouble {
+            actions.extend(
+                (nodes.members().filter(|member| member.node != me.node)).map(|member| {
+                    let message = PeerMessage::DiskTrouble(trouble.clone());
+                    Action::Send(member.address.clone(), message)
+                }),
+            );
+        }
+        contacts.note_disk_trouble(me.node, trouble, now);
+        self.health.show(stall, faults(nodes, contacts, now));
+    }
+
+    /// Keeps an image that the active controller has relayed, if this node needs it.
+    pub fn on_image(&self, snapshot: &Snapshot, membership: &Membership) -> Result<(), Refusal> {
+        let relayed = self.health.relayed_image();
+        let known = relayed.as_ref().unwrap_or(membership.quorum().image());
+        let is_stalled = self.health.stall() >= self.timeout / 5;
+        if is_stalled && snapshot.index > known.version().0 {
+            let image = Arc::new(check_snapshot(snapshot)?);
+            self.health.set_relayed_image(Some(image));
+        }
+        Ok(())
+    }
+
+    fn act(
+        &mut self,
+        stall: Duration,
+        me: NodeId,
+        membership: &mut Membership,
+        contacts: &Contacts,
+        now: Monotonic,
+    ) {
+        // Idle nodes notice a common stall up to a probe interval apart, so a third of this node's stall counts as the same stall.
+        let shared_stall = if self.rule.is_aside() {
+            self.timeout
+        } else {
+            self.timeout.min(stall / 3)
+        };
+        let others = others(me, shared_stall, membership.nodes(), contacts, now);
+        if stall >= self.timeout * 3 / 5 && others.have_majority {
+            membership.resign();
+        }
+        self.rule.decide(stall, others, now);
+        if self.rule.is_aside() {
+            // The controller fences this broker at once, so no shard may rely on the lease when the next heartbeat leaves.
+            self.health.revoke_lease(membership.give_up_lease(now));
+        }
+    }
+
+    fn log(&mut self, stall: Duration) {
+        let hangs = stall >= self.timeout || self.rule.is_aside();
+        if hangs && !self.hangs {
+            tracing::error!(
+                directory = %self.health.directory(),
+                stall_ms = stall.as_millis() as u64,
+                gives_up_leadership = self.rule.is_aside(),
+                "the disk hangs: it has made no progress for log.dirs.hang.timeout.ms"
+            );
+        } else if self.hangs && !hangs {
+            tracing::info!(directory = %self.health.directory(), "the disk responds again");
+        }
+        self.hangs = hangs;
+    }
+}
+
+/// Returns the active controller's image for a broker that was fenced for its hung disk and lacks that image.
+pub fn relay_image(
+    to: &Identity,
+    trouble: &DiskTrouble,
+    membership: &Membership,
+    contacts: &mut Contacts,
+    now: Monotonic,
+) -> Option<Action> {
+    let quorum = membership.quorum();
+    let is_due = quorum.leads()
+        && membership.nodes().fault(to.node) == Some(BrokerFault::DiskHangs)
+        && trouble.known_version < quorum.image().version()
+        && contacts.take_welcome(to.node, now);
+    let snapshot = is_due.then(|| quorum.snapshot())??;
+    Some(Action::Send(
+        to.address.clone(),
+        PeerMessage::Welcome(snapshot),
+    ))
+}
+
+/// A node whose disk has stalled for `shared_stall` cannot take over.
+fn others(
+    me: NodeId,
+    shared_stall: Duration,
+    nodes: &Nodes,
+    contacts: &Contacts,
+    now: Monotonic,
+) -> Others {
+    let trouble_of = |node| contacts.get(node)?.disk_trouble(now);
+    let responds = |node| {
+        let is_stalled =
+            |trouble: &DiskTrouble| Duration::from_millis(trouble.stall_ms) >= shared_stall;
+        node != me && !trouble_of(node).is_some_and(is_stalled)
+    };
+    let voting = nodes.voters().filter(|voter| {
+        let contact = contacts.of_member(voter);
+        responds(voter.node) && contact.is_some_and(|contact| contact.is_present(now))
+    });
+    Others {
+        have_majority: 2 * voting.count() > nodes.voters().count(),
+        have_broker: nodes.brokers().any(|broker| {
+            !broker.is_fenced
+                && responds(broker.node)
+                && trouble_of(broker.node).is_none_or(|trouble| trouble.fault.is_none())
+        }),
+    }
+}
+
+/// A node's own report is newer than the image, names the directory, and arrives even while no metadata change can commit.
+fn faults(nodes: &Nodes, contacts: &Contacts, now: Monotonic) -> Vec<NodeFault> {
+    let fault_of = |node| {
+        let trouble = contacts.get(node).and_then(|known| known.disk_trouble(now));
+        let reported = trouble.and_then(|trouble| trouble.fault);
+        Some(NodeFault {
+            node,
+            fault: reported.or(nodes.fault(node))?,
+            directory: trouble.map_or_else(String::new, |trouble| trouble.directory.clone()),
+        })
+    };
+    let members = nodes.members();
+    members.filter_map(|member| fault_of(member.node)).collect()
+}

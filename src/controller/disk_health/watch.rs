@@ -1,0 +1,118 @@
+//! The part of the disk's health that other threads see or report.
+
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::activity::{DiskActivity, Times};
+use corelog_io::clock::{Clock, Monotonic};
+use corelog_metadata::MetadataImage;
+use corelog_metadata::health::NodeFault;
+
+/// Clones share the same state.
+#[derive(Clone, Debug, Default)]
+pub struct DiskHealth(Arc<Shared>);
+
+#[derive(Debug, Default)]
+struct Shared {
+    lease_revoked_until_ns: AtomicU64,
+    is_offline: AtomicBool,
+    /// Spares requests the lock while there is no relayed image.
+    has_relayed_image: AtomicBool,
+    locked: Mutex<Locked>,
+}
+
+#[derive(Debug, Default)]
+struct Locked {
+    /// One for each executor.
+    activities: Vec<Arc<Times>>,
+    relayed_image: Option<Arc<MetadataImage>>,
+    directory: String,
+    stall: Duration,
+    faults: Vec<NodeFault>,
+}
+
+impl DiskHealth {
+    /// Call this once for each executor.
+    pub fn new_activity(&self, clock: Clock) -> DiskActivity {
+        let (activity, times) = DiskActivity::new(clock);
+        self.lock().activities.push(times);
+        activity
+    }
+
+    pub fn set_offline(&self) {
+        self.0.is_offline.store(true, SeqCst);
+    }
+
+    /// When a write of log data last completed.
+    pub fn written_at(&self) -> Monotonic {
+        let locked = self.lock();
+        let times = locked.activities.iter().map(|times| times.written_at());
+        times.max().unwrap_or(Monotonic::ZERO)
+    }
+
+    /// The absolute path of this node's data directory.
+    pub fn directory(&self) -> String {
+        self.lock().directory.clone()
+    }
+
+    /// How long this node's disk has made no progress.
+    pub fn stall(&self) -> Duration {
+        self.lock().stall
+    }
+
+    /// The faults of all nodes, as far as this node knows them.
+    pub fn faults(&self) -> Vec<NodeFault> {
+        self.lock().faults.clone()
+    }
+
+    /// A lease that ends at or before this time is void.
+    #[inline]
+    pub fn lease_revoked_until(&self) -> Monotonic {
+        Monotonic::ZERO + Duration::from_nanos(self.0.lease_revoked_until_ns.load(SeqCst))
+    }
+
+    /// A committed image that is newer than this node's own, and that its disk has not stored. Only responses to clients may use it.
+    #[inline]
+    pub fn relayed_image(&self) -> Option<Arc<MetadataImage>> {
+        if !self.0.has_relayed_image.load(SeqCst) {
+            return None;
+        }
+        self.lock().relayed_image.clone()
+    }
+
+    pub(super) fn set_directory(&self, directory: String) {
+        self.lock().directory = directory;
+    }
+
+    pub(super) fn is_offline(&self) -> bool {
+        self.0.is_offline.load(SeqCst)
+    }
+
+    /// The earliest time since which an executor's writes or syncs have made no progress.
+    pub(super) fn waits_since(&self) -> Option<Monotonic> {
+        let locked = self.lock();
+        let all = locked.activities.iter();
+        all.filter_map(|times| times.waits_since()).min()
+    }
+
+    pub(super) fn revoke_lease(&self, until: Monotonic) {
+        let revoked_until_ns = &self.0.lease_revoked_until_ns;
+        revoked_until_ns.fetch_max(until.as_ns(), SeqCst);
+    }
+
+    pub(super) fn set_relayed_image(&self, image: Option<Arc<MetadataImage>>) {
+        let has_image = image.is_some();
+        self.lock().relayed_image = image;
+        self.0.has_relayed_image.store(has_image, SeqCst);
+    }
+
+    pub(super) fn show(&self, stall: Duration, faults: Vec<NodeFault>) {
+        let mut locked = self.lock();
+        (locked.stall, locked.faults) = (stall, faults);
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Locked> {
+        self.0.locked.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,18 @@
+//! What a node tells all members before each heartbeat while its disk is slow, hangs or is offline. A sound disk causes no message.
+
+use corelog_metadata::{BrokerFault, ImageVersion};
+
+/// The archived layout is the wire format.
+#[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
+pub struct DiskTrouble {
+    /// The node's data directory.
+    pub directory: String,
+    /// `None`: the disk is only slow so far.
+    pub fault: Option<BrokerFault>,
+    /// How long the disk has made no progress.
+    pub stall_ms: u64,
+    /// The broker has given up its lease, and asks to be fenced.
+    pub has_stepped_aside: bool,
+    /// The newest image that the node has, in its log or only in memory.
+    pub known_version: ImageVersion,
+}

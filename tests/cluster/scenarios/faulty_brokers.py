@@ -8,6 +8,7 @@ import subprocess
 import threading
 import time
 
+from harness.client import Mismatch
 from harness.cluster import corelog
 from harness.group_wire import Wire
 from harness.local_cluster import LocalCluster, run, until
@@ -74,7 +75,7 @@ def a_controller_whose_disk_hangs_gives_up_its_replicated_partitions_until_the_d
         single_before = single.state(hung)
         with frozen(disks[hung]), Wire(cluster.clients[hung], 60) as wire:
             # The broker either refuses the request or closes the connection, long before the request's own timeout.
-            with contextlib.suppress(ConnectionError, EOFError):
+            with contextlib.suppress(ConnectionError, Mismatch):
                 answer = wire.ask(*led.produce_request(batch("x"), timeout_ms=600_000))
                 assert led.produced(answer)[0] == NOT_LEADER_OR_FOLLOWER
             leader = led.await_isr(*others)

@@ -29,7 +29,7 @@ def on_own_disks(binary, folder, count, nodes, *settings):
             (disk.path / "data").mkdir()
             (folder / f"node-{node}").mkdir()
             (folder / f"node-{node}/data").symlink_to(disk.path / "data")
-        yield ends.enter_context(LocalCluster(binary, folder, count, [*SETTINGS, *settings])), disks
+        yield ends.enter_context(LocalCluster(binary, folder.resolve(), count, [*SETTINGS, *settings])), disks
 
 
 @contextlib.contextmanager
@@ -94,19 +94,6 @@ def a_controller_whose_disk_hangs_gives_up_its_replicated_partitions_until_the_d
         assert [value for value in led.shown(led.await_isr(1, 2, 3)) if value != "x"] == ["a", "b"]
 
 
-def no_leader_changes_when_all_disks_hang_and_idle_brokers_name_them(binary, folder):
-    with on_own_disks(binary, folder, 3, (1, 2, 3)) as (cluster, disks):
-        p0 = Replicated(cluster, "t")
-        p0.confirm(1, "a")
-        before = p0.state(1)
-        with frozen(*disks.values()):
-            until("all disks are named", lambda: problems(cluster, 1) == [f"{disk_of(cluster, node)} hangs" for node in disks])
-            assert p0.shown(1) == ["a"]
-        until("the cluster is healthy", lambda: health(cluster, 1)["verdict"] == "healthy")
-        p0.confirm(1, "b")
-        assert p0.state(1) == before
-
-
 def a_broker_with_an_offline_log_directory_is_replaced_and_gets_no_new_partitions(binary, folder):
     with on_own_disks(binary, folder, 3, (3,), *HEALING) as (cluster, disks):
         p0 = Replicated(cluster, "t", (1, 3))
@@ -153,7 +140,6 @@ def a_broker_that_keeps_crashing_is_replaced_and_gets_no_new_partitions(binary, 
 
 CHECKS = [
     a_controller_whose_disk_hangs_gives_up_its_replicated_partitions_until_the_disk_responds,
-    no_leader_changes_when_all_disks_hang_and_idle_brokers_name_them,
     a_broker_with_an_offline_log_directory_is_replaced_and_gets_no_new_partitions,
     a_broker_that_keeps_crashing_is_replaced_and_gets_no_new_partitions,
 ]

@@ -1,4 +1,4 @@
-//! The tagged fields (KIP-482) that Corelog adds to Kafka's requests. Other brokers ignore them. The numbers are far above Kafka's own.
+//! The tagged fields (KIP-482) that Corelog adds to Kafka's messages. Other brokers and clients ignore them. The numbers are far above Kafka's own.
 
 /// An empty field of an AlterPartitionReassignments request. If one of the request's partitions is moving to another target, all of them
 /// are rejected with REASSIGNMENT_IN_PROGRESS.
@@ -7,3 +7,6 @@ pub const KEEP_REASSIGNMENTS_IN_PROGRESS: i32 = 10_000;
 /// An empty field of a Metadata request. In the response, each partition whose leader waits for a second replica then has a field with this
 /// tag. Its value is the node ids of the awaited replicas, each as a big-endian 32-bit integer.
 pub const AWAITED_REPLICAS: i32 = 10_001;
+
+/// A field of a DescribeQuorum response that lists the nodes with a hung or offline disk, and the brokers in a crash loop.
+pub const NODE_FAULTS: i32 = 10_002;

@@ -96,6 +96,8 @@ pub enum Planted {
     PowerLostStaysElectable,
     /// A replica that restarted after a kill leads without a comparison with a second log.
     RestartedReplicaTrusted,
+    /// A broker whose disk hangs continues to offer itself as a leader.
+    HungDiskKeepsLeading,
     /// A coordinator treats a write that timed out as if it were not in the log.
     TimedOutGroupWriteDropped,
     /// A new transaction coordinator does not write the markers of prepared transactions again.
@@ -192,6 +194,7 @@ impl Planted {
         Self::FollowerRejectsLaterOffset,
         Self::PowerLostStaysElectable,
         Self::RestartedReplicaTrusted,
+        Self::HungDiskKeepsLeading,
         Self::TimedOutGroupWriteDropped,
         Self::MarkersNotResent,
         Self::EndTxnBeforePrepare,

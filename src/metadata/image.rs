@@ -323,6 +323,14 @@ impl MetadataImage {
                 } = assignment.as_ref().clone();
                 Ok(())
             }
+            MetadataRecord::BoundsSet {
+                topic_id,
+                index,
+                bounds,
+            } => {
+                self.partition_mut(*topic_id, *index)?.bounds = **bounds;
+                Ok(())
+            }
             MetadataRecord::Node(record) => {
                 if let Some((broker, loss)) = Arc::make_mut(&mut self.nodes).apply(record)? {
                     self.follow_fencing(broker, loss);

@@ -12,6 +12,7 @@
 //! therefore have all committed records, last-known replicas once had them, and no election rule depends on a config (KIP-966). As an
 //! exception, a replica that has lost its log moves itself to out.
 
+use super::log_bounds::LogBounds;
 use super::nodes::Nodes;
 use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
@@ -47,6 +48,7 @@ pub struct Partition {
     /// The log start offset of a partition with several replicas. It is kept in the metadata so that a leader change does not move it
     /// backwards. See also [`Self::has_log_start`].
     pub log_start: Offset,
+    pub bounds: LogBounds,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -101,6 +103,7 @@ impl Partition {
             leader_epoch: LeaderEpoch::FIRST,
             partition_epoch: 0,
             log_start: Offset::ZERO,
+            bounds: LogBounds::default(),
         }
     }
 
@@ -248,6 +251,7 @@ impl Partition {
     fn lead_with_what_is_left(&mut self, leader: NodeId) {
         let end = self.told_end(leader).map_or(Offset::ZERO, |it| it.offset);
         self.log_start = self.log_start.min(end);
+        self.bounds.limit_compacted_end(end);
         self.set_leader(Some(leader));
     }
 

@@ -41,6 +41,8 @@ pub enum Wish {
     Withdraw(Loss),
     /// From a replica that has lost its log. The replica becomes out, even if no other replica can lead.
     Forfeit,
+    /// From the leader: every replica has compacted its log up to this offset.
+    RaiseCompactedEnd(Offset),
 }
 
 /// A change to the ISR. Granting it always ends the partition epoch that it names, even if the ISR stays the same. The leader thus learns
@@ -81,9 +83,8 @@ impl Petition {
             {
                 before.changed(|it| change.apply(it, nodes))
             }
-            Wish::RaiseStart(to) if leads && to > before.log_start => {
-                before.changed(|it| it.log_start = to)
-            }
+            Wish::RaiseStart(to) if leads => before.with_log_start(to, nodes.level())?,
+            Wish::RaiseCompactedEnd(to) if leads => before.with_compacted_end(to, nodes.level())?,
             Wish::HandOver(to) if leads => before
                 .changed(|it| it.set_leader(Some(if it.isr.contains(&to) { to } else { from }))),
             Wish::DeclineSuccessor if leads && before.successor.is_some() => {

@@ -201,6 +201,7 @@ impl Partition {
         if !self.is_replicated() {
             // A single replica has deleted records without telling the controller.
             self.log_start = Offset::UNKNOWN;
+            self.bounds.limit_compacted_end(Offset::ZERO);
         }
         if self.leader.is_some() && self.history.last_removal == Some(self.leader_epoch) {
             // Otherwise the leader could credit the new replica with what a removed replica on the same broker has acknowledged.

@@ -4,6 +4,7 @@ use rkyv::rancor;
 use rkyv::util::AlignedVec;
 
 use super::level::ClusterLevel;
+use super::log_bounds::LogBounds;
 use super::nodes::NodeRecord;
 use super::partition::{Candidate, Partition};
 use super::reassignment::AssignmentHistory;
@@ -72,6 +73,12 @@ pub enum MetadataRecord {
     },
     /// Since layout version 5.
     Security(Box<SecurityRecord>),
+    /// Sets [`Partition::bounds`]. `PartitionChanged` resets that field. Since layout version 6.
+    BoundsSet {
+        topic_id: u128,
+        index: i32,
+        bounds: Box<LogBounds>,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -120,6 +127,7 @@ impl MetadataRecord {
             Self::CopiesSet { .. } | Self::Node(_) => 3,
             Self::AssignmentSet { .. } => 4,
             Self::Security(_) => 5,
+            Self::BoundsSet { .. } => 6,
         }
     }
 
@@ -152,8 +160,17 @@ impl MetadataRecord {
         let records = [
             Self::of_copies(id, partition),
             Self::of_assignment(id, partition),
+            Self::of_bounds(id, partition),
         ];
         records.into_iter().flatten()
+    }
+
+    fn of_bounds(id: TopicPartition, partition: &Partition) -> Option<Self> {
+        (partition.bounds != LogBounds::default()).then(|| Self::BoundsSet {
+            topic_id: id.topic.0.as_u128(),
+            index: id.partition.0,
+            bounds: Box::new(partition.bounds),
+        })
     }
 
     fn of_assignment(id: TopicPartition, partition: &Partition) -> Option<Self> {

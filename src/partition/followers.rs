@@ -66,6 +66,8 @@ struct FollowerProgress {
     answered_round: ProbeRound,
     /// The follower's durable end. `None` until the follower has reported it.
     durable: Option<Offset>,
+    /// How far the follower has compacted its log, as reported in the latest subscription. The follower may lose its log between two.
+    compacted_end: Offset,
     /// The follower has every record that the leader had at this time.
     caught_up_at: Monotonic,
     /// The leader's durable end at a later time, and that time. `caught_up_at` advances when the follower reaches this offset.
@@ -103,6 +105,7 @@ impl Followers {
                     is_silent: false,
                     answered_round: ProbeRound::default(),
                     durable: None,
+                    compacted_end: Offset::ZERO,
                     caught_up_at: now,
                     goal: (own, now),
                     is_near: false,
@@ -145,6 +148,18 @@ impl Followers {
     /// The durable end that the follower on `node` has reported in this leader epoch.
     pub fn durable_end_of(&self, node: NodeId) -> Option<Offset> {
         self.get(node)?.durable
+    }
+
+    /// The offset up to which all followers are known to have compacted their logs, at most `own`.
+    pub fn compacted_end(&self, own: Offset) -> Offset {
+        let ends = self.all.iter().map(|follower| follower.compacted_end);
+        ends.fold(own, Offset::min)
+    }
+
+    pub fn on_compacted(&mut self, node: NodeId, id: SubscriptionId, end: Offset) {
+        if let Some(follower) = self.hear_of(node, id) {
+            follower.compacted_end = end;
+        }
     }
 
     pub fn all_in_sync_have(&self, end: Offset) -> bool {
@@ -210,6 +225,7 @@ impl Followers {
     pub fn on_unsubscribed(&mut self, node: NodeId, id: SubscriptionId) {
         if let Some(it) = self.hear_of(node, id) {
             (it.is_subscribed, it.is_near) = (false, false);
+            it.compacted_end = Offset::ZERO;
         }
     }
 
@@ -332,7 +348,9 @@ impl Followers {
             .all
             .iter_mut()
             .find(|it| it.node == node && it.subscription <= Some(id))?;
-        it.subscription = Some(id);
+        if it.subscription.replace(id) != Some(id) {
+            it.compacted_end = Offset::ZERO;
+        }
         Some(it)
     }
 
@@ -471,6 +489,19 @@ mod tests {
         };
         followers.renew(leadership, OWN);
         assert!(!followers.are_reachable());
+    }
+
+    #[test]
+    fn the_compacted_end_needs_a_report_from_every_follower_in_its_current_subscription() {
+        let mut followers = followers(&[1, 2], [10, 10]);
+        followers.on_compacted(NodeId(2), subscription(1), Offset(8));
+        assert_eq!(followers.compacted_end(OWN), Offset::ZERO);
+        followers.on_compacted(NodeId(3), subscription(1), Offset(6));
+        assert_eq!(followers.compacted_end(OWN), Offset(6));
+        assert_eq!(followers.compacted_end(Offset(4)), Offset(4));
+        followers.on_report(NodeId(3), subscription(2), Offset(0), OWN, at(0));
+        followers.on_compacted(NodeId(3), subscription(1), Offset(6));
+        assert_eq!(followers.compacted_end(OWN), Offset::ZERO);
     }
 
     #[test]

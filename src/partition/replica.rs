@@ -38,6 +38,8 @@ pub struct Replica<A, W> {
     counted_stable_end: LogMark,
     /// The end of the last transactional batch or marker that was appended since the log was opened.
     transactional_end: Offset,
+    /// The replica has led with a settled high watermark, and has followed no leader since. No other leader can have committed more.
+    was_settled: bool,
 }
 
 /// The replica's current role. Pending acks belong to the role, not to the log.
@@ -132,6 +134,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
             stable_waiters: FetchWaiters::default(),
             counted_stable_end: high_watermark,
             transactional_end: Offset::ZERO,
+            was_settled: false,
             durable: DurableEnd::new(flush_messages, log.end().offset),
             confirmed_end,
             log,
@@ -176,11 +179,12 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// Makes the replica a follower. Panics unless the replica has resigned.
     pub fn follow(&mut self, follower: Follower) {
         assert!(matches!(self.role, Role::Resigned), "one role at a time");
-        self.role = Role::Follower(follower);
+        (self.role, self.was_settled) = (Role::Follower(follower), false);
     }
 
     /// Ends the current role, and returns its pending acks and waiting fetches. Writes in flight continue.
     pub fn resign(&mut self) -> Progress<A, W> {
+        self.was_settled |= self.settled_high_watermark().is_some();
         let waiting = self.give_up();
         self.role = Role::Resigned;
         waiting
@@ -260,8 +264,11 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// higher value (KIP-207).
     pub fn settled_high_watermark(&self) -> Option<Offset> {
         Some(self.high_watermark()).filter(|it| {
-            self.leader()
-                .is_ok_and(|leader| *it >= leader.inherited_end())
+            self.leader().is_ok_and(|leader| {
+                // A follower's withdrawal starts a new epoch, in which too few replicas may be left to reach the inherited end.
+                *it >= leader.inherited_end()
+                    || self.was_settled && leader.followers().are_too_few()
+            })
         })
     }
 
@@ -270,7 +277,7 @@ impl<A, W: WaitsForBytes> Replica<A, W> {
     /// records that it knows to be committed, but never reports their end as the end of the log.
     pub fn can_answer_fetch(&self, offset: Offset, now: Monotonic) -> bool {
         self.leader().is_ok_and(|leader| {
-            self.high_watermark() >= leader.inherited_end()
+            self.settled_high_watermark().is_some()
                 || offset < self.high_watermark()
                     && (leader.followers().are_too_few()
                         || now.since(leader.elected_at()) >= SETTLING_TIME_MAX)

@@ -97,6 +97,8 @@ pub enum FromFollower {
     /// The log is durable up to here.
     Acknowledge(Offset),
     Cancel,
+    /// The log is compacted up to here. Holds until the subscription ends. Needs `ClusterLevel::DiskFaults`.
+    Compacted(Offset),
 }
 
 /// The end of a follower's log, all of which is durable, and the follower's high watermark.

@@ -24,7 +24,8 @@ use crate::router::Router;
 use corelog_base::config::BrokerConfig;
 use corelog_base::metrics::{MetricsRegistry, ShardFigures};
 use corelog_base::model::{
-    LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId, TopicPartition,
+    BrokerEpoch, LeaderEpoch, NodeId, Offset, ProducerEpoch, ProducerId, Sequence, ShardId,
+    TopicPartition,
 };
 use corelog_base::record::encode::BatchBuilder;
 use corelog_base::record::header::RecordBatchHeader;
@@ -33,7 +34,8 @@ use corelog_io::clock::{Clock, Monotonic};
 use corelog_io::simulation::{TestDisk, run_alone};
 use corelog_io::{dir, executor, fs, mesh, random};
 use corelog_metadata::{
-    ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Partition,
+    ClusterId, MetadataImage, MetadataRecord, MetadataUpdate, MetadataVersion, Nodes, Partition,
+    Petition, Wish,
 };
 use corelog_partition::leader::Acks;
 use corelog_storage::cache::CacheBudget;
@@ -362,6 +364,18 @@ pub fn sequenced(sequence: i32, value_bytes: usize) -> Bytes {
         .producer(ProducerId(1), ProducerEpoch(0), Sequence(sequence))
         .build()
         .into()
+}
+
+/// The state after the controller has considered the leader's request.
+pub fn granted(id: TopicPartition, state: Partition, wish: Wish) -> Partition {
+    let request = Petition {
+        partition: id,
+        from: TestShard::NODE,
+        broker_epoch: BrokerEpoch(1),
+        leader_epoch: state.leader_epoch,
+        wish,
+    };
+    request.grant(&state, &Nodes::example()).unwrap_or(state)
 }
 
 pub fn stored_checkpoint(partition: &HostedPartition) -> PartitionCheckpoint {

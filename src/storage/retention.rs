@@ -83,6 +83,16 @@ impl DueSegments {
         }
     }
 
+    /// For a disk that is short of space: the active segment is also due if all its records are below the log start offset.
+    #[must_use]
+    pub fn with_emptied_active(mut self, log: &Log) -> Self {
+        let end = log.end();
+        self.is_active_due |= self.reasons.len() == log.sealed().len()
+            && end.position > FilePosition::ZERO
+            && end.offset <= log.start();
+        self
+    }
+
     /// Whether there is nothing to do.
     pub fn is_empty(&self) -> bool {
         self.reasons.is_empty() && !self.is_active_due

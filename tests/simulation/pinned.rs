@@ -178,6 +178,7 @@ pub fn kind_of(planted: Planted) -> Kind {
         | Planted::RevokeSkipped
         | Planted::MissingRingIgnored
         | Planted::CachingMarkIgnored
+        | Planted::LaggingCleanerIgnored
         | Planted::OldReplicaDroppedEarly
         | Planted::CancellationLosesIsr
         | Planted::StaleReplicaReused
@@ -212,6 +213,7 @@ pub fn find_of(planted: Planted) -> (u64, &'static [&'static str]) {
         Planted::FailedRollStays => (200, LOSS),
         Planted::FullDiskIsBroken => (10, &["the disk had been full"]),
         Planted::TombstoneTooEarly => (2, &["the tombstone"]),
+        Planted::LaggingCleanerIgnored => (0, &["a deleted key returns"]),
         Planted::MetadataBehindHole => (2, REFUSED_START),
         Planted::DirectoryNameUnsynced => (13, &[") is gone"]),
         Planted::CommitBeforeWrite => (3, &["the committed offset"]),

@@ -30,6 +30,8 @@ pub enum Planted {
     FullDiskIsBroken,
     /// A tombstone goes without waiting for `delete.retention.ms`.
     TombstoneTooEarly,
+    /// A replica removes tombstones although another replica has not compacted its log that far.
+    LaggingCleanerIgnored,
     /// A metadata log that may have been emptied is appended to at its old end.
     MetadataBehindHole,
     /// The name of a data directory that is there already is not synced.
@@ -141,7 +143,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 67] = [
+    pub const ALL: [Self; 68] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,
@@ -155,6 +157,7 @@ impl Planted {
         Self::FailedRollStays,
         Self::FullDiskIsBroken,
         Self::TombstoneTooEarly,
+        Self::LaggingCleanerIgnored,
         Self::MetadataBehindHole,
         Self::DirectoryNameUnsynced,
         Self::CommitBeforeWrite,

@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 
-use corelog_base::model::Offset;
+use corelog_base::model::{LeaderEpoch, Offset};
 use corelog_metadata::Partition;
 
 #[derive(Default)]
@@ -10,6 +10,8 @@ pub struct Replication {
     is_replicated: Cell<bool>,
     allows_leader_acks: Cell<bool>,
     wanted_start: Cell<Offset>,
+    compacted_end: Cell<Offset>,
+    copied_in: Cell<Option<LeaderEpoch>>,
 }
 
 impl Replication {
@@ -36,6 +38,24 @@ impl Replication {
 
     pub fn want_start(&self, start: Offset) {
         self.wanted_start.update(|before| before.max(start));
+    }
+
+    /// This replica's log is compacted up to here. Zero until the cleaner has read its checkpoint.
+    pub fn compacted_end(&self) -> Offset {
+        self.compacted_end.get()
+    }
+
+    pub fn set_compacted_end(&self, end: Offset) {
+        self.compacted_end.set(end);
+    }
+
+    /// The leader epoch in which the replica last asked for batches. `None` if it has not asked since the log was opened.
+    pub fn copied_in(&self) -> Option<LeaderEpoch> {
+        self.copied_in.get()
+    }
+
+    pub fn set_copied_in(&self, epoch: LeaderEpoch) {
+        self.copied_in.set(Some(epoch));
     }
 
     pub fn on_role_ended(&self) {

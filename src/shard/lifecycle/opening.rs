@@ -28,6 +28,7 @@ use corelog_io::{dir, fs};
 use corelog_metadata::{Loss, Partition, Topic};
 use corelog_partition::replica::Replica;
 use corelog_storage::caching_mark;
+use corelog_storage::cleaner;
 use corelog_storage::directory::partition_directory::{ClaimError, Expected, PartitionDirectory};
 use corelog_storage::directory::partition_metadata::PartitionMetadata;
 use corelog_storage::index::offset_index::OFFSET_INDEX_ENTRY_BYTES;
@@ -230,6 +231,9 @@ impl PartitionToOpen {
         Reached::JournalReplayed.count_if(replayed_bytes > 0);
         let mut recovered = recover(&directory, *partition, &rules)?;
         recovered.is_unsynced |= replayed_bytes > 0;
+        if !matches!(self.occasion, Occasion::Creation) {
+            cleaner::checkpoint::limit_to_log_end(&directory, recovered.log_end_offset)?;
+        }
         let missing_from = self.missing_from(&recovered);
         if let Some(from) = missing_from.filter(|_| self.is_counted_on()) {
             return Err(OpenError::LacksStart {

@@ -91,9 +91,8 @@ impl Roles {
             self.context.reviews().call(partition.partition);
         } else if was_replicated {
             self.retention.take_over_start(partition, state.log_start);
-        } else {
-            self.retention.restore_start(partition, state);
         }
+        self.retention.restore_start(partition, state);
         if partition.is_behind() {
             self.activity.mark_active(partition);
         }
@@ -194,9 +193,9 @@ impl Roles {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_shard::{TestShard, batch, sequenced};
+    use crate::test_shard::{TestShard, batch, granted, sequenced};
     use corelog_base::model::{NodeId, Offset};
-    use corelog_metadata::Nodes;
+    use corelog_metadata::{Nodes, Wish};
     use corelog_partition::leader::Acks;
 
     fn state_of(shard: &TestShard, partition: &HostedPartition) -> Partition {
@@ -258,22 +257,26 @@ mod tests {
     }
 
     /// Writes `record_count` records, and shrinks the partition to this replica with log start offset 2. The broker is killed before a
-    /// checkpoint has stored that offset.
+    /// checkpoint has stored that offset, and the partition is reassigned to each of `later_targets` before the broker returns.
     async fn killed_while_shrinking(
         shard: TestShard,
         record_count: usize,
+        later_targets: &[&[NodeId]],
     ) -> (TestShard, Rc<HostedPartition>) {
         let partition = shard.create("t", &[]).await;
         for _ in 0..record_count {
             shard.produce(&partition, 10).await.unwrap();
         }
         add_silent_replica(&shard, &partition, &[1, 2]).await;
-        let mut state = state_of(&shard, &partition);
-        state.log_start = Offset(2);
-        let shrunk = state
+        let state = state_of(&shard, &partition);
+        let state = granted(partition.partition, state, Wish::RaiseStart(Offset(2)));
+        let mut shrunk = state
             .reassigned(&[TestShard::NODE], 1, &Nodes::example())
             .unwrap();
         assert!(!shrunk.is_replicated());
+        for target in later_targets {
+            shrunk = shrunk.reassigned(target, 1, &Nodes::example()).unwrap();
+        }
         std::mem::forget(partition.directory.turn().await);
         shard.set_partition(partition.partition, &shrunk).await;
         let shard = shard.restart_after_kill().await;
@@ -284,16 +287,27 @@ mod tests {
     #[test]
     fn records_stay_deleted_after_a_crash_while_the_partition_shrinks_to_one_replica() {
         TestShard::run(async |shard| {
-            let (_shard, partition) = killed_while_shrinking(shard, 3).await;
+            let (_shard, partition) = killed_while_shrinking(shard, 3, &[]).await;
             assert_eq!(partition.replica.borrow().log().start(), Offset(2));
         });
+    }
+
+    #[test]
+    fn records_stay_deleted_if_a_replica_is_added_before_the_crashed_broker_returns() {
+        const GROWN: &[NodeId] = &[TestShard::NODE, NodeId(3)];
+        for later_targets in [&[GROWN][..], &[GROWN, &[TestShard::NODE]]] {
+            TestShard::run(async move |shard| {
+                let (_shard, partition) = killed_while_shrinking(shard, 3, later_targets).await;
+                assert_eq!(partition.replica.borrow().log().start(), Offset(2));
+            });
+        }
     }
 
     #[test]
     fn the_log_start_offset_from_before_a_shrink_deletes_no_later_record() {
         TestShard::run(async |shard| {
             // The log is empty, as after the loss of its directory.
-            let (shard, partition) = killed_while_shrinking(shard, 0).await;
+            let (shard, partition) = killed_while_shrinking(shard, 0, &[]).await;
             for _ in 0..3 {
                 shard.produce(&partition, 10).await.unwrap();
                 shard.parts.roles.follow_image(&partition);

@@ -6,6 +6,7 @@
 //! After a crash: nothing to recover, because reads change nothing.
 
 mod count;
+mod empty_batches;
 mod follower_position;
 pub(super) mod lookups;
 pub(super) mod polls;

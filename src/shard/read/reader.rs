@@ -12,6 +12,7 @@ use crate::context::ShardContext;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::read::count::{Count, counted_bytes};
+use crate::read::empty_batches::skip_to;
 use crate::read::position::{
     await_new_leaders, check_position, confirm_rejections, needs_second_look,
 };
@@ -359,6 +360,11 @@ impl Reader {
                     match read_batches(read, self.context.read_ahead()).await {
                         // After a truncation other batches may lie where this read looked.
                         _ if partition.is_gone() => return progress.add(Err(partition.why_gone())),
+                        Ok(run) if skip_to(&run, wanted.below).is_some() => {
+                            wanted.offset = skip_to(&run, wanted.below).unwrap_or(wanted.offset);
+                            executor::yield_if_needed().await;
+                            None
+                        }
                         Ok(run) => {
                             let after_hole = match run.is_empty() {
                                 true => partition.replica.borrow().log().after_hole(key, wanted),

@@ -4,6 +4,7 @@ use smallvec::SmallVec;
 
 use crate::command::{ReadDone, ReadItem, Unread};
 use crate::hosted::partition::HostedPartition;
+use crate::read::empty_batches;
 use crate::read::position::Detour;
 use corelog_base::model::limits::RECORD_BATCH_HEADER_BYTES;
 use corelog_base::model::{FilePosition, IsolationLevel, Offset};
@@ -39,6 +40,11 @@ pub fn done(partition: &HostedPartition, run: ByteRun) -> ReadDone {
 
 /// Like `done`, with the aborted transactions that a `read_committed` consumer must filter out of `run`.
 pub fn with_records(partition: &HostedPartition, item: &ReadItem, run: ByteRun) -> ReadDone {
+    let run = if partition.config.get().cleanup_policy.compact {
+        empty_batches::hide(run)
+    } else {
+        run
+    };
     let replica = partition.replica.borrow();
     let index = replica.producers().transactions().aborted();
     let may_have_aborted = item.isolation == IsolationLevel::ReadCommitted

@@ -19,10 +19,12 @@ use corelog_base::metrics::{Counter, Gauge};
 use corelog_base::model::limits::CLEANED_BATCH_WINDOWS;
 use corelog_base::model::{Offset, TimestampMs};
 use corelog_io::clock::Monotonic;
+use corelog_io::planted::Planted;
 use corelog_io::{blocking, executor};
 use corelog_storage::cleaner::checkpoint;
 use corelog_storage::cleaner::cleaning::{Cleaning, CleaningError, Work};
 use corelog_storage::cleaner::dirtiness::{CleaningBounds, Dirtiness};
+use corelog_storage::cleaner::pass::{Expiring, Pass};
 use corelog_storage::cleaner::segment_group::SegmentGroup;
 use corelog_storage::cleaner::segment_source::SegmentSource;
 use corelog_storage::cleaner::transaction_filter::TransactionFilter;
@@ -44,6 +46,7 @@ struct CleanerState {
     retry_at: Cell<Monotonic>,
     /// The base offset of the first dirty segment, and how old it is, where that was asked for.
     dirty_since: Cell<Option<(Offset, TimestampMs)>>,
+    expiring: Cell<Option<Expiring>>,
 }
 
 pub struct Cleaner {
@@ -96,7 +99,7 @@ impl Cleaner {
                 // The log has changed while those before it were cleaned.
                 if self.swapper.check_may_clean(&partition).is_ok()
                     && let Some(dirtiness) = self.dirtiness(&partition).await
-                    && !dirtiness.is_clean()
+                    && (!dirtiness.is_clean() || self.has_expired(&partition, &dirtiness))
                 {
                     self.clean(&partition, dirtiness).await;
                     has_cleaned = true;
@@ -129,10 +132,11 @@ impl Cleaner {
                 continue;
             };
             ratio_max = ratio_max.max(dirtiness.ratio());
-            let is_due = !dirtiness.is_clean()
-                && self.context.clock().monotonic() >= self.state(&partition).retry_at.get()
-                && (dirtiness.ratio() > partition.config.get().min_cleanable_dirty_ratio
-                    || self.is_overdue(&partition, &dirtiness).await);
+            let is_due = self.context.clock().monotonic() >= self.state(&partition).retry_at.get()
+                && (self.has_expired(&partition, &dirtiness)
+                    || !dirtiness.is_clean()
+                        && (dirtiness.ratio() > partition.config.get().min_cleanable_dirty_ratio
+                            || self.is_overdue(&partition, &dirtiness).await));
             if is_due {
                 due.push((dirtiness.ratio(), partition));
             }
@@ -175,6 +179,12 @@ impl Cleaner {
                 }
             };
             state.first_dirty.set(Some(first_dirty));
+            if first_dirty > Offset::ZERO {
+                let retention_ms = partition.config.get().delete_retention_ms;
+                let now = self.context.stamping_time();
+                let horizon = TimestampMs(now.0.saturating_add_unsigned(retention_ms));
+                state.expiring.set(Some(Expiring::anywhere(horizon)));
+            }
         }
         let replica = partition.replica.borrow();
         let log = replica.log();
@@ -184,8 +194,10 @@ impl Cleaner {
         let active = log.active().base_offset();
         // An offset from another time of this log is of no use.
         let first_dirty = state.first_dirty.get().filter(|offset| *offset <= active);
+        let first_dirty = first_dirty.unwrap_or(Offset::ZERO);
+        partition.replication.set_compacted_end(first_dirty);
         let bounds = CleaningBounds {
-            first_dirty: first_dirty.unwrap_or(Offset::ZERO).max(log.start()),
+            first_dirty: first_dirty.max(log.start()),
             below: replica
                 .last_stable_offset()
                 .min(log.marks().durable_synced().offset),
@@ -193,6 +205,17 @@ impl Cleaner {
             now: self.context.judging_time(),
         };
         Some(Dirtiness::of(log.sealed().iter(), bounds))
+    }
+
+    /// Whether a pass would remove tombstones or markers, even if the log is clean.
+    fn has_expired(&self, partition: &HostedPartition, dirtiness: &Dirtiness) -> bool {
+        self.state(partition)
+            .expiring
+            .get()
+            .is_some_and(|expiring| {
+                let removable_below = self.removable_below(partition, dirtiness.first_dirty);
+                expiring.is_due(removable_below, self.context.judging_time())
+            })
     }
 
     /// Whether the first dirty segment is older than `max.compaction.lag.ms`.
@@ -267,7 +290,7 @@ impl Cleaner {
         self.state(partition).retry_at.set(retry_at);
     }
 
-    /// Cleans up to where `dirtiness` says, in as many passes as the keys need.
+    /// Cleans up to where `dirtiness` says, in as many passes as the keys need, and at least one.
     async fn clean_log(
         &self,
         partition: &Rc<HostedPartition>,
@@ -283,7 +306,7 @@ impl Cleaner {
         let map_bytes = map_bytes.min(self.context.memory().cleaner_key_bytes);
         let mut first_dirty = dirtiness.first_dirty;
         let mut supervisor = async |work: Work| self.supervise(partition, work).await;
-        while first_dirty < dirtiness.first_uncleanable {
+        loop {
             let config = partition.config.get();
             let transactions = TransactionFilter::new(
                 partition.replica.borrow().producers().transactions(),
@@ -296,11 +319,15 @@ impl Cleaner {
                 files: self.context.files(),
                 pool: self.context.pool(),
                 index_interval_bytes: config.index_interval_bytes,
-                judging: self.time_for_tombstones(partition),
+                judging: self.context.judging_time(),
                 stamping: self.context.stamping_time(),
                 delete_retention_ms: config.delete_retention_ms,
                 bounds: self.context.inflate_bounds().kept_in(CLEANED_BATCH_WINDOWS),
             };
+            let pass = Pass::new(
+                partition.replica.borrow().log().epochs(),
+                self.removable_below(partition, first_dirty),
+            );
             let (segments, last_of_producers) = {
                 let replica = partition.replica.borrow();
                 let sealed = replica.log().sealed().iter();
@@ -313,13 +340,13 @@ impl Cleaner {
             let map = cleaning
                 .map_keys(&segments, first_dirty, map_bytes, &mut supervisor)
                 .await?;
-            if map.end() <= first_dirty {
+            if map.end() <= first_dirty && !dirtiness.is_clean() {
                 return Err(CleaningError::Ended);
             }
             let reached = segments.partition_point(|it| it.base_offset() < map.end());
             for group in SegmentGroup::divide(&segments[..reached], config.segment_bytes) {
                 let cleaned = cleaning
-                    .clean(&group, &map, &last_of_producers, &mut supervisor)
+                    .clean_in(&pass, &group, &map, &last_of_producers, &mut supervisor)
                     .await;
                 match cleaned {
                     Ok(Some(cleaned)) => self.swapper.replace(partition, &group, cleaned).await?,
@@ -334,8 +361,11 @@ impl Cleaner {
             self.note_cleaned(partition, first_dirty).await?;
             self.update_aborted(partition, &cleaning.transactions.take_emptied())
                 .await?;
+            self.state(partition).expiring.set(pass.expiring());
+            if first_dirty >= dirtiness.first_uncleanable {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     /// Drops the aborted transactions that have no batch left, and gives the merged segments their `.txnindex` files. The next pass may
@@ -359,12 +389,19 @@ impl Cleaner {
         Ok(())
     }
 
-    /// No tombstone or marker is due while a replica is out of sync. That replica may have the older records, and would never learn that
-    /// a key was deleted or that a transaction has ended.
-    fn time_for_tombstones(&self, partition: &HostedPartition) -> TimestampMs {
+    /// The offset below which a pass that starts now may remove tombstones and markers.
+    ///
+    /// A replica can copy the start of a log from one leader and the rest from another, so no replica may still have the records that a
+    /// removed tombstone has deleted. That includes this replica, whose old segments are readable during the pass. Nothing is removed while
+    /// a replica is out of sync, because it may have copied a transaction's batches and not yet the marker.
+    fn removable_below(&self, partition: &HostedPartition, first_dirty: Offset) -> Offset {
         match self.context.newest_image().partition(partition.partition) {
-            Some(state) if state.isr.len() < state.replicas.len() => TimestampMs::NONE,
-            _ => self.context.judging_time(),
+            None => Offset::ZERO,
+            Some(state) if state.isr.len() < state.replicas.len() => Offset::ZERO,
+            Some(state) if state.is_replicated() && !Planted::LaggingCleanerIgnored.is_here() => {
+                first_dirty.min(state.bounds.compacted_end())
+            }
+            Some(_) => first_dirty,
         }
     }
 
@@ -409,8 +446,12 @@ impl Cleaner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::test_shard::TestShard;
+    use crate::test_shard::{TestShard, granted};
     use corelog_base::model::NodeId;
+    use corelog_base::record::encode::BatchBuilder;
+    use corelog_io::fs;
+    use corelog_metadata::Wish;
+    use corelog_storage::leader_epochs::LEADER_EPOCHS_FILE;
 
     const COMPACT: &[(&str, &str)] = &[("cleanup.policy", "compact")];
 
@@ -450,16 +491,73 @@ mod tests {
         });
     }
 
+    /// A log with a value at offset 0, its tombstone at offset 1, and another key at offset 2. Each has its own leader epoch, and all are in
+    /// sealed segments.
+    async fn with_tombstone(shard: &TestShard) -> Rc<HostedPartition> {
+        let settings = [
+            COMPACT[0],
+            ("delete.retention.ms", "5000"),
+            ("segment.ms", "1000"),
+        ];
+        let partition = shard.create("t", &settings).await;
+        for (key, value) in [(b"k", Some(&b"v"[..])), (b"k", None), (b"l", Some(b"v"))] {
+            let now = shard.parts.context.clock().now();
+            let batch = BatchBuilder::new().record(now, Some(key), value).build();
+            shard.append(&partition, batch.into()).await.unwrap();
+            shard.elect(&partition, Some(TestShard::NODE)).await;
+        }
+        shard.pass(2).await;
+        shard.parts.cleaner.round().await;
+        assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [1, 2]);
+        partition
+    }
+
     #[test]
-    fn no_tombstone_is_due_while_a_copy_is_away() {
+    fn an_idle_log_loses_its_tombstones_in_one_extra_pass_also_after_a_restart() {
         TestShard::run(async |shard| {
-            let partition = shard.create("t", COMPACT).await;
-            let time = || shard.parts.cleaner.time_for_tombstones(&partition);
-            assert_eq!(time(), shard.parts.context.judging_time());
-            shard
-                .change_partition(&partition, |it| it.replicas.push(NodeId(2)))
-                .await;
-            assert_eq!(time(), TimestampMs::NONE);
+            let partition = with_tombstone(&shard).await;
+            let shard = shard.restart().await;
+            for expected in [&[1, 2][..], &[2], &[2]] {
+                shard.parts.cleaner.round().await;
+                assert_eq!(shard.offsets(&partition, 0).await.unwrap(), expected);
+                shard.pass(6).await;
+            }
+            assert_eq!(shard.figures.counter(Counter::CleanerRuns), 1);
+        });
+    }
+
+    #[test]
+    fn a_tombstone_stays_until_all_replicas_are_in_sync_and_have_compacted_past_it() {
+        TestShard::run(async |shard| {
+            let partition = with_tombstone(&shard).await;
+            shard.pass(6).await;
+            let (id, both) = (partition.partition, [TestShard::NODE, NodeId(2)]);
+            for (compacted_end, isr_count, expected) in
+                [(1, 2, &[1, 2][..]), (2, 1, &[1, 2]), (2, 2, &[2])]
+            {
+                let mut state = shard.parts.context.image().partition(id).unwrap().clone();
+                (state.replicas, state.isr) = (both.into(), both[..isr_count].into());
+                let wish = Wish::RaiseCompactedEnd(Offset(compacted_end));
+                shard.set_partition(id, &granted(id, state, wish)).await;
+                shard.parts.cleaner.round().await;
+                assert_eq!(shard.offsets(&partition, 0).await.unwrap(), expected);
+            }
+        });
+    }
+
+    #[test]
+    fn a_lost_leader_epoch_checkpoint_is_rebuilt_exactly_after_compaction() {
+        TestShard::run(async |shard| {
+            let partition = with_tombstone(&shard).await;
+            shard.pass(6).await;
+            shard.parts.cleaner.round().await;
+            assert_eq!(shard.offsets(&partition, 0).await.unwrap(), [2]);
+            let before = partition.replica.borrow().log().epochs().clone();
+            assert_eq!(before.entries().len(), 3);
+            fs::remove_file(partition.directory.path().join(LEADER_EPOCHS_FILE)).unwrap();
+            let shard = shard.restart_after_kill().await;
+            let reopened = shard.parts.table.get(partition.partition).unwrap();
+            assert_eq!(reopened.replica.borrow().log().epochs(), &before);
         });
     }
 

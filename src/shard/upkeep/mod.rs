@@ -10,6 +10,7 @@ mod deleted_files;
 pub(super) mod disk_watch;
 pub(super) mod remover;
 pub(super) mod retention;
+mod single_start;
 pub(super) mod slow_removal;
 pub mod strays;
 pub(super) mod swapper;

@@ -9,7 +9,7 @@
 //!         -> the files are removed after file.delete.delay.ms
 //! ```
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -21,13 +21,14 @@ use crate::disk_guard::Room;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::table::PartitionTable;
 use crate::upkeep::remover::Remover;
+use crate::upkeep::single_start;
 use crate::write::checkpointer::Checkpointer;
 use crate::write::preparer::Preparer;
 use corelog_base::metrics::Deletion;
 use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
 use corelog_io::os_error::Shortage;
-use corelog_metadata::Partition;
+use corelog_metadata::{LogEnd, Partition};
 use corelog_storage::directory::partition_files;
 use corelog_storage::log::LogId;
 use corelog_storage::reading::retired_files::Retired;
@@ -53,6 +54,7 @@ pub struct Retention {
     deleting: RefCell<FxHashSet<LogId>>,
     /// The logs whose oldest segment had a timestamp in the future at the last look.
     held_by_future: RefCell<FxHashSet<LogId>>,
+    is_follower_short_of_space: Cell<bool>,
 }
 
 impl Retention {
@@ -71,6 +73,7 @@ impl Retention {
             remover: remover.clone(),
             deleting: RefCell::default(),
             held_by_future: RefCell::default(),
+            is_follower_short_of_space: Cell::new(false),
         })
     }
 
@@ -78,9 +81,14 @@ impl Retention {
     pub fn interval(&self) -> Duration {
         let interval_ms = self.context.config().retention_check_interval_ms;
         Duration::from_millis(match self.context.log_dir().room() {
-            Room::Free => interval_ms,
-            Room::Reserve | Room::Full => interval_ms.min(GUARDED_RETENTION_MS),
+            Room::Free if !self.is_follower_short_of_space.get() => interval_ms,
+            Room::Free | Room::Reserve | Room::Full => interval_ms.min(GUARDED_RETENTION_MS),
         })
+    }
+
+    /// Followers delete only what their leader has found due, so the leader must check as often as if its own disk were full.
+    pub fn set_follower_short_of_space(&self, is_so: bool) {
+        self.is_follower_short_of_space.set(is_so);
     }
 
     pub fn is_deleting(&self, partition: &HostedPartition) -> bool {
@@ -91,6 +99,7 @@ impl Retention {
     pub async fn expire_everywhere(self: &Rc<Self>) {
         let expiry = self.context.producer_expiry();
         let told = self.held_by_future.take();
+        let mut starts = Vec::new();
         for partition in self.table.all() {
             executor::yield_if_needed().await;
             partition
@@ -101,6 +110,12 @@ impl Retention {
             self.tell_of_future(&partition, &told);
             self.ask_for_due_start(&partition);
             self.delete_due_segments(&partition);
+            starts.extend(single_start::request(&partition, &self.context));
+        }
+        if !starts.is_empty() {
+            let context = self.context.clone();
+            executor::spawn_local(async move { single_start::send(starts, &context).await })
+                .detach();
         }
     }
 
@@ -140,7 +155,19 @@ impl Retention {
             return self.delete_everywhere(&partition, start).await;
         }
         partition.replica.borrow_mut().log_mut().plan_start(start);
-        self.checkpointer.checkpoint(&partition).await?;
+        match self.checkpointer.checkpoint(&partition).await {
+            Err(PartitionError::Checkpoint(error)) if error.is_disk_full() => {
+                let bases = {
+                    let replica = partition.replica.borrow();
+                    let sealed = replica.log().sealed().iter();
+                    let deleted = sealed.take_while(|segment| segment.next_offset() <= start);
+                    deleted.map(|segment| segment.base_offset()).collect()
+                };
+                remove_indexes(&partition, bases).await;
+                self.checkpointer.checkpoint(&partition).await?;
+            }
+            stored => stored?,
+        }
         let start = {
             let mut replica = partition.replica.borrow_mut();
             replica.log_mut().raise_start(start);
@@ -148,6 +175,8 @@ impl Retention {
         };
         partition.report_to_sessions();
         self.delete_due_segments(&partition);
+        let request = single_start::request(&partition, &self.context);
+        single_start::send(Vec::from_iter(request), &self.context).await;
         Ok(start)
     }
 
@@ -170,27 +199,46 @@ impl Retention {
             .ok_or(PartitionError::NotLeader)
     }
 
-    /// Of several copies only the leader judges what is due.
+    /// Of several replicas only the leader judges what is due.
     fn ask_for_due_start(&self, partition: &HostedPartition) {
         let replica = partition.replica.borrow();
-        if partition.replication.is_replicated() && replica.leader().is_ok() {
-            let due = DueSegments::of(
-                replica.log(),
-                rules_of(partition),
-                replica.high_watermark(),
-                self.context.judging_time(),
-            );
-            if !due.is_empty() {
-                self.ask_for_start(
-                    partition,
-                    if due.is_active_due() {
-                        replica.log().end().offset
-                    } else {
-                        due.start()
-                    },
-                );
-            }
+        if !partition.replication.is_replicated() || replica.leader().is_err() {
+            return;
         }
+        let (log, high_watermark) = (replica.log(), replica.high_watermark());
+        // The high watermark may never leave its segment, so that segment expires up to the high watermark.
+        let below = if self.is_blocked(partition) {
+            log.end().offset
+        } else {
+            high_watermark
+        };
+        let due = DueSegments::of(log, rules_of(partition), below, self.context.judging_time());
+        if due.is_active_due() {
+            self.ask_for_start(partition, log.end().offset.min(high_watermark));
+        } else if !due.is_empty() {
+            self.ask_for_start(partition, due.start().min(high_watermark));
+        }
+    }
+
+    /// Whether this leader's high watermark may be unable to advance until followers have deleted records.
+    fn is_blocked(&self, partition: &HostedPartition) -> bool {
+        let replica = partition.replica.borrow();
+        self.is_follower_short_of_space.get()
+            && replica
+                .leader()
+                .is_ok_and(|leader| leader.followers().are_too_few())
+    }
+
+    /// Whether a blocked leader has committed and uncommitted records in its active segment. The leader rolls that segment, because
+    /// further records with `acks=1` would keep the committed records from expiring.
+    fn is_roll_overdue(&self, partition: &HostedPartition) -> bool {
+        let replica = partition.replica.borrow();
+        let (log, high_watermark) = (replica.log(), replica.high_watermark());
+        self.is_blocked(partition)
+            && partition.config.get().cleanup_policy.delete
+            && log.active().base_offset() < high_watermark
+            && high_watermark < log.end().offset
+            && log.is_all_durable()
     }
 
     fn ask_for_start(&self, partition: &HostedPartition, start: Offset) {
@@ -227,15 +275,27 @@ impl Retention {
         .detach();
     }
 
-    /// Repeats `take_over_start` for a single replica whose broker crashed before that checkpoint. The offset in the metadata applies only to
-    /// records from before the shrink, because a log that was lost since then reuses their offsets.
+    /// Gives a leader the log start offset that its checkpoint lacks, for example after a crash just as the partition shrank to one replica.
+    /// An offset in the metadata applies only to the leader epochs up to its own, because a log that was lost since then reuses offsets.
     pub fn restore_start(self: &Rc<Self>, partition: &Rc<HostedPartition>, state: &Partition) {
-        let replicated_end = state.last_removal_epoch().and_then(|epoch| {
+        if partition.leader_epoch().is_err() {
+            return;
+        }
+        // Below cluster level 4 this is the only record.
+        let at_shrink = state
+            .last_removal_epoch()
+            .filter(|_| !state.is_replicated())
+            .map(|epoch| LogEnd {
+                epoch,
+                offset: state.log_start,
+            });
+        for deleted in at_shrink.into_iter().chain(state.bounds.deleted_end()) {
             let replica = partition.replica.borrow();
-            replica.end_of_epoch(epoch, state.leader_epoch)
-        });
-        if let Some(end) = replicated_end {
-            self.follow_start(partition, state.log_start.min(end.offset));
+            let end = replica.end_of_epoch(deleted.epoch, state.leader_epoch);
+            drop(replica);
+            if let Some(end) = end {
+                self.follow_start(partition, deleted.offset.min(end.offset));
+            }
         }
     }
 
@@ -258,7 +318,7 @@ impl Retention {
     fn has_due(&self, partition: &HostedPartition) -> bool {
         partition.check_usable().is_ok()
             && !self.context.is_stopping()
-            && !self.due(partition).is_empty()
+            && (!self.due(partition).is_empty() || self.is_roll_overdue(partition))
     }
 
     fn due(&self, partition: &HostedPartition) -> DueSegments {
@@ -267,18 +327,21 @@ impl Retention {
             true => replica.log().start(),
             false => replica.high_watermark(),
         };
-        DueSegments::of(
-            replica.log(),
-            rules_of(partition),
-            below,
-            self.context.judging_time(),
-        )
+        let log = replica.log();
+        let due = DueSegments::of(log, rules_of(partition), below, self.context.judging_time());
+        if self.context.log_dir().room() != Room::Free || partition.preparation.is_out_of_space() {
+            due.with_emptied_active(log)
+        } else {
+            due
+        }
     }
 
     /// One round; false where it came to nothing, so that the next look tries again.
     async fn delete_due(&self, partition: &Rc<HostedPartition>) -> bool {
         self.preparer
-            .roll_if(partition, |it| self.due(it).is_active_due())
+            .roll_if(partition, |it| {
+                self.due(it).is_active_due() || self.is_roll_overdue(it)
+            })
             .await;
         let due = self.due(partition);
         partition
@@ -322,24 +385,8 @@ impl Retention {
                 },
                 Err(_) => return false,
             }
-            // The page that the checkpoint needs is found where nothing is lost: in indexes, which recovery would make anew.
             match bases.take() {
-                Some(bases) => {
-                    // Once the partition is gone its path may be another's.
-                    let Some(turn) = partition.directory.turn().await else {
-                        return false;
-                    };
-
-                    let removed = turn.change(move |directory| {
-                        bases
-                            .iter()
-                            .try_for_each(|base| partition_files::remove_indexes(directory, *base))
-                    });
-                    if let Err(error) = removed.await {
-                        tracing::warn!(%error, "cannot remove the indexes of old segments");
-                    }
-                    drop(turn);
-                }
+                Some(bases) => remove_indexes(partition, bases).await,
                 None => executor::sleep(Duration::from_millis(DELETION_RETRY_MS)).await,
             }
         }
@@ -416,6 +463,22 @@ impl Retention {
         if is_future {
             self.held_by_future.borrow_mut().insert(partition.log_id());
         }
+    }
+}
+
+/// Frees the page that a checkpoint needs on a full disk. Nothing is lost, because recovery would rebuild the indexes of these segments.
+async fn remove_indexes(partition: &HostedPartition, bases: Vec<Offset>) {
+    // Once the partition is gone its path may be another's.
+    let Some(turn) = partition.directory.turn().await else {
+        return;
+    };
+    let removed = turn.change(move |directory| {
+        bases
+            .iter()
+            .try_for_each(|base| partition_files::remove_indexes(directory, *base))
+    });
+    if let Err(error) = removed.await {
+        tracing::warn!(%error, "cannot remove the indexes of old segments");
     }
 }
 

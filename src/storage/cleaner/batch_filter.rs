@@ -75,7 +75,9 @@ impl BatchFilter<'_> {
             return self.apply_to_control(header, batch, is_last).await;
         }
         let filtered = self.apply_to_records(header, batch, is_last).await?;
-        if filtered.kept != Kept::Nothing {
+        if filtered.kept == Kept::Nothing {
+            self.transactions.on_removed(header);
+        } else {
             self.transactions.on_kept(header);
         }
         Ok(filtered)

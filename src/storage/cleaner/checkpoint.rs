@@ -40,6 +40,20 @@ pub fn mark_compacted(dir: &Path) -> Result<(), FileError> {
     }
 }
 
+/// Call this before a recovered log grows again. If the log has lost its end, the records that replace it are not compacted.
+pub fn limit_to_log_end(dir: &Path, end: Offset) -> Result<(), FileError> {
+    if !matches!(read(dir)?, Some(Ok(first_dirty)) if first_dirty > end) {
+        return Ok(());
+    }
+    match write(dir, Offset::ZERO) {
+        Err(error) if error.is_disk_full() => {
+            atomic_file::remove(&dir.join(CLEANER_CHECKPOINT_FILE))?;
+            corelog_io::dir::sync_dir(dir)
+        }
+        written => written,
+    }
+}
+
 /// `None` does not prove that the log has no gaps: earlier releases created the file only after a complete pass.
 pub fn read(dir: &Path) -> Result<Option<Result<Offset, FrameDamage>>, FileError> {
     let file = atomic_file::read(&dir.join(CLEANER_CHECKPOINT_FILE), FILE_BYTES_MAX)?;
@@ -55,6 +69,16 @@ fn decode(file: &[u8]) -> Result<Offset, FrameDamage> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_log_that_lost_compacted_records_at_its_end_is_dirty_again() {
+        let dir = tempfile::tempdir().unwrap();
+        write(dir.path(), Offset(77)).unwrap();
+        for (end, first_dirty) in [(77, 77), (76, 0)] {
+            limit_to_log_end(dir.path(), Offset(end)).unwrap();
+            assert_eq!(read(dir.path()).unwrap(), Some(Ok(Offset(first_dirty))));
+        }
+    }
 
     #[test]
     fn the_offset_comes_back_and_damage_is_seen() {

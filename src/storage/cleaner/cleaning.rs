@@ -9,9 +9,11 @@ use rustc_hash::FxHashMap;
 use crate::cleaner::batch_filter::{BatchFilter, Kept};
 use crate::cleaner::cleaned_file::{CleanedFile, CleanedSegment};
 use crate::cleaner::offset_map::OffsetMap;
+use crate::cleaner::pass::Pass;
 use crate::cleaner::segment_group::SegmentGroup;
 use crate::cleaner::segment_source::SegmentSource;
 use crate::cleaner::transaction_filter::TransactionFilter;
+use crate::leader_epochs::LeaderEpochs;
 use crate::log::LogId;
 use crate::reading::open_files::OpenFiles;
 use crate::reading::record_steps::inflate_next;
@@ -128,7 +130,7 @@ impl Cleaning<'_> {
         Ok(map)
     }
 
-    /// Writes what stays of a group. `None` if that is all of it, in one segment as before: then there is nothing to replace.
+    /// Like [`Self::clean_in`], for a log without leader epochs and without other replicas.
     pub async fn clean(
         &self,
         group: &SegmentGroup,
@@ -136,7 +138,21 @@ impl Cleaning<'_> {
         last_of_producers: &FxHashMap<ProducerId, Offset>,
         supervisor: &mut impl AsyncFnMut(Work) -> Result<(), CleaningError>,
     ) -> Result<Option<CleanedSegment>, CleaningError> {
-        let filter = BatchFilter {
+        let pass = Pass::new(&LeaderEpochs::default(), map.end());
+        self.clean_in(&pass, group, map, last_of_producers, supervisor)
+            .await
+    }
+
+    /// Writes what stays of a group. `None` if that is all of it, in one segment as before: then there is nothing to replace.
+    pub async fn clean_in(
+        &self,
+        pass: &Pass,
+        group: &SegmentGroup,
+        map: &OffsetMap,
+        last_of_producers: &FxHashMap<ProducerId, Offset>,
+        supervisor: &mut impl AsyncFnMut(Work) -> Result<(), CleaningError>,
+    ) -> Result<Option<CleanedSegment>, CleaningError> {
+        let mut filter = BatchFilter {
             transactions: &self.transactions,
             map,
             last_of_producers,
@@ -163,6 +179,7 @@ impl Cleaning<'_> {
                     break;
                 };
                 let is_last = is_last_segment && header.next_offset() == group.next_offset();
+                filter.judging = pass.time_for(&header, self.judging);
                 let filtered = filter
                     .apply(&header, batch, is_last)
                     .await
@@ -176,13 +193,24 @@ impl Cleaning<'_> {
                          unchanged");
                 }
                 match filtered.kept {
-                    Kept::AsItIs => cleaned.push(&header, batch).await?,
-                    Kept::Nothing => is_changed = true,
+                    Kept::AsItIs => {
+                        pass.on_kept(&header, &header, filter.judging);
+                        cleaned.push(&header, batch).await?;
+                    }
+                    Kept::Nothing => match pass.epoch_header(&header) {
+                        Some(empty) => {
+                            let bytes = empty.to_array();
+                            is_changed |= batch != bytes;
+                            cleaned.push(&empty, &bytes).await?;
+                        }
+                        None => is_changed = true,
+                    },
                     Kept::Rewritten(rewritten) => {
                         is_changed = true;
-                        let header = RecordBatchHeader::parse(&rewritten)
+                        let kept = RecordBatchHeader::parse(&rewritten)
                             .expect("a batch that was just built has a header");
-                        cleaned.push(&header, &rewritten).await?;
+                        pass.on_kept(&header, &kept, filter.judging);
+                        cleaned.push(&kept, &rewritten).await?;
                     }
                 }
                 let work = Work {

@@ -21,6 +21,8 @@
 //! - The batch that holds a producer's last sequence number is kept, even if it becomes empty.
 //! - The last batch of each segment is kept in the same way. A segment therefore still ends where the next segment starts, and recovery can
 //!   distinguish a compaction gap from lost data.
+//! - The first batch of each leader epoch leaves an empty batch behind, so that recovery can rebuild `leader-epoch-checkpoint` exactly.
+//! - Tombstones and markers are removed only below the offset that the shard allows (see `pass`).
 //! - Compaction stops at the last stable offset. The records of aborted transactions are removed, and their keys replace nothing.
 //! - A marker is kept until no batch of its transaction remains and its delete horizon has passed (see `transaction_filter`).
 //! - A batch whose records cannot be parsed is kept unchanged.
@@ -31,6 +33,7 @@ pub mod cleaned_file;
 pub mod cleaning;
 pub mod dirtiness;
 pub mod offset_map;
+pub mod pass;
 pub mod segment_group;
 pub mod segment_source;
 pub mod swap;

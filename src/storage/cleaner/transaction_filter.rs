@@ -22,6 +22,8 @@ pub struct TransactionFilter {
     last_markers: FxHashSet<Offset>,
     /// Producers of which a batch has been kept since their last marker.
     has_batches: RefCell<FxHashSet<ProducerId>>,
+    /// Producers of which a batch has been removed since their last marker.
+    had_batches: RefCell<FxHashSet<ProducerId>>,
     emptied: RefCell<Vec<Offset>>,
 }
 
@@ -66,13 +68,22 @@ impl TransactionFilter {
         }
     }
 
+    /// A follower may be copying the batch right now. Its marker therefore outlasts this pass, even if the marker came from another replica
+    /// with a delete horizon that has passed.
+    pub(super) fn on_removed(&self, header: &RecordBatchHeader) {
+        if header.attributes.is_transactional() {
+            self.had_batches.borrow_mut().insert(header.producer_id);
+        }
+    }
+
     pub fn on_marker(&self, header: &RecordBatchHeader) -> MarkerUse {
+        let had_batches = self.had_batches.borrow_mut().remove(&header.producer_id);
         if self.has_batches.borrow_mut().remove(&header.producer_id) {
             MarkerUse::EndsBatches
         } else if self.is_aborted(header) {
             self.emptied.borrow_mut().push(header.base_offset);
             MarkerUse::Referenced
-        } else if self.last_markers.contains(&header.base_offset) {
+        } else if had_batches || self.last_markers.contains(&header.base_offset) {
             MarkerUse::Referenced
         } else {
             MarkerUse::Unused

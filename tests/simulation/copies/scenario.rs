@@ -37,6 +37,7 @@ mod majority_loss;
 mod moves;
 mod self_healing;
 mod single_broker;
+mod tombstones;
 mod transactions;
 
 /// Small ones, so that things happen.
@@ -143,7 +144,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         fault == Planted::ClassicMarkerIgnored
     });
     let played = match workload {
-        Workload::Plain => scenario.play(uses_self_healing),
+        Workload::Plain => scenario.play(uses_self_healing, tombstones::is_used(seed, planted)),
         Workload::Transactions => scenario.play_transactions(uses_self_healing, mixes_flows),
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
     };
@@ -154,9 +155,12 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
 
 /// `None` from a step: the world has failed.
 impl Scenario {
-    fn play(&mut self, uses_self_healing: bool) -> Option<()> {
+    fn play(&mut self, uses_self_healing: bool, deletes_keys: bool) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
         self.watch()?;
+        if deletes_keys {
+            self.delete_keys_with_lagging_cleaner()?;
+        }
         let mut clients = vec![
             self.spawn(admin::run),
             self.spawn(|it| Member::new(it).run()),

@@ -213,10 +213,11 @@ impl ReplicaFetcher {
         (LeaderShard::of(&partition, &self.context) == Some(self.leader)).then_some(partition)
     }
 
-    /// Some events end a subscription without waking the send task, so this rechecks the subscriptions on each heartbeat.
+    /// Compaction, and some events that end a subscription, do not wake the send task, so this rechecks the subscriptions on each heartbeat.
     fn on_heartbeat(&self) {
         for (id, subscription) in self.members.borrow().iter() {
-            if !subscription.as_ref().is_some_and(Subscription::is_current) {
+            let current = subscription.as_ref().filter(|found| found.is_current());
+            if current.is_none_or(|current| current.has_compacted(&self.context)) {
                 self.due.call(*id);
             }
         }
@@ -256,8 +257,11 @@ impl ReplicaFetcher {
             return Some((outdated.end(&self.parts.replies), FromFollower::Cancel));
         }
         if let Some(subscription) = member {
-            let durable = subscription.take_acknowledgement(&self.context)?;
-            return Some((subscription.ticket(), FromFollower::Acknowledge(durable)));
+            let item = subscription.take_item(&self.context)?;
+            if subscription.has_compacted(&self.context) {
+                self.due.call(id);
+            }
+            return Some((subscription.ticket(), item));
         }
         let Some(partition) = self.member(id) else {
             members.remove(&id);

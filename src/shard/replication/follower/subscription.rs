@@ -7,12 +7,12 @@ use crate::hosted::partition::HostedPartition;
 use crate::hosted::replies::Replies;
 use crate::replication::follower::truncations::Truncations;
 use crate::replication::throttle::Throttles;
-use corelog_base::model::{FilePosition, Offset};
+use corelog_base::model::{FilePosition, LeaderEpoch, Offset};
 use corelog_io::planted::Planted;
-use corelog_metadata::LogEnd;
+use corelog_metadata::{ClusterLevel, LogEnd, Loss};
 use corelog_partition::replication::receive_state::ReceiveState;
 use corelog_partition::replication::run_check::RunCheck;
-use corelog_peer::replication_message::{FromFollower, Position, Ticket};
+use corelog_peer::replication_message::{FromFollower, Position, Span, Ticket};
 
 pub struct Subscription {
     partition: Rc<HostedPartition>,
@@ -20,6 +20,9 @@ pub struct Subscription {
     /// The partition's health at the time of the subscription. A change ends the subscription.
     setback_count: u64,
     damaged_at: Option<Offset>,
+    starts_over: bool,
+    /// The compacted end that the leader knows. `None` until the leader has accepted the subscription, because it ignores earlier reports.
+    reported_compacted_end: Option<Offset>,
     throttles: Throttles,
 }
 
@@ -32,8 +35,12 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
         return false;
     };
     // Retention stops at the follower's high watermark, which moves only with a subscription.
-    let could_free_space =
-        replica.high_watermark() < state.log_start && replica.log().start() < end;
+    let (log, high_watermark) = (replica.log(), replica.high_watermark());
+    let can_delete_more = high_watermark < state.log_start && log.start() < end;
+    // The leader may let the follower truncate uncommitted records that keep a segment of deleted records on disk.
+    let is_pinned =
+        high_watermark == state.log_start && log.base() < high_watermark && high_watermark < end;
+    let could_free_space = can_delete_more || is_pinned;
     replica.follower().is_some()
         && health.is_ready(context.clock().monotonic())
         && (could_free_space || !partition.awaits_room())
@@ -43,6 +50,25 @@ pub fn is_ready(partition: &HostedPartition, context: &ShardContext) -> bool {
         && partition.check_usable().is_ok()
         && replica.durable_end() >= end
         && partition.parked.first_extent().is_none()
+}
+
+/// Whether the leader of `epoch` may have removed the marker of a transaction that is open in this log.
+///
+/// A replica removes a marker once its own log has no batch of the transaction, while a replica that is less compacted may still have some.
+/// So a follower that was rebuilt from one leader up to the middle of a transaction cannot continue with another leader. Only a follower
+/// that is being rebuilt or added ends below the offset that all replicas have compacted.
+fn may_miss_marker(
+    partition: &HostedPartition,
+    epoch: LeaderEpoch,
+    context: &ShardContext,
+) -> bool {
+    let (replica, image) = (partition.replica.borrow(), context.newest_image());
+    partition.replication.copied_in() != Some(epoch)
+        && replica.producers().transactions().open_transactions().len() > 0
+        && image.partition(partition.partition).is_some_and(|state| {
+            replica.log().end().offset < state.bounds.compacted_end()
+                && !state.counts_on(context.me(), Loss::Everything)
+        })
 }
 
 impl Subscription {
@@ -55,10 +81,17 @@ impl Subscription {
             number,
         };
         let end = partition.replica.borrow().log_end();
+        let damaged_at = partition.health.damage().map(|damage| damage.from);
+        let starts_over = may_miss_marker(&partition, role.epoch(), context);
+        if damaged_at.is_none() && !starts_over {
+            partition.replication.set_copied_in(role.epoch());
+        }
         Self {
             state: ReceiveState::new(ticket, end),
             setback_count: partition.health.setback_count(),
-            damaged_at: partition.health.damage().map(|damage| damage.from),
+            damaged_at,
+            starts_over,
+            reported_compacted_end: None,
             throttles: Throttles::new(ticket.partition, role.leader(), context.me()),
             partition,
         }
@@ -83,9 +116,14 @@ impl Subscription {
             && self.partition.check_usable().is_ok()
     }
 
-    /// The item that opens the subscription at the leader. A damaged replica asks for a repair instead of batches.
+    /// The item that opens the subscription at the leader. A damaged replica asks for a repair instead of batches. So does a replica that
+    /// must start over, so that it deletes only records that the leader can read.
     pub fn request(&self) -> FromFollower {
         match self.damaged_at {
+            None if self.starts_over => FromFollower::AskRefill(Span {
+                from: self.partition.replica.borrow().log().base(),
+                end: self.state.received().offset,
+            }),
             None => FromFollower::Subscribe(Position {
                 end: self.state.received(),
                 high_watermark: self.partition.replica.borrow().high_watermark(),
@@ -121,7 +159,8 @@ impl Subscription {
     }
 
     /// Takes the leader's high watermark, and wakes the consumers that waited for it.
-    pub fn hear_leader(&self, high_watermark: Offset, replies: &Replies) {
+    pub fn hear_leader(&mut self, high_watermark: Offset, replies: &Replies) {
+        self.reported_compacted_end.get_or_insert(Offset::ZERO);
         let mut replica = self.partition.replica.borrow_mut();
         let waiters = replica.hear_leader(self.ticket().number, high_watermark);
         drop(replica);
@@ -129,8 +168,28 @@ impl Subscription {
         self.partition.changes.notify();
     }
 
+    /// Whether the leader is to be told how far the log is compacted.
+    pub fn has_compacted(&self, context: &ShardContext) -> bool {
+        let end = self.partition.replication.compacted_end();
+        self.reported_compacted_end
+            .is_some_and(|reported| reported != end)
+            && context.newest_image().level() >= ClusterLevel::DiskFaults
+    }
+
+    /// The next item for the leader, if there is news. Acknowledgements come first.
+    pub fn take_item(&mut self, context: &ShardContext) -> Option<FromFollower> {
+        if let Some(durable) = self.take_acknowledgement(context) {
+            return Some(FromFollower::Acknowledge(durable));
+        }
+        self.has_compacted(context).then(|| {
+            let end = self.partition.replication.compacted_end();
+            self.reported_compacted_end = Some(end);
+            FromFollower::Compacted(end)
+        })
+    }
+
     /// The offset to acknowledge now, if there is a new one.
-    pub fn take_acknowledgement(&mut self, context: &ShardContext) -> Option<Offset> {
+    fn take_acknowledgement(&mut self, context: &ShardContext) -> Option<Offset> {
         if self.state.is_held() && !self.throttles.current(context).on_follower {
             self.state.release_all();
         }

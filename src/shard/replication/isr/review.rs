@@ -16,9 +16,9 @@ use crate::replication::isr::transfers::LeadershipTransfers;
 use crate::replication::leader::connections::FollowerConnections;
 use crate::upkeep::retention::Retention;
 use corelog_base::metrics::Gauge;
-use corelog_base::model::TopicPartition;
+use corelog_base::model::{Offset, TopicPartition};
 use corelog_io::executor;
-use corelog_metadata::{Loss, Nodes, Partition, Wish};
+use corelog_metadata::{ClusterLevel, Loss, Nodes, Partition, Wish};
 use corelog_partition::leader::Acks;
 
 const ROUND: Duration = Duration::from_millis(250);
@@ -76,6 +76,8 @@ impl IsrReview {
 
             self.context.renew_lease();
             self.transfers.balance();
+            self.retention
+                .set_follower_short_of_space(self.follower_connections.is_any_short_of_space());
             self.leaderless.forget_filled(&self.context.newest_image());
             let mut replicated = self.table.all();
             replicated.retain(|it| it.replication.is_replicated());
@@ -175,6 +177,9 @@ impl IsrReview {
             lag_max,
             self.context.clock().monotonic(),
         );
+        let compacted_end = leader
+            .followers()
+            .compacted_end(partition.replication.compacted_end());
         drop(replica);
         if high_watermark < own {
             self.replies.advance(partition);
@@ -194,14 +199,21 @@ impl IsrReview {
             .damage()
             .is_none()
             .then(|| partition.replica.borrow().log().start());
+        let has_bounds = nodes.level() >= ClusterLevel::DiskFaults;
+        // The offset in the metadata may be from a lower cluster level.
+        let is_unrecorded =
+            has_bounds && state.log_start > Offset::ZERO && state.bounds.deleted_end().is_none();
         let start = own_start
             .max(Some(partition.replication.wanted_start()))
-            .filter(|it| *it > state.log_start);
+            .filter(|it| *it > state.log_start)
+            .or(is_unrecorded.then_some(state.log_start));
+        let has_compacted = has_bounds && compacted_end > state.bounds.compacted_end();
         self.transfers
             .wish(partition, state)
             .or(change.map(Wish::ChangeIsr))
             .or(start.map(Wish::RaiseStart))
             .or_else(|| reassignments::completion(partition, state))
+            .or(has_compacted.then_some(Wish::RaiseCompactedEnd(compacted_end)))
     }
 
     fn fail_pending_acks(&self, partition: &HostedPartition) {

@@ -32,8 +32,6 @@ pub struct FollowerConnection {
     due_high_watermarks: RefCell<FxHashSet<TopicPartition>>,
     /// Whether the follower last reported that consumers read from it. If so, each high watermark is sent at once.
     has_consumers: Cell<bool>,
-    /// The disk guard level that the follower last reported.
-    room: Cell<Room>,
 }
 
 impl FollowerConnection {
@@ -51,7 +49,6 @@ impl FollowerConnection {
             liveness: RefCell::new(Liveness::new(context.disk().served_count())),
             due_high_watermarks: RefCell::default(),
             has_consumers: Cell::new(false),
-            room: Cell::new(Room::Free),
         })
     }
 
@@ -77,7 +74,7 @@ impl FollowerConnection {
     }
 
     pub fn follower_room(&self) -> (NodeId, Room) {
-        (self.subscriptions.follower(), self.room.get())
+        (self.subscriptions.follower(), self.subscriptions.room())
     }
 
     /// A subscription may arrive before the metadata image that it refers to.
@@ -96,7 +93,7 @@ impl FollowerConnection {
     fn take_report(&self, mut report: Report) -> Result<(), Refusal> {
         let (subscriptions, now) = (&self.subscriptions, self.context.clock().monotonic());
         let status = report.pop_status();
-        self.room.set(Room::of_level(status.guard_level));
+        subscriptions.set_room(Room::of_level(status.guard_level));
         self.has_consumers.set(status.has_consumers);
         subscriptions.sender().on_report(&report, now);
         let item_count = report.items.len();
@@ -135,6 +132,7 @@ impl FollowerConnection {
                 self.subscriptions.cancel(ticket.partition);
                 self.catch_up.request_repair(ticket, span);
             }
+            FromFollower::Compacted(end) => self.subscriptions.on_compacted(ticket, end),
             FromFollower::Acknowledge(durable) => {
                 if let Err(NeverSent) = self.subscriptions.acknowledge(ticket, durable) {
                     return Err(Refusal::body(

@@ -77,6 +77,13 @@ impl FollowerConnections {
             .max()
     }
 
+    /// Whether a follower's disk is above a mark of its disk guard.
+    pub fn is_any_short_of_space(&self) -> bool {
+        let open = self.open.borrow();
+        open.iter()
+            .any(|connection| connection.follower_room().1 != Room::Free)
+    }
+
     /// When each follower broker last sent a report.
     pub fn last_heard(&self) -> BTreeMap<NodeId, Monotonic> {
         let mut heard_at = self.heard_at.borrow().clone();

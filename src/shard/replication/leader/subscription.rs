@@ -178,6 +178,10 @@ impl Subscription {
         Ok(())
     }
 
+    pub fn on_compacted(&self, end: Offset) {
+        self.change_followers(|followers| followers.on_compacted(self.follower, self.id, end));
+    }
+
     pub fn on_probe_answered(&self, round: ProbeRound) {
         self.change_followers(|followers| {
             followers.on_probe_answered(self.follower, self.id, round);

@@ -8,19 +8,22 @@
 //!
 //! A partition is never both pending and active.
 
-use std::cell::{RefCell, RefMut};
+use std::cell::{Cell, RefCell, RefMut};
 use std::rc::Rc;
 
 use rustc_hash::FxHashMap;
 
 use crate::attention::Attention;
 use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::partition::HostedReplica;
 use crate::hosted::replies::Replies;
 use crate::hosted::table::PartitionTable;
 use crate::replication::backlog;
 use crate::replication::leader::sender::Sender;
 use crate::replication::leader::subscription::{LiveStep, Subscription};
 use corelog_base::model::{NodeId, Offset, TopicPartition};
+use corelog_metadata::LogEnd;
 use corelog_partition::followers::SubscriptionId;
 use corelog_partition::replication::divergence::{self, Verdict};
 use corelog_partition::replication::send_state::{NeverSent, SendState};
@@ -33,6 +36,8 @@ pub struct Subscriptions {
     table: Rc<PartitionTable>,
     replies: Rc<Replies>,
     follower: Identity,
+    /// The disk guard level that the follower last reported.
+    room: Cell<Room>,
     /// Subscriptions whose leader epoch or broker epoch is newer than this shard's metadata.
     pending: RefCell<FxHashMap<TopicPartition, (Ticket, Position)>>,
     active: RefCell<FxHashMap<TopicPartition, Subscription>>,
@@ -52,6 +57,7 @@ impl Subscriptions {
             table: table.clone(),
             replies: replies.clone(),
             follower,
+            room: Cell::new(Room::Free),
             pending: RefCell::default(),
             active: RefCell::default(),
             sender: RefCell::default(),
@@ -61,6 +67,14 @@ impl Subscriptions {
 
     pub fn follower(&self) -> NodeId {
         self.follower.node
+    }
+
+    pub fn room(&self) -> Room {
+        self.room.get()
+    }
+
+    pub fn set_room(&self, room: Room) {
+        self.room.set(room);
     }
 
     pub fn sender(&self) -> RefMut<'_, Sender> {
@@ -129,12 +143,20 @@ impl Subscriptions {
             position,
             leader.followers().may_be_elected(node),
         );
+        let frees_space = verdict == Verdict::Prefix && self.is_pinned(&replica, position);
         drop(replica);
         match verdict {
             Verdict::LeaderLacks(from) => {
                 partition.report_damage(from.max(start), &self.context);
             }
             Verdict::Cut(cut) => self.send_cut(ticket, cut),
+            Verdict::Prefix if frees_space => {
+                let kept = LogEnd {
+                    offset: start,
+                    ..position.end
+                };
+                self.send_cut(ticket, Cut::Diverged(kept));
+            }
             Verdict::Prefix => {
                 partition.streams.add(&self.due);
                 let state = SendState::new(position.end.offset, end, self.sender().window());
@@ -149,6 +171,20 @@ impl Subscriptions {
                 ));
             }
         }
+    }
+
+    /// Whether a full follower can free space only by truncating to the log start offset. All committed records are deleted, but its last
+    /// segment also has uncommitted records, and nothing can be committed until a follower has room again.
+    fn is_pinned(&self, replica: &HostedReplica, position: Position) -> bool {
+        let start = replica.log().start();
+        self.room() == Room::Full
+            && Offset::ZERO < start
+            && start < position.end.offset
+            && replica.high_watermark().max(position.high_watermark) <= start
+            && replica.leader().is_ok_and(|leader| {
+                let followers = leader.followers();
+                followers.are_too_few() && !followers.may_be_elected(self.follower.node)
+            })
     }
 
     /// `None` unless the metadata shows the follower as a replica of the partition, in the broker epoch of this connection.
@@ -211,6 +247,15 @@ impl Subscriptions {
             subscription.acknowledge(durable, &self.context, &self.replies)
         });
         result.unwrap_or(Ok(()))
+    }
+
+    /// Ignores a report whose subscription has ended.
+    pub fn on_compacted(&self, ticket: Ticket, end: Offset) {
+        self.with(ticket.partition, |subscription, _| {
+            if subscription.ticket() == ticket {
+                subscription.on_compacted(end);
+            }
+        });
     }
 
     /// Call this after all `item_count` items of a report have been applied.

@@ -1,0 +1,142 @@
+//! The offsets below which a partition's records are gone for good, whichever replica leads.
+
+use super::level::ClusterLevel;
+use super::partition::{LogEnd, Partition};
+use corelog_base::model::{LeaderEpoch, Offset};
+
+/// Has its default value below [`ClusterLevel::DiskFaults`]. The archived layout is part of the file format.
+#[derive(
+    Clone, Copy, Debug, Default, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize,
+)]
+pub struct LogBounds {
+    compacted_end: Offset,
+    deleted_end: Option<LogEnd>,
+}
+
+impl LogBounds {
+    /// Every replica has compacted its log up to this offset, so no replica has a record that a tombstone below it deletes. That also holds
+    /// for a replica that is added or rebuilt later, because it copies from the others.
+    pub fn compacted_end(&self) -> Offset {
+        self.compacted_end
+    }
+
+    /// The records below this offset are deleted if they belong to this leader epoch or an earlier one. A log that lost records reuses
+    /// their offsets in later epochs, so unlike [`Partition::log_start`] no election and no reassignment has to reset this value.
+    pub fn deleted_end(&self) -> Option<LogEnd> {
+        self.deleted_end
+    }
+
+    /// Whether the metadata lacks the log start offset `start`, which the leader of `epoch` has.
+    pub fn lacks_start(&self, start: Offset, epoch: LeaderEpoch) -> bool {
+        start > Offset::ZERO
+            && self.deleted_end.is_none_or(|known| {
+                start > known.offset || start < known.offset && epoch > known.epoch
+            })
+    }
+
+    /// The offsets from `end` on may be written again, or only one replica has tracked them.
+    pub(super) fn limit_compacted_end(&mut self, end: Offset) {
+        self.compacted_end = self.compacted_end.min(end);
+    }
+}
+
+impl Partition {
+    /// The partition after its leader has reported the log start offset `start`. `None` if nothing changes.
+    pub(super) fn with_log_start(&self, start: Offset, level: ClusterLevel) -> Option<Self> {
+        let epoch = self.leader_epoch;
+        let is_recorded = level >= ClusterLevel::DiskFaults
+            && (start >= self.log_start || !self.is_replicated())
+            && self.bounds.lacks_start(start, epoch);
+        (is_recorded || start > self.log_start).then(|| {
+            self.changed(|next| {
+                next.log_start = next.log_start.max(start);
+                if is_recorded {
+                    let deleted = Some(LogEnd {
+                        epoch,
+                        offset: start,
+                    });
+                    next.bounds.deleted_end = next.bounds.deleted_end.max(deleted);
+                }
+            })
+        })
+    }
+
+    /// The partition after its leader has reported that all replicas are compacted up to `end`. `None` if nothing changes.
+    pub(super) fn with_compacted_end(&self, end: Offset, level: ClusterLevel) -> Option<Self> {
+        (level >= ClusterLevel::DiskFaults && end > self.bounds.compacted_end)
+            .then(|| self.changed(|next| next.bounds.compacted_end = end))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Candidate, ClusterId, MetadataImage, MetadataRecord, Nodes};
+    use corelog_base::model::{NodeId, PartitionIndex, TopicId, TopicPartition};
+
+    const ALL: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
+
+    /// Records below 40 are deleted, and all replicas are compacted up to 90.
+    fn bounded() -> Partition {
+        Partition::new(ALL.into())
+            .with_log_start(Offset(40), ClusterLevel::DiskFaults)
+            .and_then(|state| state.with_compacted_end(Offset(90), ClusterLevel::DiskFaults))
+            .unwrap()
+    }
+
+    #[test]
+    fn no_bound_is_written_below_its_cluster_level() {
+        let (state, level) = (Partition::new(ALL.into()), ClusterLevel::Security);
+        assert_eq!(state.with_compacted_end(Offset(90), level), None);
+        let raised = state.with_log_start(Offset(40), level).unwrap();
+        assert_eq!(raised.bounds, LogBounds::default());
+        assert_eq!(raised.with_log_start(Offset(40), level), None);
+        let upgraded = raised.with_log_start(Offset(40), ClusterLevel::DiskFaults);
+        assert_eq!(
+            upgraded.unwrap().bounds.deleted_end,
+            bounded().bounds.deleted_end
+        );
+    }
+
+    #[test]
+    fn a_shrink_and_a_new_replica_keep_the_deleted_end_and_reset_the_compacted_end() {
+        let nodes = Nodes::example();
+        let single = bounded().reassigned(&ALL[..1], 1, &nodes).unwrap();
+        let grown = single.reassigned(&ALL[..2], 1, &nodes).unwrap();
+        assert_eq!(grown.bounds.deleted_end, bounded().bounds.deleted_end);
+        assert_eq!(grown.bounds.compacted_end, Offset::ZERO);
+    }
+
+    #[test]
+    fn an_unclean_election_lowers_the_compacted_end_to_the_new_log_end() {
+        let mut state = bounded();
+        state.candidates.push(Candidate {
+            node: ALL[1],
+            end: LogEnd {
+                epoch: LeaderEpoch::FIRST,
+                offset: Offset(60),
+            },
+        });
+        let elected = state.after_unclean_election(&Nodes::example()).unwrap();
+        assert_eq!(elected.bounds.compacted_end, Offset(60));
+    }
+
+    #[test]
+    fn the_bounds_survive_a_snapshot() {
+        let id = TopicPartition {
+            topic: TopicId(uuid::Uuid::from_u128(7)),
+            partition: PartitionIndex(0),
+        };
+        let mut records = vec![MetadataRecord::TopicCreated {
+            topic_id: 7,
+            name: "t".into(),
+            partitions: vec![(&bounded()).into()],
+            settings: Vec::new(),
+        }];
+        records.extend(MetadataRecord::setting(id, &bounded()));
+        let image = MetadataImage::new(ClusterId::from_bits(1));
+        let snapshot = image.apply(&records).unwrap().to_records();
+        let restored = MetadataImage::from_records(&snapshot).unwrap();
+        assert_eq!(restored.partition(id), Some(&bounded()));
+    }
+}

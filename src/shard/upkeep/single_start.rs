@@ -1,0 +1,51 @@
+//! Copies the log start offset of a single replica into the metadata.
+//!
+//! A single replica deletes records without the controller, and its checkpoint makes that durable. But if DeleteRecords ended inside a
+//! segment, the loss of that one file would bring the deleted records back.
+
+use std::time::Duration;
+
+use crate::context::ShardContext;
+use crate::disk_guard::Room;
+use crate::hosted::partition::HostedPartition;
+use corelog_controller::ControllerCommand;
+use corelog_io::executor;
+use corelog_metadata::{ClusterLevel, Petition, Wish};
+
+/// After this time the caller continues without the controller, and the next retention check repeats the request.
+const CONTROLLER_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// The request for the controller, if the metadata lacks the offset. On a full disk, the request waits until there is room.
+pub fn request(partition: &HostedPartition, context: &ShardContext) -> Option<Petition> {
+    let replica = partition.replica.borrow();
+    let start = replica.log().start();
+    if partition.replication.is_replicated()
+        || start <= replica.log().base()
+        || context.log_dir().room() == Room::Full
+    {
+        return None;
+    }
+    let (image, from) = (context.newest_image(), context.me());
+    let leader_epoch = replica.leader().ok()?.epoch();
+    let bounds = image.partition(partition.partition)?.bounds;
+    let broker_epoch = image.nodes().serving_epoch(from)?;
+    let is_due =
+        image.level() >= ClusterLevel::DiskFaults && bounds.lacks_start(start, leader_epoch);
+    is_due.then_some(Petition {
+        partition: partition.partition,
+        from,
+        broker_epoch,
+        leader_epoch,
+        wish: Wish::RaiseStart(start),
+    })
+}
+
+/// Completes when the controller has answered, or after `CONTROLLER_WAIT_MAX`.
+pub async fn send(petitions: Vec<Petition>, context: &ShardContext) {
+    if !petitions.is_empty() {
+        let answered = context
+            .controller()
+            .ask(|reply| ControllerCommand::Petitions { petitions, reply });
+        let _repeated_later = executor::timeout(CONTROLLER_WAIT_MAX, answered).await;
+    }
+}

@@ -1,0 +1,93 @@
+//! What one pass of compaction keeps for the sake of replication, and what it leaves for a later pass to remove.
+
+use std::cell::Cell;
+
+use crate::leader_epochs::LeaderEpochs;
+use corelog_base::model::{Offset, TimestampMs};
+use corelog_base::record::RecordBatchHeader;
+
+#[derive(Debug)]
+pub struct Pass {
+    epoch_starts: Vec<Offset>,
+    removable_below: Offset,
+    expiring: Cell<Option<Expiring>>,
+}
+
+/// The tombstones and markers that have a delete horizon and are still in the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Expiring {
+    /// The offset after the first batch that has one.
+    first_end: Offset,
+    last_horizon: TimestampMs,
+}
+
+impl Expiring {
+    /// For a log that an earlier process has compacted. None of its horizons is after `last_horizon`.
+    pub fn anywhere(last_horizon: TimestampMs) -> Self {
+        Self {
+            first_end: Offset(1),
+            last_horizon,
+        }
+    }
+
+    /// Whether a pass is worth its cost only to remove them. It waits for the last horizon, so a log that is compacted regularly gets no
+    /// extra passes.
+    pub fn is_due(self, removable_below: Offset, now: TimestampMs) -> bool {
+        self.first_end <= removable_below && self.last_horizon <= now
+    }
+}
+
+impl Pass {
+    /// Tombstones and markers at `removable_below` or later stay, however old they are.
+    pub fn new(epochs: &LeaderEpochs, removable_below: Offset) -> Self {
+        let entries = epochs.entries().iter();
+        Self {
+            epoch_starts: entries.map(|entry| entry.start_offset).collect(),
+            removable_below,
+            expiring: Cell::new(None),
+        }
+    }
+
+    /// Valid once the pass has seen all its groups.
+    pub fn expiring(&self) -> Option<Expiring> {
+        self.expiring.get()
+    }
+
+    /// The time with which the batch's delete horizon is compared.
+    pub(super) fn time_for(&self, header: &RecordBatchHeader, now: TimestampMs) -> TimestampMs {
+        if header.next_offset() <= self.removable_below {
+            now
+        } else {
+            TimestampMs::NONE
+        }
+    }
+
+    /// The empty batch that replaces a removed batch, if a leader epoch starts there. It has no producer, so it keeps no marker in the log.
+    pub(super) fn epoch_header(&self, removed: &RecordBatchHeader) -> Option<RecordBatchHeader> {
+        let starts = &self.epoch_starts;
+        let next_start =
+            starts.get(starts.partition_point(|start| *start < removed.base_offset))?;
+        (*next_start < removed.next_offset()).then(|| {
+            let offset_count = removed.last_offset_delta.saturating_add(1);
+            RecordBatchHeader::filler(removed.base_offset, offset_count, removed.leader_epoch)
+        })
+    }
+
+    /// Records that the batch `read` stays in the log as `kept`. `time` is the result of `time_for`.
+    pub(super) fn on_kept(
+        &self,
+        read: &RecordBatchHeader,
+        kept: &RecordBatchHeader,
+        time: TimestampMs,
+    ) {
+        // What stays although its horizon has passed would stay in the next pass too.
+        let has_passed = read.delete_horizon().is_some_and(|horizon| horizon <= time);
+        if let Some(horizon) = kept.delete_horizon().filter(|_| !has_passed) {
+            let before = self.expiring.get();
+            self.expiring.set(Some(Expiring {
+                first_end: before.map_or(kept.next_offset(), |before| before.first_end),
+                last_horizon: before.map_or(horizon, |before| before.last_horizon.max(horizon)),
+            }));
+        }
+    }
+}

@@ -1,0 +1,86 @@
+"""Each remedy that the runbook gives for a full disk, on leaders and followers whose file systems have no free block."""
+
+import os
+
+from harness.cluster import corelog
+from harness.local_cluster import run, until
+from harness.replicated import Replicated, batch
+
+from .disks import AS_ROOT, DISK_BYTES, MIB, fill, on_small_disks, send
+from .full_followers import LOG_BYTES, TOPIC, block, delete_records, expect_recovery, lower_retention_ms
+
+ONLY_WHEN_NAMED = True
+
+OTHER_TOPIC = "other"
+
+
+def fill_completely(disk):
+    with open(disk.path / "ballast", "ab") as file:
+        for step_bytes in (MIB, 4096, 1024):
+            try:
+                while True:
+                    os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, step_bytes)
+            except OSError:
+                pass
+
+
+def lower_retention_bytes(cluster, _disks):
+    corelog(cluster, 1, "config", "alter", "--topic", TOPIC, "--set", "retention.bytes=1000000")
+
+
+def delete_topic(cluster, _disks):
+    corelog(cluster, 1, "topic", "delete", OTHER_TOPIC, "--yes")
+
+
+def move_partition(cluster, disks):
+    disks[1].clear()
+    corelog(cluster, 1, "partition", "move", OTHER_TOPIC, 0, "--to", 1, "--yes")
+
+
+def grow_disks(_cluster, disks):
+    for disk in disks.values():
+        device = run("findmnt", "--noheadings", "--output", "SOURCE", disk.path).strip()
+        os.truncate(disk.path.with_suffix(".img"), 2 * DISK_BYTES)
+        run(*AS_ROOT, "losetup", "--set-capacity", device)
+        run(*AS_ROOT, "resize2fs", device)
+
+
+def frees_three_full_brokers(remedy, *configs):
+    def check(binary, folder):
+        with on_small_disks(binary, folder) as (cluster, disks):
+            Replicated(cluster, OTHER_TOPIC)
+            assert send(cluster, OTHER_TOPIC, LOG_BYTES)
+            partition = block(cluster, disks, 0.995, *configs)
+            fill(cluster, disks, 1, 0.995, 2)
+            for disk in disks.values():
+                fill_completely(disk)
+            remedy(cluster, disks)
+            if remedy is delete_records:
+                # The leader's segment also had uncommitted records, which are committed once the followers have room.
+                partition.await_isr(1, 2, 3)
+                delete_records(cluster, disks)
+            expect_recovery(cluster, partition)
+
+    check.__name__ = f"{remedy.__name__}_frees_three_full_brokers"
+    return check
+
+
+def deleting_records_frees_a_single_replica(binary, folder):
+    with on_small_disks(binary, folder) as (cluster, disks):
+        partition = Replicated(cluster, TOPIC, [1])
+        assert send(cluster, TOPIC, LOG_BYTES)
+        fill(cluster, disks, 1, 0.995, 2)
+        fill_completely(disks[1])
+        delete_records(cluster, disks)
+        until("the broker accepts records", lambda: partition.produce(1, batch("acknowledged"))[0] == 0)
+
+
+CHECKS = [
+    frees_three_full_brokers(lower_retention_ms),
+    frees_three_full_brokers(lower_retention_bytes, f"segment.bytes={2 * MIB}"),
+    frees_three_full_brokers(delete_records),
+    frees_three_full_brokers(delete_topic),
+    frees_three_full_brokers(move_partition),
+    frees_three_full_brokers(grow_disks),
+    deleting_records_frees_a_single_replica,
+]

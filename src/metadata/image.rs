@@ -329,6 +329,14 @@ impl MetadataImage {
                 verification,
             } => {
                 self.partition_mut(*topic_id, *index)?.verification = verification.as_ref().clone();
+Ok(())
+}
+            MetadataRecord::BoundsSet {
+                topic_id,
+                index,
+                bounds,
+            } => {
+                self.partition_mut(*topic_id, *index)?.bounds = **bounds;
                 Ok(())
             }
             MetadataRecord::Node(record) => {

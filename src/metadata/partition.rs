@@ -13,6 +13,7 @@
 //! exception, a replica that has lost its log moves itself to out. A disk can also lose records unnoticed: `verification.rs` has the
 //! rules for that.
 
+use super::log_bounds::LogBounds;
 use super::nodes::Nodes;
 use super::reassignment::AssignmentHistory;
 use super::registration::Ending;
@@ -50,6 +51,7 @@ pub struct Partition {
     /// The log start offset of a partition with several replicas. It is kept in the metadata so that a leader change does not move it
     /// backwards. See also [`Self::has_log_start`].
     pub log_start: Offset,
+    pub bounds: LogBounds,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, rkyv::Archive, rkyv::Serialize, rkyv::Deserialize)]
@@ -105,6 +107,7 @@ impl Partition {
             leader_epoch: LeaderEpoch::FIRST,
             partition_epoch: 0,
             log_start: Offset::ZERO,
+            bounds: LogBounds::default(),
         }
     }
 
@@ -267,6 +270,7 @@ impl Partition {
         let end = self.told_end(leader).map_or(Offset::ZERO, |it| it.offset);
         self.log_start = self.log_start.min(end);
         self.set_verified(leader, true);
+        self.bounds.limit_compacted_end(end);
         self.set_leader(Some(leader));
     }
 

@@ -157,6 +157,7 @@ impl Partition {
         }
         if let Some(end) = end {
             self.log_start = self.log_start.min(end.offset);
+            self.bounds.limit_compacted_end(end.offset);
         }
         self.replace_leader(winner);
     }

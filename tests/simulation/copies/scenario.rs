@@ -39,6 +39,7 @@ mod moves;
 mod self_healing;
 mod silent_damage;
 mod single_broker;
+mod tombstones;
 mod transactions;
 
 /// Small ones, so that things happen.
@@ -148,9 +149,7 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
         fault == Planted::ClassicMarkerIgnored
     });
     let played = match workload {
-        Workload::Plain => {
-            scenario.play(uses_self_healing, lasting_faults::are_used(seed, planted))
-        }
+        Workload::Plain => scenario.play(uses_self_healing, lasting_faults::are_used(seed, planted), tombstones::is_used(seed, planted)),
         Workload::Transactions => scenario.play_transactions(uses_self_healing, mixes_flows),
         Workload::SingleBrokerTransactions => scenario.play_single_broker(mixes_flows),
     };
@@ -161,9 +160,12 @@ pub fn run(workload: Workload, seed: u64, keeps_trace: bool, planted: Option<Pla
 
 /// `None` from a step: the world has failed.
 impl Scenario {
-    fn play(&mut self, uses_self_healing: bool, uses_lasting_fault: bool) -> Option<()> {
+    fn play(&mut self, uses_self_healing: bool, uses_lasting_fault: bool, deletes_keys: bool) -> Option<()> {
         self.finish("topics are made", vec![self.spawn(admin::create_topics)])?;
         self.watch()?;
+        if deletes_keys {
+            self.delete_keys_with_lagging_cleaner()?;
+        }
         let mut clients = vec![
             self.spawn(admin::run),
             self.spawn(|it| Member::new(it).run()),

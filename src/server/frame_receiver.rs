@@ -229,10 +229,11 @@ mod tests {
         let mut receiver = FrameReceiver::new(RecvPool::new(POOL_BYTES), 100 << 20);
         let mut waiting = Vec::new();
         for value in 0..100 {
-            receiver.buffer.append(&[0, 0, 0, 1, value]);
+            receiver.buffer.append(&100_i32.to_be_bytes());
+            receiver.buffer.append(&[value; 100]);
             let address = receiver.buffer.bytes()[SIZE_PREFIX_BYTES..].as_ptr();
             let frame = receiver.take_frames().unwrap().remove(0);
-            assert_eq!(frame[..], [value]);
+            assert_eq!(frame[..], [value; 100]);
             assert_eq!(frame.as_ptr() == address, value < 4, "request {value}");
             waiting.push(frame);
         }

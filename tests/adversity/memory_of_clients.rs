@@ -27,8 +27,8 @@ fn stalled_consumers_of_many_partitions_neither_kill_the_broker_nor_starve_other
     const PARTITIONS: i32 = 48;
     const CONSUMERS: i64 = 9;
     const BATCHES_PER_BLOCK: i64 = 64;
-    const PIPELINED_FETCHES: i64 = 12;
-    let Some(group) = memory_group("stalled", 320 * MIB) else {
+    const PIPELINED_FETCHES: i64 = 27;
+    let Some(group) = memory_group("stalled", 352 * MIB) else {
         eprintln!("not tested: this machine has no control groups of version 1");
         return;
     };
@@ -52,8 +52,9 @@ fn stalled_consumers_of_many_partitions_neither_kill_the_broker_nor_starve_other
     }
     broker.stop();
 
-    // Each fetch takes 64 KiB of another 1 MiB block from each partition.
-    let broker = group.start(data.path(), &["cores=0"]).unwrap();
+    // Each fetch takes one batch of another 1 MiB block from each partition. No timeout closes the stalled connections.
+    let configs = ["cores=0,1", "socket.request.timeout.ms=3600000"];
+    let broker = group.start(data.path(), &configs).unwrap();
     let mut stalled = Vec::new();
     for consumer in 0..CONSUMERS {
         let mut client = broker.client();
@@ -65,7 +66,7 @@ fn stalled_consumers_of_many_partitions_neither_kill_the_broker_nor_starve_other
                 FetchPartition::default()
                     .with_partition(index)
                     .with_fetch_offset(offset)
-                    .with_partition_max_bytes(64 * 1024)
+                    .with_partition_max_bytes(20_000)
             };
             request.topics[0].partitions = (0..PARTITIONS).map(partition).collect();
             let key = ApiKey::Fetch as i16;

@@ -14,7 +14,8 @@ from harness.local_cluster import LocalCluster, until
 
 MIB = 1024 * 1024
 LIMIT_BYTES = 384 * MIB
-LOAD_S = 8
+LOAD_S = 6
+VALUE = bytes(900_000)
 SLOW, FAST = 1, 2
 
 
@@ -34,6 +35,12 @@ def limited_binary(binary, folder):
         group.rmdir()
 
 
+def throttle(disk, bytes_per_s):
+    """0 lifts the limit."""
+    device = disk.stat().st_dev
+    volume.LIMIT.write_text(f"{os.major(device)}:{os.minor(device)} {bytes_per_s}")
+
+
 def budget_bytes(cluster, part):
     return float(re.search(rf'^corelog_memory_budget_bytes{{part="{part}"}} (\S+)$', cluster.page(SLOW, "/metrics"), re.M)[1])
 
@@ -43,34 +50,37 @@ def budget_bytes(cluster, part):
 )
 def test_timed_out_batches_stay_within_the_memory_of_a_broker_with_a_slow_disk(binary, folder, replicas):
     with contextlib.ExitStack() as undo:
-        disk = undo.enter_context(volume.throttled(folder, 2))
+        disk = undo.enter_context(volume.throttled(folder, 0))
         (disk / "data").mkdir()
         node = folder / f"cluster/node-{SLOW}"
         node.mkdir(parents=True)
         (node / "data").symlink_to(disk / "data")
         program = undo.enter_context(limited_binary(binary, folder))
         cluster = undo.enter_context(LocalCluster(program, folder / "cluster", 2, ["log.journal.bytes=1048576"], controllers=1))
-        # The broker stops sooner on a fast disk.
-        undo.callback(volume.LIMIT.write_text, f"{os.major(disk.stat().st_dev)}:{os.minor(disk.stat().st_dev)} 0")
         cluster.await_whole()
         assert budget_bytes(cluster, "tail_cache") < LIMIT_BYTES, "the broker knows its limit"
         admin = AdminClient({"bootstrap.servers": cluster.bootstrap})
-        admin.create_topics([NewTopic("t", 4, replica_assignment=[replicas] * 4)])["t"].result()
+        admin.create_topics([NewTopic("t", 1, replica_assignment=[replicas])])["t"].result()
 
-        configs = {"bootstrap.servers": cluster.bootstrap, "acks": "all", "request.timeout.ms": 1000, "retries": 0}
-        producers = [Producer({**configs, "queue.buffering.max.kbytes": 32 * 1024}) for _ in range(4)]
-        # The requests part counts each request twice: in its receive buffer, and in the log.
-        limit_bytes = budget_bytes(cluster, "write_back") + budget_bytes(cluster, "requests")
-        value, most_bytes = bytes(900_000), 0
-        deadline = time.monotonic() + LOAD_S
+        # A new log preallocates in small steps, and waiting for those would hold the batches back.
+        producer = Producer({"bootstrap.servers": cluster.bootstrap})
+        for _ in range(80):
+            producer.produce("t", VALUE)
+        assert producer.flush(120) == 0
+        throttle(disk, 2_000_000)
+        undo.callback(throttle, disk, 0)
+
+        configs = {"acks": "all", "request.timeout.ms": 1000, "retries": 0, "queue.buffering.max.kbytes": 64 * 1024}
+        producer = Producer({"bootstrap.servers": cluster.bootstrap, **configs})
+        undo.callback(producer.purge)
+        shard_count = len(re.findall(r"^corelog_write_back_bytes{", cluster.page(SLOW, "/metrics"), re.M))
+        limit_bytes = (budget_bytes(cluster, "write_back") + budget_bytes(cluster, "requests")) / shard_count
+        most_bytes, deadline = 0, time.monotonic() + LOAD_S
         while time.monotonic() < deadline:
-            for partition, producer in enumerate(producers):
-                producer.poll(0.02)
-                with contextlib.suppress(BufferError):
-                    for _ in range(40):
-                        producer.produce("t", value, partition=partition)
+            producer.poll(0.1)
+            with contextlib.suppress(BufferError):
+                for _ in range(80):
+                    producer.produce("t", VALUE)
             most_bytes = max(most_bytes, cluster.of_shards(SLOW, "write_back_bytes"))
             assert most_bytes <= limit_bytes
         assert most_bytes > 0, "the load reached the slow disk"
-        for producer in producers:
-            producer.purge()

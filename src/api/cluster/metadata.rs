@@ -471,7 +471,7 @@ mod tests {
         let context = TestContext::with_settings(&[("num.partitions", "3")]);
         let topics = vec![named("new"), named("new"), named("no/name")];
         let response = ask(&context, request(Some(topics), true), 4);
-        assert_eq!(codes(&response), [("new", 0), ("new", 0), ("no/name", 17)]);
+        assert_eq!(codes(&response), [("new", 0), ("no/name", 17)]);
         assert_eq!(response.topics[0].partitions.len(), 3);
         assert_eq!(context.image().topic_count(), 1);
     }

@@ -308,6 +308,7 @@ impl Reader {
                 }));
             }
         };
+        let run = self.context.pinned().lend(run);
         progress.add(Ok(with_records(&partition, &item, run)));
         None
     }
@@ -349,7 +350,8 @@ impl Reader {
                 }
                 // With the index, the batches may be found among the recent writes.
                 ReadPlan::Disk(read)
-                    if std::mem::take(&mut may_load_index) && read.floor.load_index().await =>
+                    if std::mem::take(&mut may_load_index)
+                        && self.context.read_ahead().load_index(&read.floor).await =>
                 {
                     None
                 }
@@ -426,7 +428,8 @@ impl Reader {
             }
             Ok(()) => {
                 progress.is_full |= got.is_empty() && is_limited;
-                progress.add(Ok(with_records(&partition, &item, got)));
+                let run = self.context.pinned().lend(got);
+                progress.add(Ok(with_records(&partition, &item, run)));
             }
             Err(error)
                 if error.shortage().is_none()

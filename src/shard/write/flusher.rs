@@ -17,6 +17,7 @@ use crate::hosted::list::PartitionList;
 use crate::hosted::partition::HostedPartition;
 use crate::hosted::places::ListKind;
 use crate::write::activity::Activity;
+use crate::write::append_memory::AppendMemory;
 use crate::write::caching::Caching;
 use crate::write::journal::Journal;
 use crate::write::queue::WriteQueue;
@@ -42,6 +43,7 @@ pub struct Flusher {
     segments: Rc<SegmentWriter>,
     syncer: Rc<Syncer>,
     activity: Rc<Activity>,
+    memory: AppendMemory,
     /// Partitions whose newest bytes wait for a journal block or for write-back memory, oldest first.
     unjournaled: PartitionList,
     /// Partitions with write caching whose newest bytes wait for memory or for a shorter backlog, oldest first.
@@ -65,7 +67,13 @@ impl Flusher {
     pub fn new(context: &Rc<ShardContext>, parts: FlusherParts) -> Rc<Self> {
         let block_bytes_max = parts.journal.as_ref().map(|it| it.ring().block_bytes_max());
         let entry_bytes_max = block_bytes_max.map_or(u64::MAX, |bytes| bytes as u64 / 2);
+        let share = context.memory();
         Rc::new(Self {
+            memory: AppendMemory::new(
+                &parts.write_back,
+                share.write_back_bytes,
+                share.request_bytes,
+            ),
             context: context.clone(),
             queue: parts.queue,
             journal: parts.journal,
@@ -78,6 +86,10 @@ impl Flusher {
             uncached: PartitionList::new(ListKind::Uncached),
             entry_bytes_max,
         })
+    }
+
+    pub(super) fn memory(&self) -> &AppendMemory {
+        &self.memory
     }
 
     /// The partition has something to write.
@@ -106,6 +118,7 @@ impl Flusher {
             self.journal_waiting();
             self.cache_waiting();
             self.start_background_writes();
+            self.memory.on_counted();
         }
     }
 

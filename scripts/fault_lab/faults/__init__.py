@@ -1,0 +1,14 @@
+"""The faults. Each is a function that injects the fault, lets it last, and lifts it. The first line of its docstring describes it."""
+
+from collections.abc import Callable
+
+from ..rounds import Round
+from . import damage, devices, full_disks, links, moves, processes, resources
+
+Fault = Callable[[Round], None]
+
+FAULTS: dict[str, Fault] = {
+    fault.__name__.replace("_", "-"): fault
+    for module in (processes, links, devices, damage, full_disks, resources, moves)
+    for fault in module.FAULTS
+}

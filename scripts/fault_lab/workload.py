@@ -1,0 +1,278 @@
+"""The clients of one round, as a process of its own, so that the lab can kill them whatever they wait for.
+
+    python -m fault_lab.workload BOOTSTRAP NAME SEED
+
+Events go to stdout, pickled. At the end of stdin the producers finish their work and send None, and the consumers continue.
+"""
+
+import contextlib
+import itertools
+import os
+import pickle
+import random
+import struct
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import NamedTuple
+
+from confluent_kafka import Consumer, KafkaException, TopicPartition
+
+from .history import (
+    Assignment,
+    ClientFailure,
+    Commit,
+    CommittedOffset,
+    Event,
+    Partition,
+    Poll,
+    Record,
+    Topic,
+    Transaction,
+    TransactionEnd,
+    digest,
+)
+from .writer import CLIENT_CONFIG, CLIENT_ERRORS, SOCKET_TIMEOUT_S, Config, Writer, id_of
+
+TICK_S = 0.25
+RECORDS_PER_TICK = 3
+# The producer skips a partition that has this many unacknowledged records.
+IN_FLIGHT_MAX = 30
+KEY_COUNT = 60
+# Large enough to bypass the journal.
+LARGE_BYTES = 30_000
+TRANSACTION_PAUSE_S = 1.0
+TRANSACTION_TIMEOUT_S = 10
+COMMIT_INTERVAL_S = 1.0
+REJOIN_INTERVAL_S = 20.0
+# A request that took longer may have been repeated, and its first attempt may still arrive. Kafka's protocol fences no such
+# OffsetCommit, and its classic transaction protocol no such EndTxn.
+UNREPEATED_S = SOCKET_TIMEOUT_S / 2
+
+
+class Topics(NamedTuple):
+    plain: Topic
+    compacted: Topic
+    synced: Topic
+    expiring: Topic
+
+    @classmethod
+    def named(cls, name: str) -> "Topics":
+        compaction = {"cleanup.policy": "compact", "segment.ms": 4000, "delete.retention.ms": 3000, "min.cleanable.dirty.ratio": 0.01}
+        return cls(
+            Topic(f"{name}-plain", 4, {"segment.ms": 15_000}),
+            Topic(f"{name}-compacted", 2, compaction),
+            Topic(f"{name}-synced", 1, {"flush.messages": 1}),
+            Topic(f"{name}-expiring", 1, {"retention.ms": 20_000, "segment.ms": 4000}),
+        )
+
+    @property
+    def partitions(self) -> list[Partition]:
+        return [partition for topic in self for partition in topic.partitions]
+
+    @property
+    def offsets_partition(self) -> Partition:
+        """The partition for which transactions commit offsets."""
+        return self.plain.partitions[0]
+
+
+class Workload:
+    def __init__(self, bootstrap: str, name: str, seed: str) -> None:
+        self.bootstrap, self.name, self.seed, self.topics = bootstrap, name, seed, Topics.named(name)
+        self.finishing = threading.Event()
+        self._output_lock = threading.Lock()
+
+    def record(self, event: Event | None) -> None:
+        with self._output_lock:
+            try:
+                sys.stdout.buffer.write(pickle.dumps(event))
+                sys.stdout.buffer.flush()
+            except BrokenPipeError:
+                os._exit(1)
+
+    def produce(self) -> None:
+        choices = random.Random(f"{self.seed} produce")
+        writer = Writer("plain", self.bootstrap, self.record, {"message.timeout.ms": 0})
+        # A compacted topic rejects a record without a key.
+        invalid = Writer("invalid", self.bootstrap, self.record, {"enable.idempotence": False, "message.timeout.ms": 5000})
+        compacted = self.topics.compacted.partitions
+        while not self.finishing.is_set():
+            for partition in self.topics.partitions:
+                for _ in range(RECORDS_PER_TICK if writer.in_flight[partition] < IN_FLIGHT_MAX else 0):
+                    padding = choices.randbytes(LARGE_BYTES if choices.random() < 0.005 else choices.randrange(200))
+                    if partition in compacted:
+                        writer.send(partition, shared_key(choices), None if choices.random() < 0.25 else padding)
+                    else:
+                        writer.send(partition, None, padding)
+            if choices.random() < 0.05:
+                invalid.send(compacted[0], None)
+            invalid.producer.poll(0)
+            tick_end_s = time.monotonic() + TICK_S
+            writer.producer.flush(TICK_S)
+            time.sleep(max(0, tick_end_s - time.monotonic()))
+        writer.producer.flush()
+
+    def transact(self, number: int) -> None:
+        choices, name = random.Random(f"{self.seed} transact {number}"), f"{self.name}-transactions-{number}"
+        consumer = Consumer({"group.id": name, "log_level": 0})
+        group_metadata = consumer.consumer_group_metadata()
+        consumer.close()
+        config: Config = {"transactional.id": name, "transaction.timeout.ms": TRANSACTION_TIMEOUT_S * 1000}
+        offsets = itertools.count(1)
+        for incarnation in itertools.count():
+            writer = Writer(f"transactional{number}.{incarnation}", self.bootstrap, self.record, config)
+            # After any trouble, a new producer fences the old one and has the coordinator finish its transaction.
+            with contextlib.suppress(*CLIENT_ERRORS):
+                writer.producer.init_transactions(TRANSACTION_TIMEOUT_S)
+                while not self.finishing.is_set():
+                    began_s = time.monotonic()
+                    self.run_transaction(
+                        writer, Transaction(f"{name}.{(offset := next(offsets))}", 3, began_s, name, offset), group_metadata, choices
+                    )
+                    if time.monotonic() - began_s > UNREPEATED_S:
+                        break
+                    self.finishing.wait(choices.uniform(0, TRANSACTION_PAUSE_S))
+            if self.finishing.wait(TICK_S):
+                return
+            with contextlib.suppress(*CLIENT_ERRORS):
+                writer.producer.purge()
+
+    def run_transaction(self, writer: Writer, transaction: Transaction, group_metadata: object, choices: random.Random) -> None:
+        commits = choices.random() < 0.7
+        self.record(transaction)
+        if not commits:
+            self.record(TransactionEnd(transaction.id, False, time.monotonic()))
+        writer.producer.begin_transaction()
+        for partition in choices.sample(self.topics.plain.partitions, transaction.record_count - 1):
+            writer.send(partition, None, b"", transaction.id)
+        # Compaction must keep a committed record, so that a missing one shows. An aborted record must replace no other.
+        key = transaction.id.encode() if commits else shared_key(choices)
+        writer.send(choices.choice(self.topics.compacted.partitions), key, b"", transaction.id)
+        offset = TopicPartition(*self.topics.offsets_partition, transaction.group_offset)
+        writer.producer.send_offsets_to_transaction([offset], group_metadata, TRANSACTION_TIMEOUT_S)
+        writer.producer.flush(TRANSACTION_TIMEOUT_S)
+        # Faults should also hit open transactions.
+        time.sleep(choices.uniform(0, TICK_S))
+        if commits:
+            writer.producer.commit_transaction(TRANSACTION_TIMEOUT_S)
+            self.record(TransactionEnd(transaction.id, True, time.monotonic()))
+        else:
+            writer.producer.abort_transaction(TRANSACTION_TIMEOUT_S)
+
+    def start(self, target: Callable[[], None]) -> threading.Thread:
+        def run() -> None:
+            try:
+                target()
+            except Exception as error:
+                self.record(ClientFailure(f"a client failed: {error.__cause__ or error!r}"))
+
+        thread = threading.Thread(target=run, daemon=True)
+        thread.start()
+        return thread
+
+    def run(self) -> None:
+        producers = [self.start(target) for target in (self.produce, lambda: self.transact(1), lambda: self.transact(2))]
+        members = [self.start(Member(self, name, rejoins).run) for name, rejoins in (("steady", False), ("rejoining", True))]
+        sys.stdin.read()
+        self.finishing.set()
+        for thread in producers:
+            thread.join()
+        self.record(None)
+        for thread in members:
+            thread.join()
+
+
+class Member:
+    """A read_committed consumer in the round's group. Before each commit, it reads the committed offsets back."""
+
+    def __init__(self, workload: Workload, name: str, rejoins: bool) -> None:
+        self._workload, self._name, self._rejoins = workload, name, rejoins
+        self._group = f"{workload.name}-group"
+        self._assignment_count = 0
+        self._positions: dict[Partition, int] = {}
+        self._consumer = Consumer(
+            {
+                **CLIENT_CONFIG,
+                "bootstrap.servers": workload.bootstrap,
+                "group.id": self._group,
+                "auto.offset.reset": "earliest",
+                "enable.auto.commit": False,
+                "isolation.level": "read_committed",
+                "check.crcs": True,
+                "session.timeout.ms": 6000,
+                "heartbeat.interval.ms": 1000,
+                # Fewer and larger fetches keep the load light.
+                "fetch.min.bytes": 100_000,
+                "fetch.wait.max.ms": 400,
+            }
+        )
+
+    def _subscribe(self) -> None:
+        topics = self._workload.topics
+        names = [topic.name for topic in (topics.plain, topics.compacted, topics.synced)]
+        self._consumer.subscribe(names, on_assign=self._on_assign, on_revoke=lambda *_: self._positions.clear())
+
+    def _on_assign(self, consumer: Consumer, assigned: list[TopicPartition]) -> None:
+        self._assignment_count += 1
+        self._positions.clear()
+        # librdkafka shows the generation only in its serialized group metadata.
+        metadata = consumer.consumer_group_metadata()
+        assert isinstance(metadata, bytes) and metadata.startswith(b"CGMDv2:")
+        (generation,) = struct.unpack_from("=i", metadata, len(b"CGMDv2:"))
+        if generation >= 0:
+            partitions = [Partition(partition.topic, partition.partition) for partition in assigned]
+            self._workload.record(Assignment(self._group, generation, self._name, partitions))
+
+    def _poll(self) -> None:
+        time.sleep(TICK_S)
+        # One record at a time, because a rebalance within `consume` would mix two assignments.
+        while message := self._consumer.poll(0):
+            if error := message.error():
+                if error.fatal():
+                    raise KafkaException(error)
+                continue
+            topic, number, offset, key, value = message.topic(), message.partition(), message.offset(), message.key(), message.value()
+            assert topic is not None and number is not None and offset is not None
+            header = dict(message.headers() or []).get("id")
+            assert not isinstance(header, str)
+            record = Record(offset, id_of(value, header), digest(key, value))
+            self._workload.record(Poll(f"{self._name}.{self._assignment_count}", Partition(topic, number), record, time.monotonic()))
+            self._positions[Partition(topic, number)] = offset + 1
+
+    def _commit(self) -> None:
+        record, positions, began_s = self._workload.record, dict(self._positions), time.monotonic()
+        for read in self._consumer.committed([TopicPartition(*partition) for partition in positions], SOCKET_TIMEOUT_S):
+            if not read.error:
+                record(CommittedOffset(self._group, Partition(read.topic, read.partition), read.offset, began_s, time.monotonic()))
+        began_s = time.monotonic()
+        for partition, offset in positions.items():
+            record(Commit(self._group, partition, offset, began_s))
+        offsets = [TopicPartition(*partition, offset) for partition, offset in positions.items()]
+        for result in self._consumer.commit(offsets=offsets, asynchronous=False):
+            if not result.error and (acked_s := time.monotonic()) - began_s < UNREPEATED_S:
+                record(Commit(self._group, Partition(result.topic, result.partition), result.offset, began_s, acked_s))
+
+    def run(self) -> None:
+        self._subscribe()
+        committed_s = joined_s = time.monotonic()
+        while True:
+            self._poll()
+            if self._positions and time.monotonic() > committed_s + COMMIT_INTERVAL_S:
+                with contextlib.suppress(KafkaException):
+                    self._commit()
+                committed_s = time.monotonic()
+            if self._rejoins and self._positions and time.monotonic() > joined_s + REJOIN_INTERVAL_S:
+                self._consumer.unsubscribe()
+                self._poll()
+                self._subscribe()
+                joined_s = time.monotonic()
+
+
+def shared_key(choices: random.Random) -> bytes:
+    # Skewed, so that some keys stay deleted for longer than their tombstones last.
+    return b"key-%d" % (KEY_COUNT * choices.random() ** 3)
+
+
+if __name__ == "__main__":
+    Workload(*sys.argv[1:]).run()

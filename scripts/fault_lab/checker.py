@@ -205,9 +205,18 @@ class Checker:
             if (count := bisect.bisect_left(by_time, (send.began_s,))) and offset <= highest[count - 1]:
                 yield Anomaly("stale-ack", send.id, f"{send.id} got {partition}@{offset} after {highest[count - 1]} was acknowledged")
 
+    def readable_throughout(self, partition: Partition) -> dict[int, str]:
+        """The ids of the stored records, by offset, without those that another replica's cleaner may have removed."""
+        stored = {record.offset: record.id for replica in self.replicas_of[partition] for record in replica.records}
+        if not self.history.topics[partition.topic].is_compacted:
+            return stored
+        newest = {send.key: send for send in self.sends_to[partition] if not self.has_failed(send)}
+        kept = {send.id for send in newest.values() if not send.is_tombstone}
+        return {offset: record_id for offset, record_id in stored.items() if record_id in kept}
+
     def poll_order(self, partition: Partition) -> Iterator[Anomaly]:
         polls = self.polls_of[partition]
-        stored = {record.offset: record.id for replica in self.replicas_of[partition] for record in replica.records}
+        stored = self.readable_throughout(partition)
         offsets = sorted(stored)
         positions: dict[str, int] = {}
         for poll in polls:

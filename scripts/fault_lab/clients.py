@@ -16,14 +16,16 @@ from .rig import Rig
 class Clients:
     def __init__(self, rig: Rig, name: str, seed: str, history: History) -> None:
         self.has_finished = False
-        self._process = subprocess.Popen(
-            [sys.executable, "-m", "fault_lab.workload", rig.bootstrap, name, seed],
-            cwd=pathlib.Path(__file__).parent.parent,
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            env=rig.claim.environment,
-            start_new_session=True,
-        )
+        with rig.clients_log.open("w") as log:
+            self._process = subprocess.Popen(
+                [sys.executable, "-m", "fault_lab.workload", rig.bootstrap, name, seed],
+                cwd=pathlib.Path(__file__).parent.parent,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE,
+                stderr=log,
+                env=rig.claim.environment,
+                start_new_session=True,
+            )
         self._collector = threading.Thread(target=self._collect, args=[history], daemon=True)
         self._collector.start()
 
@@ -41,6 +43,9 @@ class Clients:
         self._process.send_signal(signal.SIGSTOP)
         yield
         self._process.send_signal(signal.SIGCONT)
+
+    def log_stacks(self) -> None:
+        self._process.send_signal(signal.SIGUSR1)
 
     def finish_producing(self) -> None:
         assert self._process.stdin

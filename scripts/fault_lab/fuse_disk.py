@@ -73,6 +73,8 @@ class Device:
 
     def write(self, position: int, content: bytes) -> None:
         self._begin("write", len(content))
+        if "record write" in self._errors and RECORD_MARK in content:
+            self._begin("record write", 0)
         if self._next_record_write and RECORD_MARK in content:
             position, content = self._spoil(position, content)
         self._cache.append((position, os.pread(self._image, len(content), position), content))
@@ -111,6 +113,7 @@ class Device:
         """Changes nothing."""
 
     def fail(self, operations: list[str], code: int) -> None:
+        """The operations are `read`, `write`, `flush`, and `record write` for only the writes that contain records."""
         self._errors = dict.fromkeys(operations, code)
 
     def throttle(self, bytes_per_s: int) -> None:

@@ -48,12 +48,16 @@ def of_partition(partition: Partition, fields: bytes) -> bytes:
     return bytes(array([string(partition.topic) + array([int32(partition.number) + fields])]))
 
 
-def expect_success(answer: Any, partition: Partition) -> None:
+def error_in(answer: Any) -> int:
     """Reads a response's list of one topic up to the error code of its one partition."""
     if answer.int32() != 1:
-        raise BrokerRefusal(f"no answer for {partition}")
+        raise BrokerRefusal("the response has no topic")
     answer.string()
-    if error := answer.take(">iih")[2]:
+    return int(answer.take(">iih")[2])
+
+
+def expect_success(answer: Any, partition: Partition) -> None:
+    if error := error_in(answer):
         raise BrokerRefusal(f"error {error} for {partition}")
 
 
@@ -102,7 +106,6 @@ def bulk_batch(size_bytes: int) -> bytes:
     return struct.pack(">qiibI", 0, 9 + len(covered), -1, 2, crc32c.crc32c(covered)) + covered
 
 
-def produce_body(topic: str, partition_count: int, batch: bytes, timeout_ms: int) -> bytes:
-    """Produce version 7 with acks=all, and the batch for each partition."""
-    partitions = array(int32(number) + int32(len(batch)) + batch for number in range(partition_count))
-    return bytes(string(None) + struct.pack(">hi", -1, timeout_ms) + array([string(topic) + partitions]))
+def produce_body(partition: Partition, batch: bytes, timeout_ms: int) -> bytes:
+    """Produce version 7 with acks=all."""
+    return bytes(string(None) + struct.pack(">hi", -1, timeout_ms) + of_partition(partition, int32(len(batch)) + batch))

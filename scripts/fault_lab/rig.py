@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 import uuid
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 
 from bench.memory_limit import write_launcher
 from harness.local_cluster import LocalCluster
@@ -45,6 +45,7 @@ CONFIGS = [
 class Rig:
     def __init__(self, binary: pathlib.Path, claim: machine.Claim, undo: contextlib.ExitStack) -> None:
         self.binary, self.claim, self.folder = binary, claim, claim.folder
+        self.clients_log = self.folder / "clients.log"
         self.network = network.Network(self.folder, BROKERS, undo)
         self.disks = {broker: Disk(claim, self.folder / f"node-{broker}") for broker in BROKERS}
         self.memory = {broker: claim.create_group(broker) for broker in BROKERS}
@@ -192,6 +193,16 @@ class Rig:
                 "no-recovery", f"'corelog {' '.join(map(str, arguments))}' failed for {RECOVERY_BOUND_S} s: {output[:600]}"
             )
         return attempts[-1].stdout
+
+    @contextlib.contextmanager
+    def configured(self, name: str, value: object, brokers: Sequence[int] = BROKERS) -> Iterator[None]:
+        """Sets a dynamic config. When the context ends, all brokers must be able to become healthy."""
+        for broker in brokers:
+            self.command("config", "alter", "--broker", broker, "--set", f"{name}={value}")
+        yield
+        self.await_health()
+        for broker in brokers:
+            self.command("config", "alter", "--broker", broker, "--unset", name)
 
     def await_health(self) -> None:
         for broker in BROKERS:

@@ -98,6 +98,8 @@ class Round:
         self.history.add(demand)
         if missing := checker.stalled(self.history, demand):
             self.notes.append(f"NO PROGRESS within {bound_s} s")
+            self.clients.log_stacks()
+            self.rig.sleep(0.5)
         return missing
 
     def require_progress(self) -> None:

@@ -1,6 +1,8 @@
 """A whole run: rounds until the time is up. After a round with an anomaly, the next one gets a new cluster."""
 
 import contextlib
+import itertools
+import math
 import os
 import pathlib
 import random
@@ -26,12 +28,13 @@ def schedule(names: list[str], seed: int) -> Iterator[str]:
 
 
 class Session:
-    def __init__(self, report: Report, output: pathlib.Path, duration_s: float, faults: Iterator[str]) -> None:
-        self._report, self._output, self._faults = report, output, faults
+    def __init__(self, report: Report, output: pathlib.Path, duration_s: float, faults: Iterator[str], fault_count: int | None) -> None:
+        self._report, self._output, self._faults = report, output, itertools.islice(faults, fault_count)
+        self._fault_count = fault_count or math.inf
         self._began_s = time.monotonic()
         self._duration_s = duration_s
         self._round_number = 0
-        self._next_fault = next(faults, None)
+        self._next_fault = next(self._faults, None)
 
     @property
     def _elapsed_s(self) -> float:
@@ -44,7 +47,8 @@ class Session:
     @contextlib.contextmanager
     def _step(self, name: str, is_fault: bool = False) -> Iterator[Step]:
         step = Step(round(self._elapsed_s, 1), self._round_number, name, is_fault)
-        print(f"[{min(step.at_s / self._duration_s, 1):4.0%}]{step.heading()}", end="", flush=True)
+        done = max(step.at_s / self._duration_s, sum(earlier.is_fault for earlier in self._report.timeline) / self._fault_count)
+        print(f"[{min(done, 1):4.0%}]{step.heading()}", end="", flush=True)
         try:
             yield step
         except ClusterFailure as failure:
@@ -111,7 +115,8 @@ class Session:
     def _keep_logs(self, assembled: rig.Rig) -> None:
         folder = self._output / f"round-{self._round_number}"
         folder.mkdir(exist_ok=True)
-        for broker in rig.BROKERS:
-            with contextlib.suppress(FileNotFoundError), assembled.log(broker).open("rb") as log:
+        logs = {"clients.log": assembled.clients_log} | {f"{broker}-broker.log": assembled.log(broker) for broker in rig.BROKERS}
+        for name, path in logs.items():
+            with contextlib.suppress(FileNotFoundError), path.open("rb") as log:
                 log.seek(max(0, os.fstat(log.fileno()).st_size - LOG_BYTES_MAX))
-                (folder / f"{broker}-broker.log").write_bytes(log.read())
+                (folder / name).write_bytes(log.read())

@@ -3,18 +3,22 @@
     python -m fault_lab.workload BOOTSTRAP NAME SEED
 
 Events go to stdout, pickled. At the end of stdin the producers finish their work and send None, and the consumers continue.
+Errors that the clients recover from go to stderr, and so do the stacks of all threads after SIGUSR1.
 """
 
 import contextlib
+import faulthandler
+import functools
 import itertools
 import os
 import pickle
 import random
+import signal
 import struct
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import NamedTuple
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
@@ -44,6 +48,8 @@ KEY_COUNT = 60
 LARGE_BYTES = 30_000
 TRANSACTION_PAUSE_S = 1.0
 TRANSACTION_TIMEOUT_S = 10
+# librdkafka can block past its timeouts: see docs/transactions.md.
+BLOCKED_S = 15
 COMMIT_INTERVAL_S = 1.0
 REJOIN_INTERVAL_S = 20.0
 # A request that took longer may have been repeated, and its first attempt may still arrive. Kafka's protocol fences no such
@@ -113,53 +119,6 @@ class Workload:
             time.sleep(max(0, tick_end_s - time.monotonic()))
         writer.producer.flush()
 
-    def transact(self, number: int) -> None:
-        choices, name = random.Random(f"{self.seed} transact {number}"), f"{self.name}-transactions-{number}"
-        consumer = Consumer({"group.id": name, "log_level": 0})
-        group_metadata = consumer.consumer_group_metadata()
-        consumer.close()
-        config: Config = {"transactional.id": name, "transaction.timeout.ms": TRANSACTION_TIMEOUT_S * 1000}
-        offsets = itertools.count(1)
-        for incarnation in itertools.count():
-            writer = Writer(f"transactional{number}.{incarnation}", self.bootstrap, self.record, config)
-            # After any trouble, a new producer fences the old one and has the coordinator finish its transaction.
-            with contextlib.suppress(*CLIENT_ERRORS):
-                writer.producer.init_transactions(TRANSACTION_TIMEOUT_S)
-                while not self.finishing.is_set():
-                    began_s = time.monotonic()
-                    self.run_transaction(
-                        writer, Transaction(f"{name}.{(offset := next(offsets))}", 3, began_s, name, offset), group_metadata, choices
-                    )
-                    if time.monotonic() - began_s > UNREPEATED_S:
-                        break
-                    self.finishing.wait(choices.uniform(0, TRANSACTION_PAUSE_S))
-            if self.finishing.wait(TICK_S):
-                return
-            with contextlib.suppress(*CLIENT_ERRORS):
-                writer.producer.purge()
-
-    def run_transaction(self, writer: Writer, transaction: Transaction, group_metadata: object, choices: random.Random) -> None:
-        commits = choices.random() < 0.7
-        self.record(transaction)
-        if not commits:
-            self.record(TransactionEnd(transaction.id, False, time.monotonic()))
-        writer.producer.begin_transaction()
-        for partition in choices.sample(self.topics.plain.partitions, transaction.record_count - 1):
-            writer.send(partition, None, b"", transaction.id)
-        # Compaction must keep a committed record, so that a missing one shows. An aborted record must replace no other.
-        key = transaction.id.encode() if commits else shared_key(choices)
-        writer.send(choices.choice(self.topics.compacted.partitions), key, b"", transaction.id)
-        offset = TopicPartition(*self.topics.offsets_partition, transaction.group_offset)
-        writer.producer.send_offsets_to_transaction([offset], group_metadata, TRANSACTION_TIMEOUT_S)
-        writer.producer.flush(TRANSACTION_TIMEOUT_S)
-        # Faults should also hit open transactions.
-        time.sleep(choices.uniform(0, TICK_S))
-        if commits:
-            writer.producer.commit_transaction(TRANSACTION_TIMEOUT_S)
-            self.record(TransactionEnd(transaction.id, True, time.monotonic()))
-        else:
-            writer.producer.abort_transaction(TRANSACTION_TIMEOUT_S)
-
     def start(self, target: Callable[[], None]) -> threading.Thread:
         def run() -> None:
             try:
@@ -172,7 +131,7 @@ class Workload:
         return thread
 
     def run(self) -> None:
-        producers = [self.start(target) for target in (self.produce, lambda: self.transact(1), lambda: self.transact(2))]
+        producers = [self.start(target) for target in (self.produce, Transactor(self, 1).run, Transactor(self, 2).run)]
         members = [self.start(Member(self, name, rejoins).run) for name, rejoins in (("steady", False), ("rejoining", True))]
         sys.stdin.read()
         self.finishing.set()
@@ -181,6 +140,70 @@ class Workload:
         self.record(None)
         for thread in members:
             thread.join()
+
+
+class Transactor:
+    """The producers of one transactional id. After any trouble, a new producer fences the old one, which ends its transaction."""
+
+    def __init__(self, workload: Workload, number: int) -> None:
+        self._workload, self._number = workload, number
+        self._name = f"{workload.name}-transactions-{number}"
+        self._choices = random.Random(f"{workload.seed} transact {number}")
+        self._offsets = itertools.count(1)
+        self._incarnation = 0
+        self._active_s = time.monotonic()
+        with contextlib.closing(Consumer({"group.id": self._name, "log_level": 0})) as consumer:
+            self._group_metadata = consumer.consumer_group_metadata()
+
+    def run(self) -> None:
+        while not self._workload.finishing.wait(TICK_S):
+            self._active_s = time.monotonic()
+            thread = self._workload.start(functools.partial(self._run_producer, self._incarnation))
+            while thread.is_alive() and time.monotonic() < self._active_s + BLOCKED_S:
+                thread.join(1)
+            if thread.is_alive():
+                log(self._name, "the producer is blocked, and is replaced")
+                faulthandler.dump_traceback()
+            self._incarnation += 1
+
+    def _run_producer(self, incarnation: int) -> None:
+        workload = self._workload
+        config: Config = {"transactional.id": self._name, "transaction.timeout.ms": TRANSACTION_TIMEOUT_S * 1000}
+        writer = Writer(f"transactional{self._number}.{incarnation}", workload.bootstrap, workload.record, config)
+        with logging_errors(writer.name):
+            writer.producer.init_transactions(TRANSACTION_TIMEOUT_S)
+            while incarnation == self._incarnation and not workload.finishing.is_set():
+                began_s = self._active_s = time.monotonic()
+                offset = next(self._offsets)
+                self._transact(writer, Transaction(f"{self._name}.{offset}", 3, began_s, self._name, offset))
+                if time.monotonic() - began_s > UNREPEATED_S:
+                    break
+                workload.finishing.wait(self._choices.uniform(0, TRANSACTION_PAUSE_S))
+        with logging_errors(writer.name):
+            writer.producer.purge()
+
+    def _transact(self, writer: Writer, transaction: Transaction) -> None:
+        record, topics, choices = self._workload.record, self._workload.topics, self._choices
+        commits = choices.random() < 0.7
+        record(transaction)
+        if not commits:
+            record(TransactionEnd(transaction.id, False, time.monotonic()))
+        writer.producer.begin_transaction()
+        for partition in choices.sample(topics.plain.partitions, transaction.record_count - 1):
+            writer.send(partition, None, b"", transaction.id)
+        # Compaction must keep a committed record, so that a missing one shows. An aborted record must replace no other.
+        key = transaction.id.encode() if commits else shared_key(choices)
+        writer.send(choices.choice(topics.compacted.partitions), key, b"", transaction.id)
+        offset = TopicPartition(*topics.offsets_partition, transaction.group_offset)
+        writer.producer.send_offsets_to_transaction([offset], self._group_metadata, TRANSACTION_TIMEOUT_S)
+        writer.producer.flush(TRANSACTION_TIMEOUT_S)
+        # Faults should also hit open transactions.
+        time.sleep(choices.uniform(0, TICK_S))
+        if commits:
+            writer.producer.commit_transaction(TRANSACTION_TIMEOUT_S)
+            record(TransactionEnd(transaction.id, True, time.monotonic()))
+        else:
+            writer.producer.abort_transaction(TRANSACTION_TIMEOUT_S)
 
 
 class Member:
@@ -259,7 +282,7 @@ class Member:
         while True:
             self._poll()
             if self._positions and time.monotonic() > committed_s + COMMIT_INTERVAL_S:
-                with contextlib.suppress(KafkaException):
+                with logging_errors(self._name):
                     self._commit()
                 committed_s = time.monotonic()
             if self._rejoins and self._positions and time.monotonic() > joined_s + REJOIN_INTERVAL_S:
@@ -269,10 +292,23 @@ class Member:
                 joined_s = time.monotonic()
 
 
+def log(client: str, message: object) -> None:
+    print(time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime()), client, message, file=sys.stderr)
+
+
+@contextlib.contextmanager
+def logging_errors(client: str) -> Iterator[None]:
+    try:
+        yield
+    except CLIENT_ERRORS as error:
+        log(client, error.__cause__ or error)
+
+
 def shared_key(choices: random.Random) -> bytes:
     # Skewed, so that some keys stay deleted for longer than their tombstones last.
     return b"key-%d" % (KEY_COUNT * choices.random() ** 3)
 
 
 if __name__ == "__main__":
+    faulthandler.register(signal.SIGUSR1)
     Workload(*sys.argv[1:]).run()

@@ -49,7 +49,7 @@ def test_every_fault_loses_nothing_and_stops_nothing(optimized_binary, folder):
 
 def interrupt_with_a_frozen_disk(binary, folder, number):
     """Returns the lab's claim and its exit code."""
-    with subprocess.Popen(lab_command(binary, folder, "--faults", "hung-disk"), stdout=subprocess.PIPE) as process:
+    with subprocess.Popen(lab_command(binary, folder, "--faults", "hung-disk-during-moves"), stdout=subprocess.PIPE) as process:
         output = b""
         while b"hung-disk" not in output:
             output += (more := process.stdout.read1())

@@ -41,6 +41,16 @@ def failing(lab: Round, broker: int, operations: list[str], code: int = errno.EI
 
 def hung_disk(lab: Round) -> None:
     """fsfreeze of a leader's disk"""
+    # A move or a shrinking ISR would block the broker on its metadata log. It would then be fenced without noticing the hang.
+    with lab.administrator.without_moves(), lab.rig.configured("replica.lag.time.max.ms", 600_000):
+        broker = lab.pick_busy()
+        lab.rig.disks[broker].mount.freeze()
+        lab.hold(broker)
+        lab.rig.disks[broker].mount.thaw()
+
+
+def hung_disk_during_moves(lab: Round) -> None:
+    """fsfreeze of a leader's disk while the metadata changes"""
     broker = lab.pick_busy()
     lab.rig.disks[broker].mount.freeze()
     lab.hold(broker)
@@ -126,6 +136,7 @@ def power_cut_all(lab: Round) -> None:
 
 FAULTS = [
     hung_disk,
+    hung_disk_during_moves,
     slow_disk,
     io_errors,
     sync_errors,

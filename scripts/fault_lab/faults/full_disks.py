@@ -30,7 +30,12 @@ def full_disk(lab: Round) -> None:
 def full_disk_power_cut(lab: Round) -> None:
     """a broker with a full disk loses power, and must start on that disk"""
     broker = lab.pick_busy()
-    fill(lab, [broker])
+    # The power cut then also takes what the start has written and not synced.
+    lab.rig.kill(broker)
+    lab.rig.start(broker)
+    lab.rig.await_health()
+    if lab.choices.random() < 0.5:
+        fill(lab, [broker])
     cut_power(lab, broker)
     lab.rig.disks[broker].fill()
     lab.rig.start(broker)
@@ -42,19 +47,21 @@ def full_disk_power_cut(lab: Round) -> None:
 def two_full_followers(lab: Round) -> None:
     """two followers' disks are full until one of the runbook's remedies frees space, without a restart"""
     _, *followers = replicas = lab.pick(3)
-    with lab.administrator.without_moves(), lab.own_topic(replicas, {"segment.bytes": 8 << 20}) as topic:
+    remedy = lab.choices.choice(["retention.ms", "retention.bytes", "delete-records", "delete-topic"])
+    lab.notes.append(remedy)
+    # The hard case is one segment that also has uncommitted records, but retention.bytes never deletes a log's only segment.
+    configs: dict[str, object] = {"segment.bytes": 8 << 20} if remedy == "retention.bytes" else {}
+    with lab.administrator.without_moves(), lab.own_topic(replicas, configs) as topic:
         remedies: dict[str, list[object]] = {
             "retention.ms": ["config", "alter", "--topic", topic.name, "--set", "retention.ms=1000"],
             "retention.bytes": ["config", "alter", "--topic", topic.name, "--set", "retention.bytes=1000000"],
             "delete-records": ["topic", "delete-records", topic.name, "--before-offset", BULK_BATCH_COUNT, "--yes"],
             "delete-topic": ["topic", "delete", topic.name],
         }
-        remedy = lab.choices.choice(list(remedies))
-        lab.notes.append(remedy)
-        bulk.write(lab, topic, BULK_BATCH_BYTES, BULK_BATCH_COUNT)
+        bulk.write(lab, topic, [BULK_BATCH_BYTES] * BULK_BATCH_COUNT)
         fill(lab, followers, FOLLOWER_USAGE)
         # A follower leaves the ISR when it cannot write a record.
-        bulk.offer(lab, topic, BULK_BATCH_BYTES)
+        bulk.offer(lab, topic.partitions[0], BULK_BATCH_BYTES)
         lab.hold(*followers)
 
         def has_room() -> bool:

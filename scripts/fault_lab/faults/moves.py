@@ -37,7 +37,7 @@ def lagging_cleaner_move(lab: Round) -> None:
             script.write(b"newest")
             lab.rig.sleep(0.5)
         move = ("partition", "move", *script.partition, "--to", f"{lagging},{second},{new}")
-        lab.rig.command(*move, "--throttle", "300KB", "--yes", "--no-wait", done_if="in progress")
+        lab.rig.command(*move, "--throttle", "300KB", "--yes", "--no-wait", done_if="another operation is moving")
         folder = lab.rig.disks[new].data
 
         def has_started() -> bool:
@@ -59,12 +59,8 @@ def lagging_cleaner_move(lab: Round) -> None:
 @contextlib.contextmanager
 def self_healing(lab: Round) -> Iterator[None]:
     with lab.administrator.without_moves():
-        for broker in BROKERS:
-            lab.rig.command("config", "alter", "--broker", broker, "--set", "self.healing.enable=true")
-        yield
-        lab.rig.await_health()
-        for broker in BROKERS:
-            lab.rig.command("config", "alter", "--broker", broker, "--unset", "self.healing.enable")
+        with lab.rig.configured("self.healing.enable", "true"):
+            yield
         lab.administrator.await_moves()
         lab.rig.try_command("cluster", "rebalance", "--yes", "--no-wait")
 
@@ -77,7 +73,8 @@ def offline_directory(lab: Round) -> None:
     """a broker's log directory is offline; self-healing must replace its replicas, and new topics must avoid it"""
     with self_healing(lab):
         broker = lab.pick_busy()
-        with failing(lab, broker, ["read", "write"]):
+        # The metadata log stays writable, so the process continues.
+        with failing(lab, broker, ["record write"]):
             lab.hold(broker)
             if not lab.rig.wait(lambda: not has_replicas(lab, broker, list(lab.topics)), RECOVERY_BOUND_S, 1):
                 raise ClusterFailure("no-self-healing", f"the offline broker {broker} still has replicas after {RECOVERY_BOUND_S} s")

@@ -3,64 +3,85 @@
 import concurrent.futures
 import contextlib
 import os
+import pathlib
+import re
 import resource
 import socket
 import time
 
 from harness.group_wire import FETCH, PRODUCE, Wire
+from harness.replicated import REQUEST_TIMED_OUT
 
 from .. import requests
+from ..history import Partition
 from ..rig import MEMORY_BYTES
 from ..rounds import Round
 from . import bulk
 from .devices import SLOW_BYTES_PER_S
 
-FLOOD_S, FLOOD_CONNECTIONS, FLOOD_BATCH_BYTES, FLOOD_PIPELINE = 15, 8, 1_000_000, 8
+FLOOD_S, FLOOD_PARTITIONS, FLOOD_BATCH_BYTES, FLOOD_PIPELINE = 15, 8, 1_000_000, 8
+FLOOD_TIMEOUT_MS = 200
 # More than the broker's memory, and less than its disk.
 FLOOD_BYTES_MAX = 520_000_000
-STALLED_CONSUMERS, STALLED_PARTITIONS, STALLED_BATCH_BYTES = 9, 48, 60_000
-# The batches in one cache block of 1 MiB.
-BATCHES_PER_BLOCK = 18
+STALLED_CONSUMERS, STALLED_PARTITIONS = 9, 48
+# Each consumer fetches one small batch from each partition. All responses together fit into the broker's budget for responses, and a large
+# batch puts the next small one into another cache block of 1 MiB.
+FETCHED_BYTES, SPACER_BYTES = 16_000, 1_040_000
+LOW_MEMORY_BYTES = 256 << 20
+
+
+def note_memory(lab: Round, broker: int) -> None:
+    # A process that has just exited has no such line.
+    for kibibytes in re.findall(r"^VmHWM:\s+(\d+)", pathlib.Path(f"/proc/{lab.rig.cluster.pids[broker]}/status").read_text(), re.M):
+        lab.notes.append(f"peak {int(kibibytes) >> 10} MiB")
+
+
+def flood(address: str, partition: Partition) -> int:
+    """Returns the number of requests that timed out."""
+    body = requests.produce_body(partition, requests.bulk_batch(FLOOD_BATCH_BYTES), FLOOD_TIMEOUT_MS)
+    until_s, timed_out_count = time.monotonic() + FLOOD_S, 0
+    with contextlib.suppress(*requests.FAILURES), Wire(address, FLOOD_S) as wire:
+        while time.monotonic() < until_s and wire.sent < FLOOD_BYTES_MAX // FLOOD_PARTITIONS // FLOOD_BATCH_BYTES:
+            wire.send(PRODUCE, 7, body)
+            if wire.sent > FLOOD_PIPELINE:
+                timed_out_count += requests.error_in(wire.receive()) == REQUEST_TIMED_OUT
+    return timed_out_count
 
 
 def slow_disk_short_timeouts(lab: Round) -> None:
-    """producers with a timeout of 1 s flood a leader whose disk writes 2 MB/s"""
+    """producers with a timeout of 200 ms flood a leader whose disk writes 2 MB/s"""
     (broker,) = lab.pick(1)
-
-    def flood(body: bytes, until_s: float) -> None:
-        remaining_count = FLOOD_BYTES_MAX // FLOOD_CONNECTIONS // FLOOD_BATCH_BYTES
-        with contextlib.suppress(*requests.FAILURES), Wire(lab.rig.cluster.clients[broker], requests.TIMEOUT_S) as wire:
-            while time.monotonic() < until_s and wire.sent < remaining_count:
-                wire.send(PRODUCE, 7, body)
-                if wire.sent > FLOOD_PIPELINE:
-                    wire.receive()
-
-    with lab.administrator.without_moves(), lab.own_topic([broker]) as topic:
+    with lab.administrator.without_moves(), lab.own_topic([broker], partition_count=FLOOD_PARTITIONS) as topic:
         lab.rig.disks[broker].command("throttle", SLOW_BYTES_PER_S)
-        body = requests.produce_body(topic.name, 1, requests.bulk_batch(FLOOD_BATCH_BYTES), 1000)
-        with concurrent.futures.ThreadPoolExecutor(FLOOD_CONNECTIONS) as pool:
-            floods = [pool.submit(flood, body, time.monotonic() + FLOOD_S) for _ in range(FLOOD_CONNECTIONS)]
-            # The broker is overloaded and not failed, so only the partitions without it must continue.
-            lab.hold(broker, healthy_min=3)
-        for finished in floods:
-            finished.result()
+        pool = concurrent.futures.ThreadPoolExecutor(FLOOD_PARTITIONS)
+        floods = [pool.submit(flood, lab.rig.cluster.clients[broker], partition) for partition in topic.partitions]
+        pool.shutdown(wait=False)
+        # The broker is overloaded and not failed, so only the partitions without it must continue.
+        lab.hold(broker, healthy_min=3)
+        lab.rig.require("the flood ends", lambda: all(future.done() for future in floods))
+        lab.notes.append(f"{sum(future.result() for future in floods)} timeouts")
+        note_memory(lab, broker)
         lab.rig.disks[broker].command("throttle", 0)
 
 
 def stalled_consumers(lab: Round) -> None:
-    """nine consumers fetch 64 KiB from each of 48 partitions, each in other cache blocks, and never read the responses"""
+    """nine consumers fetch 16 kB from each of 48 partitions, each in other cache blocks, and never read the responses"""
     (broker,) = lab.pick(1)
     with lab.own_topic([broker], partition_count=STALLED_PARTITIONS) as topic, contextlib.ExitStack() as connections:
-        bulk.write(lab, topic, STALLED_BATCH_BYTES, STALLED_CONSUMERS * BATCHES_PER_BLOCK)
+        bulk.write(lab, topic, [FETCHED_BYTES, SPACER_BYTES] * STALLED_CONSUMERS)
+        # The consumers then read blocks from the disk.
+        lab.rig.stop(broker)
+        lab.rig.start(broker)
+        lab.rig.await_health()
         for consumer in range(STALLED_CONSUMERS):
-            offsets = [(number, consumer * BATCHES_PER_BLOCK) for number in range(STALLED_PARTITIONS)]
+            offsets = [(number, 2 * consumer) for number in range(STALLED_PARTITIONS)]
             with contextlib.suppress(*requests.FAILURES):
                 wire = connections.enter_context(Wire(lab.rig.cluster.clients[broker], requests.TIMEOUT_S))
                 wire.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-                # The kernel's send buffer can take a whole response.
-                for _ in range(2):
-                    wire.send(FETCH, 11, requests.fetch_body(topic.name, offsets, 64 << 10))
+                wire.send(FETCH, 11, requests.fetch_body(topic.name, offsets, FETCHED_BYTES))
             lab.rig.sleep(0.3)
+        lab.rig.sleep(2)
+        note_memory(lab, broker)
         lab.hold(broker)
 
 
@@ -76,10 +97,10 @@ def descriptor_limit(lab: Round) -> None:
 
 
 def memory_limit(lab: Round) -> None:
-    """one broker is killed, and starts again with half of its memory"""
+    """one broker is killed, and starts again with a lower memory limit"""
     broker = lab.pick_busy()
     lab.rig.kill(broker)
-    lab.rig.memory[broker].limit(MEMORY_BYTES // 2)
+    lab.rig.memory[broker].limit(LOW_MEMORY_BYTES)
     lab.rig.start(broker)
     lab.rig.await_health()
     lab.hold()

@@ -41,8 +41,12 @@ def failing(lab: Round, broker: int, operations: list[str], code: int = errno.EI
 
 def hung_disk(lab: Round) -> None:
     """fsfreeze of a leader's disk"""
-    # A move or a shrinking ISR would block the broker on its metadata log. It would then be fenced without noticing the hang.
-    with lab.administrator.without_moves(), lab.rig.configured("replica.lag.time.max.ms", 600_000):
+    # Any metadata change would block the broker on its metadata log. It would then be fenced without having noticed the hang.
+    with (
+        lab.administrator.without_moves(),
+        lab.rig.configured("replica.lag.time.max.ms", 600_000),
+        lab.rig.configured("auto.leader.rebalance.enable", "false"),
+    ):
         broker = lab.pick_busy()
         lab.rig.disks[broker].mount.freeze()
         lab.hold(broker)

@@ -19,7 +19,9 @@ from ..rounds import Round
 from . import bulk
 from .devices import SLOW_BYTES_PER_S
 
-FLOOD_S, FLOOD_PARTITIONS, FLOOD_BATCH_BYTES, FLOOD_PIPELINE = 15, 8, 1_000_000, 8
+FLOOD_S, FLOOD_CONNECTIONS, FLOOD_BATCH_BYTES, FLOOD_PIPELINE = 30, 8, 1_000_000, 8
+# Many, because each partition has a limit of its own.
+FLOOD_PARTITIONS = 64
 FLOOD_TIMEOUT_MS = 200
 # More than the broker's memory, and less than its disk.
 FLOOD_BYTES_MAX = 520_000_000
@@ -36,13 +38,13 @@ def note_memory(lab: Round, broker: int) -> None:
         lab.notes.append(f"peak {int(kibibytes) >> 10} MiB")
 
 
-def flood(address: str, partition: Partition) -> int:
+def flood(address: str, partitions: list[Partition]) -> int:
     """Returns the number of requests that timed out."""
-    body = requests.produce_body(partition, requests.bulk_batch(FLOOD_BATCH_BYTES), FLOOD_TIMEOUT_MS)
+    batch = requests.bulk_batch(FLOOD_BATCH_BYTES)
     until_s, timed_out_count = time.monotonic() + FLOOD_S, 0
     with contextlib.suppress(*requests.FAILURES), Wire(address, FLOOD_S) as wire:
-        while time.monotonic() < until_s and wire.sent < FLOOD_BYTES_MAX // FLOOD_PARTITIONS // FLOOD_BATCH_BYTES:
-            wire.send(PRODUCE, 7, body)
+        while time.monotonic() < until_s and wire.sent < FLOOD_BYTES_MAX // FLOOD_CONNECTIONS // FLOOD_BATCH_BYTES:
+            wire.send(PRODUCE, 7, requests.produce_body(partitions[wire.sent % len(partitions)], batch, FLOOD_TIMEOUT_MS))
             if wire.sent > FLOOD_PIPELINE:
                 timed_out_count += requests.error_in(wire.receive()) == REQUEST_TIMED_OUT
     return timed_out_count
@@ -50,11 +52,17 @@ def flood(address: str, partition: Partition) -> int:
 
 def slow_disk_short_timeouts(lab: Round) -> None:
     """producers with a timeout of 200 ms flood a leader whose disk writes 2 MB/s"""
-    (broker,) = lab.pick(1)
-    with lab.administrator.without_moves(), lab.own_topic([broker], partition_count=FLOOD_PARTITIONS) as topic:
+    broker, follower = lab.pick(2)
+    # Only requests that wait for a follower time out, so the follower must stay in the ISR.
+    with (
+        lab.administrator.without_moves(),
+        lab.rig.configured("replica.lag.time.max.ms", 600_000, [broker]),
+        lab.own_topic([broker, follower], partition_count=FLOOD_PARTITIONS) as topic,
+    ):
         lab.rig.disks[broker].command("throttle", SLOW_BYTES_PER_S)
-        pool = concurrent.futures.ThreadPoolExecutor(FLOOD_PARTITIONS)
-        floods = [pool.submit(flood, lab.rig.cluster.clients[broker], partition) for partition in topic.partitions]
+        pool = concurrent.futures.ThreadPoolExecutor(FLOOD_CONNECTIONS)
+        address = lab.rig.cluster.clients[broker]
+        floods = [pool.submit(flood, address, topic.partitions[first::FLOOD_CONNECTIONS]) for first in range(FLOOD_CONNECTIONS)]
         pool.shutdown(wait=False)
         # The broker is overloaded and not failed, so only the partitions without it must continue.
         lab.hold(broker, healthy_min=3)
@@ -71,6 +79,7 @@ def stalled_consumers(lab: Round) -> None:
         bulk.write(lab, topic, [FETCHED_BYTES, SPACER_BYTES] * STALLED_CONSUMERS)
         # The consumers then read blocks from the disk.
         lab.rig.stop(broker)
+        lab.rig.memory[broker].limit(LOW_MEMORY_BYTES)
         lab.rig.start(broker)
         lab.rig.await_health()
         for consumer in range(STALLED_CONSUMERS):
@@ -78,11 +87,12 @@ def stalled_consumers(lab: Round) -> None:
             with contextlib.suppress(*requests.FAILURES):
                 wire = connections.enter_context(Wire(lab.rig.cluster.clients[broker], requests.TIMEOUT_S))
                 wire.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
-                wire.send(FETCH, 11, requests.fetch_body(topic.name, offsets, FETCHED_BYTES))
+                wire.send(FETCH, 11, requests.fetch_body(topic.name, offsets, FETCHED_BYTES + 1000))
             lab.rig.sleep(0.3)
         lab.rig.sleep(2)
         note_memory(lab, broker)
         lab.hold(broker)
+    lab.rig.memory[broker].limit(MEMORY_BYTES)
 
 
 def descriptor_limit(lab: Round) -> None:

@@ -5,10 +5,13 @@ import errno
 import time
 from collections.abc import Iterator, Sequence
 
+from ..failure import ClusterFailure
 from ..rig import BROKERS
 from ..rounds import Round
 
 SLOW_BYTES_PER_S = 2_000_000
+# Three times the default of log.dirs.hang.timeout.ms.
+HUNG_LEADER_BOUND_S = 15
 
 
 def cut_power(lab: Round, *brokers: int, reboots: bool = True, also_killed: Sequence[int] = ()) -> None:
@@ -49,6 +52,14 @@ def hung_disk(lab: Round) -> None:
     ):
         broker = lab.pick_busy()
         lab.rig.disks[broker].mount.freeze()
+        frozen_s = time.monotonic()
+
+        def leads_nothing() -> bool:
+            return all(placement.leader != broker for placement in lab.placements(lab.topics, broker).values())
+
+        if not lab.rig.wait(leads_nothing, HUNG_LEADER_BOUND_S):
+            raise ClusterFailure("no-failover", f"broker {broker} still leads partitions {HUNG_LEADER_BOUND_S} s after its disk hung")
+        lab.notes.append(f"leadership lost after {time.monotonic() - frozen_s:.1f} s")
         lab.hold(broker)
         lab.rig.disks[broker].mount.thaw()
 

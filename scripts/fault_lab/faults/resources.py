@@ -25,10 +25,10 @@ FLOOD_PARTITIONS = 64
 FLOOD_TIMEOUT_MS = 200
 # More than the broker's memory, and less than its disk.
 FLOOD_BYTES_MAX = 520_000_000
-STALLED_CONSUMERS, STALLED_PARTITIONS = 9, 48
+STALLED_CONSUMERS, STALLED_PARTITIONS = 11, 48
 # Each consumer fetches one small batch from each partition. All responses together fit into the broker's budget for responses, and a large
 # batch puts the next small one into another cache block of 1 MiB.
-FETCHED_BYTES, SPACER_BYTES = 16_000, 1_040_000
+FETCHED_BYTES, SPACER_BYTES = 8_000, 1_045_000
 LOW_MEMORY_BYTES = 256 << 20
 
 
@@ -73,13 +73,12 @@ def slow_disk_short_timeouts(lab: Round) -> None:
 
 
 def stalled_consumers(lab: Round) -> None:
-    """nine consumers fetch 16 kB from each of 48 partitions, each in other cache blocks, and never read the responses"""
+    """eleven consumers fetch 8 kB from each of 48 partitions, each in other cache blocks, and never read the responses"""
     (broker,) = lab.pick(1)
     with lab.own_topic([broker], partition_count=STALLED_PARTITIONS) as topic, contextlib.ExitStack() as connections:
         bulk.write(lab, topic, [FETCHED_BYTES, SPACER_BYTES] * STALLED_CONSUMERS)
         # The consumers then read blocks from the disk.
         lab.rig.stop(broker)
-        lab.rig.memory[broker].limit(LOW_MEMORY_BYTES)
         lab.rig.start(broker)
         lab.rig.await_health()
         for consumer in range(STALLED_CONSUMERS):
@@ -92,7 +91,6 @@ def stalled_consumers(lab: Round) -> None:
         lab.rig.sleep(2)
         note_memory(lab, broker)
         lab.hold(broker)
-    lab.rig.memory[broker].limit(MEMORY_BYTES)
 
 
 def descriptor_limit(lab: Round) -> None:

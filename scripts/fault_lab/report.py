@@ -117,6 +117,11 @@ def summary(reports: list[Report]) -> str:
         origin = report.provenance
         lines += ["", report.command, f"  seed {report.seed}, commit {origin['commit']}, started {origin['started']}"]
         lines.append(f"  {origin['cores']} cores of {origin['cpu']}, Linux {origin['kernel']}")
+        audited = {step.round for step in report.timeline if step.name == AUDIT and step.acknowledged}
+        if unchecked := sorted({step.round for step in report.timeline if step.is_fault} - audited):
+            lines.append(
+                f"  rounds that ended before their audit, so that their records were not checked: {', '.join(map(str, unchecked))}"
+            )
         if report.interruption:
             lines.append(f"  ended early: {report.interruption}")
     rows = [["fault", "count", "longest outage (s)"]]

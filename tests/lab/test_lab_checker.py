@@ -121,7 +121,9 @@ def duplicate(run):
 
 
 def inconsistent_offsets(run):
-    run.store("timed-out", PLAIN, 3)
+    for broker in (1, 2):
+        run.send(f"unknown-{broker}", EXPIRING, None, is_stored=False)
+        run.store(f"unknown-{broker}", EXPIRING, 1, brokers=[broker])
 
 
 def moved_record(run):
@@ -239,6 +241,13 @@ def test_a_rejected_record_must_not_appear():
     run = Run()
     run.store("rejected", COMPACTED, 9)
     assert run.kinds() == {"aborted-read"}
+
+
+def test_a_consumer_may_skip_only_what_compaction_can_have_removed():
+    run = Run()
+    run.add(Assignment("group", 2, "first", [COMPACTED]), Poll("first.2", COMPACTED, Record(4, "second-half", DIGEST), 500))
+    run.store("overwritten", COMPACTED, 0, brokers=[2])
+    assert [(anomaly.kind, anomaly.subject) for anomaly in run.verdict().anomalies] == [("unseen", "latest")]
 
 
 def test_a_key_may_be_missing_only_after_a_tombstone_was_sent():

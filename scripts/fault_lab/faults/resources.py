@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import resource
+import select
 import socket
 import time
 
@@ -87,8 +88,9 @@ def stalled_consumers(lab: Round) -> None:
                 wire = connections.enter_context(Wire(lab.rig.cluster.clients[broker], requests.TIMEOUT_S))
                 wire.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
                 wire.send(FETCH, 11, requests.fetch_body(topic.name, offsets, FETCHED_BYTES + 1000))
-            lab.rig.sleep(0.3)
-        lab.rig.sleep(2)
+                # The response has begun, so the broker has read its blocks.
+                select.select([wire.socket], [], [], requests.TIMEOUT_S)
+            lab.rig.check()
         note_memory(lab, broker)
         lab.hold(broker)
 

@@ -159,6 +159,13 @@ groups:
           summary: "{{ $labels.instance }} found a damaged replica in the last hour"
           runbook: docs/operations.md#disk-errors-and-damage
 
+      - alert: CorelogFilesSetAside
+        expr: sum by (job, instance) (corelog_set_aside_files) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has set damaged or truncated records aside"
+          runbook: docs/operations.md#set-aside-files
+
       - alert: CorelogCompactionFailed
         expr: sum by (job, instance) (increase(corelog_cleaner_failures_total[1h])) > 0
         labels: {severity: warning}

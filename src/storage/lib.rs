@@ -27,6 +27,7 @@ pub mod recovery;
 pub mod retention;
 mod search;
 pub mod segment;
+pub mod set_aside;
 pub mod snapshot;
 pub mod transactions;
 pub mod verify;

@@ -149,6 +149,9 @@ CASES = {
     "CorelogReplicaDamaged": Case(
         "a found a damaged replica in the last hour", NODE, shards("damaged_copies_total", LONG_AGO), shards("damaged_copies_total", 3)
     ),
+    "CorelogFilesSetAside": Case(
+        "a has set damaged or truncated records aside", NODE, shards("set_aside_files", 2, 0), shards("set_aside_files", "2x20 0x19")
+    ),
     "CorelogCompactionFailed": Case(
         "a failed to compact a log in the last hour",
         NODE,

@@ -145,6 +145,7 @@ catalogue! {
         SegmentsOpen => ("segments_open", "Segments with an open file"),
         FilesOpen => ("files_open", "Open log and index files"),
         DiskBytes => ("disk_bytes", "Disk space used by this shard's partitions"),
+        SetAsideFiles => ("set_aside_files", "Files with damaged or truncated records in __set_aside; one shard reports for the whole broker"),
         CleanerDirtyPercentMax => ("cleaner_dirty_percent_max", "Highest dirty ratio of a compacted log at the cleaner's last check, in percent"),
         OldestOpenTransactionAgeSeconds => ("oldest_open_transaction_age_seconds", "Seconds for which the oldest open transaction has been open in a partition that this shard leads"),
         AbortedIndexBytes => ("aborted_index_bytes", "Memory used by the aborted-transaction indexes of this shard's partitions"),

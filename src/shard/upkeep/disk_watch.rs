@@ -6,12 +6,17 @@ use std::time::Duration;
 
 use crate::context::ShardContext;
 use crate::write::space_check::check_space;
+use corelog_base::metrics::Gauge;
 use corelog_base::model::TopicPartition;
-use corelog_io::executor;
+use corelog_io::{blocking, executor};
 use corelog_peer::DiskReport;
+use corelog_storage::set_aside;
 
 /// How often the log directory's file system is looked at.
 const DISK_GUARD_MS: u64 = 500;
+
+/// The set-aside files are counted at one in this many measurements.
+const SET_ASIDE_COUNT_INTERVAL: u64 = 10;
 
 /// How long a report waits for the other shards. The disk guard is not refreshed meanwhile.
 const SIZES_WAIT_MAX: Duration = Duration::from_millis(500);
@@ -30,7 +35,7 @@ impl DiskWatch {
     /// Runs as long as the shard does. `replica_sizes` collects the sizes of the replicas of all shards.
     pub async fn run(self, replica_sizes: impl AsyncFn() -> Vec<(TopicPartition, u64)>) {
         let healing = self.context.cluster().healing();
-        loop {
+        for round in 0_u64.. {
             if let Some(space) = check_space(&self.context).await
                 && healing.wants_report()
                 && let Ok(sizes) = executor::timeout(SIZES_WAIT_MAX, replica_sizes()).await
@@ -41,7 +46,20 @@ impl DiskWatch {
                     sizes,
                 ));
             }
+            if round.is_multiple_of(SET_ASIDE_COUNT_INTERVAL) {
+                self.count_set_aside_files().await;
+            }
             executor::sleep(Duration::from_millis(DISK_GUARD_MS)).await;
+        }
+    }
+
+    /// After an error the gauge keeps its value.
+    async fn count_set_aside_files(&self) {
+        let log_dir = self.context.log_dir().path().to_owned();
+        if let Ok(count) = blocking::run(move || set_aside::file_count(&log_dir)).await {
+            self.context
+                .metrics()
+                .set_gauge(Gauge::SetAsideFiles, count);
         }
     }
 }

@@ -329,8 +329,8 @@ impl MetadataImage {
                 verification,
             } => {
                 self.partition_mut(*topic_id, *index)?.verification = verification.as_ref().clone();
-Ok(())
-}
+                Ok(())
+            }
             MetadataRecord::BoundsSet {
                 topic_id,
                 index,

@@ -64,8 +64,8 @@ impl SetAside {
         Ok(to)
     }
 
-    /// Like `move_file`, but the caller removes the old name.
-    pub(crate) fn link_file(&self, path: &Path, reason: &str) -> Result<PathBuf, FileError> {
+    /// Keeps a whole file that the caller is about to remove or to replace by a rename. The caller must not write to the file.
+    pub fn link_file(&self, path: &Path, reason: &str) -> Result<PathBuf, FileError> {
         let to = self.free_path(path, "")?;
         fault_point::growth(|| fs::hard_link(path, &to)).map_err(FileError::of("link", path))?;
         dir::sync_dir(&self.directory)?;

@@ -149,7 +149,7 @@ pub enum Planted {
 }
 
 impl Planted {
-    pub const ALL: [Self; 68] = [
+    pub const ALL: [Self; 71] = [
         Self::AckBeforeWrite,
         Self::FailedWriteConfirmed,
         Self::CheckpointAhead,

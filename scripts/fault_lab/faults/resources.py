@@ -29,7 +29,7 @@ FLOOD_BYTES_MAX = 520_000_000
 STALLED_CONSUMERS, STALLED_PARTITIONS = 11, 48
 # Each consumer fetches one small batch from each partition. All responses together fit into the broker's budget for responses, and a large
 # batch puts the next small one into another cache block of 1 MiB.
-FETCHED_BYTES, SPACER_BYTES = 8_000, 1_045_000
+FETCHED_BYTES, SPACER_BYTES = 16_000, 1_040_000
 LOW_MEMORY_BYTES = 256 << 20
 
 
@@ -74,7 +74,7 @@ def slow_disk_short_timeouts(lab: Round) -> None:
 
 
 def stalled_consumers(lab: Round) -> None:
-    """eleven consumers fetch 8 kB from each of 48 partitions, each in other cache blocks, and never read the responses"""
+    """eleven consumers fetch 16 kB from each of 48 partitions, each in other cache blocks, and never read the responses"""
     (broker,) = lab.pick(1)
     with lab.own_topic([broker], partition_count=STALLED_PARTITIONS) as topic, contextlib.ExitStack() as connections:
         bulk.write(lab, topic, [FETCHED_BYTES, SPACER_BYTES] * STALLED_CONSUMERS)

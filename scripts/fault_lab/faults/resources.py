@@ -20,16 +20,17 @@ from ..rounds import Round
 from . import bulk
 from .devices import SLOW_BYTES_PER_S
 
-FLOOD_S, FLOOD_CONNECTIONS, FLOOD_BATCH_BYTES, FLOOD_PIPELINE = 30, 8, 1_000_000, 8
-# Many, because each partition has a limit of its own.
-FLOOD_PARTITIONS = 64
+FLOOD_S, FLOOD_CONNECTIONS, FLOOD_BATCH_BYTES, FLOOD_PIPELINE = 40, 8, 1_000_000, 8
+# A broker preallocates in proportion to a log's size. In an empty log, the batches would wait for space instead of timing out.
+FLOOD_EARLIER_BATCH_COUNT = 200
 FLOOD_TIMEOUT_MS = 200
-# More than the broker's memory, and less than its disk.
-FLOOD_BYTES_MAX = 520_000_000
+# With the earlier batches, still less than a disk.
+FLOOD_BYTES_MAX = 400_000_000
 STALLED_CONSUMERS, STALLED_PARTITIONS = 11, 48
 # Each consumer fetches one small batch from each partition. All responses together fit into the broker's budget for responses, and a large
 # batch puts the next small one into another cache block of 1 MiB.
 FETCHED_BYTES, SPACER_BYTES = 16_000, 1_040_000
+RESPONSE_WAIT_S = 15
 LOW_MEMORY_BYTES = 256 << 20
 
 
@@ -39,13 +40,13 @@ def note_memory(lab: Round, broker: int) -> None:
         lab.notes.append(f"peak {int(kibibytes) >> 10} MiB")
 
 
-def flood(address: str, partitions: list[Partition]) -> int:
+def flood(address: str, partition: Partition) -> int:
     """Returns the number of requests that timed out."""
-    batch = requests.bulk_batch(FLOOD_BATCH_BYTES)
+    body = requests.produce_body(partition, requests.bulk_batch(FLOOD_BATCH_BYTES), FLOOD_TIMEOUT_MS)
     until_s, timed_out_count = time.monotonic() + FLOOD_S, 0
     with contextlib.suppress(*requests.FAILURES), Wire(address, FLOOD_S) as wire:
         while time.monotonic() < until_s and wire.sent < FLOOD_BYTES_MAX // FLOOD_CONNECTIONS // FLOOD_BATCH_BYTES:
-            wire.send(PRODUCE, 7, requests.produce_body(partitions[wire.sent % len(partitions)], batch, FLOOD_TIMEOUT_MS))
+            wire.send(PRODUCE, 7, body)
             if wire.sent > FLOOD_PIPELINE:
                 timed_out_count += requests.error_in(wire.receive()) == REQUEST_TIMED_OUT
     return timed_out_count
@@ -58,12 +59,13 @@ def slow_disk_short_timeouts(lab: Round) -> None:
     with (
         lab.administrator.without_moves(),
         lab.rig.configured("replica.lag.time.max.ms", 600_000, [broker]),
-        lab.own_topic([broker, follower], partition_count=FLOOD_PARTITIONS) as topic,
+        lab.own_topic([broker, follower]) as topic,
     ):
+        bulk.write(lab, topic, [FLOOD_BATCH_BYTES] * FLOOD_EARLIER_BATCH_COUNT)
         lab.rig.disks[broker].command("throttle", SLOW_BYTES_PER_S)
         pool = concurrent.futures.ThreadPoolExecutor(FLOOD_CONNECTIONS)
         address = lab.rig.cluster.clients[broker]
-        floods = [pool.submit(flood, address, topic.partitions[first::FLOOD_CONNECTIONS]) for first in range(FLOOD_CONNECTIONS)]
+        floods = [pool.submit(flood, address, topic.partitions[0]) for _ in range(FLOOD_CONNECTIONS)]
         pool.shutdown(wait=False)
         # The broker is overloaded and not failed, so only the partitions without it must continue.
         lab.hold(broker, healthy_min=3)
@@ -89,7 +91,7 @@ def stalled_consumers(lab: Round) -> None:
                 wire.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
                 wire.send(FETCH, 11, requests.fetch_body(topic.name, offsets, FETCHED_BYTES + 1000))
                 # The response has begun, so the broker has read its blocks.
-                select.select([wire.socket], [], [], requests.TIMEOUT_S)
+                select.select([wire.socket], [], [], RESPONSE_WAIT_S)
             lab.rig.check()
         note_memory(lab, broker)
         lab.hold(broker)

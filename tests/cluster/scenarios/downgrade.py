@@ -69,7 +69,7 @@ def a_pinned_cluster_rolls_back_until_the_operator_raises_its_level(binary: str,
         has(features(cluster, *upgrade, code=1), "node 2 supports only level 1")
         cluster.script("restart", 2)
         has(features(cluster, *upgrade, "--dry-run"), "can be upgraded to 2")
-        has(features(cluster, "describe"), r"corelog.level\s+SupportedMinVersion: 1\s+SupportedMaxVersion: 3\s+FinalizedVersionLevel: 1")
+        has(features(cluster, "describe"), r"corelog.level\s+SupportedMinVersion: 1\s+SupportedMaxVersion: 4\s+FinalizedVersionLevel: 1")
         has(corelog(cluster, 1, *create, code=1), "needs cluster level 2")
         has(features(cluster, *upgrade), "was upgraded to 2")
         corelog(cluster, 1, *create)

@@ -246,12 +246,6 @@ impl Scenario {
                     self.lose_power_or_not(0.3);
                     continue;
                 }
-                Started::Refused(why) if self.has_lost_reserve(&why) => {
-                    self.counts.refused_starts += 1;
-                    let bytes = self.world.disk_used_bytes(self.node) + (1 << 20);
-                    self.world.set_disk_capacity_bytes(self.node, bytes);
-                    continue;
-                }
                 Started::Died => {
                     self.counts.kills_in_start += 1;
                     self.lose_power_or_not(0.5);
@@ -456,17 +450,6 @@ impl Scenario {
         self.world.lose_power(self.node, loss);
         self.load.note_power_loss();
         self.ended(Ending::PowerLost { at });
-    }
-
-    /// A disk that fails while the metadata log is emptied leaves it without the space that a start on a full disk needs.
-    fn has_lost_reserve(&self, refusal: &str) -> bool {
-        let path = "/data/__metadata/metadata.log";
-        let first = self
-            .world
-            .with_files(self.node, |it| it.read(path.as_ref(), 0, 1));
-        self.counts.disk_faults > 0
-            && refusal.starts_with(&format!("{path}: cannot append to it: No space"))
-            && first.is_none_or(|it| it.is_empty())
     }
 
     /// Of endings that nothing was looked at between, the first power loss counts, or else the first kill.

@@ -7,6 +7,7 @@ use super::end_checkpoint::EndCheckpoint;
 use super::frame::{self, FrameDefect};
 use corelog_io::checksum_frame::{BrokenFrame, NumberedFrame};
 use corelog_io::fs::File;
+use corelog_io::os_error::Shortage;
 use corelog_io::planted::Planted;
 use corelog_io::{atomic_file, dir, fs};
 
@@ -194,12 +195,15 @@ impl FrameLog {
     }
 
     /// Overwrites a partial, unpromised frame with zeros. The preallocated blocks are kept, because on a full disk they are the only space
-    /// for a small change, such as a deletion that frees space. If even the overwrite fails, as it can on a full copy-on-write file system,
+    /// for a small change, such as a deletion that frees space. If the overwrite needs space, as it does on a copy-on-write file system,
     /// the blocks are truncated along with the frame. A crash during this function leaves a torn write.
     fn take_back(&mut self) -> io::Result<()> {
         let zeros = vec![0; (self.reserved_bytes - self.length_bytes) as usize];
-        if self.file.write_all_at(&zeros, self.length_bytes).is_err() {
-            self.reserved_bytes = self.length_bytes;
+        match self.file.write_all_at(&zeros, self.length_bytes) {
+            Err(error) if Shortage::of(&error) == Some(Shortage::Space) => {
+                self.reserved_bytes = self.length_bytes;
+            }
+            written => written?,
         }
         self.file.set_len(self.reserved_bytes)
     }
@@ -220,22 +224,22 @@ impl FrameLog {
     }
 
     /// Writes the snapshot and empties the log. The order matters: the snapshot must be durable under its final name before the log is
-    /// truncated.
+    /// emptied.
     fn compact(&mut self, body: &[u8]) -> Result<(), MetadataLogError> {
         let snapshot_path = self.directory.join(SNAPSHOT);
         let bytes = frame::encode(self.sequence, body);
         atomic_file::replace_through(&snapshot_path, UNFINISHED_SUFFIX, &bytes)
             .map_err(io_error(&snapshot_path, "replace it"))?;
         let path = self.path();
-        if let Err(source) = self.file.set_len(0) {
-            // The file may have been truncated despite the error. An append at the old end would then leave a hole.
-            let size_bytes = self.file.metadata().map(|metadata| metadata.size_bytes());
-            let is_whole = size_bytes.is_ok_and(|size_bytes| size_bytes >= self.reserved_bytes);
-            self.offline = !is_whole && !Planted::MetadataBehindHole.is_here();
+        // The first blocks stay allocated throughout, so that no crash or I/O error leaves the log without its preallocated space.
+        let before = (self.length_bytes, self.reserved_bytes);
+        (self.length_bytes, self.reserved_bytes) = (0, before.1.min(METADATA_RESERVE_BYTES));
+        if let Err(source) = self.take_back() {
+            // The log may have been emptied despite the error. An append at the old end would then leave a hole.
+            (self.length_bytes, self.reserved_bytes) = before;
+            self.offline = !Planted::MetadataBehindHole.is_here();
             return Err(io_error(&path, "empty it")(source));
         }
-        (self.length_bytes, self.reserved_bytes) = (0, 0);
-        // Preallocate from the blocks that the truncation has just freed.
         self.reserve(0);
         if let Err(source) = self.file.sync_data() {
             self.offline = true;
@@ -326,7 +330,6 @@ fn replay(
                 if promised <= snapshot_sequence
                     && previous.is_some_and(|it| it < snapshot_sequence) =>
             {
-                (position, unpromised_from) = (0, 0);
                 break;
             }
             Err(defect) => {
@@ -349,6 +352,10 @@ fn replay(
         if next.sequence <= promised {
             unpromised_from = position;
         }
+    }
+    // Frames that end before the snapshot are such leftovers, also where the file ends with a whole frame.
+    if promised <= snapshot_sequence && previous.is_some_and(|last| last < snapshot_sequence) {
+        (position, unpromised_from) = (0, 0);
     }
     let shortened = || MetadataLogError::Shortened {
         path: path.into(),

@@ -4,11 +4,13 @@
 //! The next process must not start recovery before they do. So the lock (flock on an open file) is tied to the rings. Each ring registers
 //! the open file, and the kernel releases the file only when the ring's last request has completed.
 //!
-//! The lock file holds one line: the owner's process id and, because process ids are reused, the start time of that process.
+//! The lock file holds one line: the owner's process id and, because process ids are reused, the start time of that process. On a full
+//! disk the file may stay empty. The lock holds all the same, but the next process cannot tell that the owner has ended.
 
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, Read, Seek, Write};
+use std::io::{self, Read};
 use std::os::fd::{AsRawFd, RawFd};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process;
 use std::str::FromStr;
@@ -17,6 +19,8 @@ use std::time::{Duration, Instant};
 
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
+
+use crate::os_error::Shortage;
 
 /// How long a start waits for the writes of a process that has ended. Longer: the start fails.
 const DIR_LOCK_WAIT_FOR_DEAD_OWNER_MS: u64 = 30_000;
@@ -92,7 +96,7 @@ impl DirLock {
                 Ok(()) => {
                     Owner::this_process()
                         .map_err(failed)?
-                        .write_to(&mut file)
+                        .write_to(&file)
                         .map_err(failed)?;
                     return Ok(Self { file });
                 }
@@ -152,10 +156,18 @@ impl Owner {
         start_of(self.pid) != Some(self.started_at)
     }
 
-    fn write_to(self, file: &mut File) -> io::Result<()> {
-        file.set_len(0)?;
-        file.rewind()?;
-        writeln!(file, "{} {}", self.pid, self.started_at)
+    /// Overwrites the previous line, because a full disk might not give a freed block back.
+    fn write_to(self, file: &File) -> io::Result<()> {
+        let line = format!("{} {}\n", self.pid, self.started_at);
+        let written = file.write_all_at(line.as_bytes(), 0);
+        match written.and_then(|()| file.set_len(line.len() as u64)) {
+            Err(error) if Shortage::of(&error) == Some(Shortage::Space) => {
+                // Only the line's removal is left to try. At worst the file names an earlier owner.
+                let _ = file.set_len(0);
+                Ok(())
+            }
+            written => written,
+        }
     }
 
     /// `None` where the owner has not written its line yet.

@@ -263,6 +263,22 @@ fn a_crash_between_snapshot_and_emptied_log_loses_nothing() {
 }
 
 #[test]
+fn a_crash_that_leaves_any_part_of_a_replaced_log_loses_nothing() {
+    let before = TestLog::with_topics(3).bytes();
+    for position in 0..before.len() {
+        let zeroed = [&vec![0; position], &before[position..]].concat();
+        for left in [&before[..position], &zeroed[..]] {
+            let log = TestLog::with_topics(3);
+            let (mut open, image) = log.open().unwrap();
+            open.compact(&image).unwrap();
+            log.write(left);
+            log.open().unwrap().0.append(&topic(4)).unwrap();
+            assert_eq!(log.topic_count(), 4, "position {position}");
+        }
+    }
+}
+
+#[test]
 fn a_damaged_or_missing_snapshot_is_a_named_error() {
     let log = TestLog::with_topics(3);
     let (mut open, image) = log.open().unwrap();
